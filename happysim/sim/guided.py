@@ -115,8 +115,8 @@ class GuidedNode(LiveNode):
     def _plan_actions(self) -> None:
         now, timers = self.agenda.now, self.timers
         assert isinstance(timers, GuidedTimers)
-        for name, guard in self.guards.items():
-            if name in self.actions or not (guard is None or guard(self.node)):
+        for name in self.guards:
+            if name in self.actions or not self._holds(name):
                 continue
             then = timers.guide.next_ring(self.name, name, now + 1)
             if then is None or then > now + NS:

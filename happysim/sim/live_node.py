@@ -12,7 +12,7 @@ from collections.abc import Callable
 from functools import wraps
 from typing import Any
 
-from happysim.content.errors import DiskFull, HappysimError, ProtocolError
+from happysim.content.errors import DeterminismError, DiskFull, HappysimError, ProtocolError
 from happysim.content.freeze import Frozen, thaw, thaw_attributes
 from happysim.content.prng import Random
 from happysim.model.choice import Kind
@@ -23,6 +23,7 @@ from happysim.sim.live_disk import Disk, LiveDisk
 from happysim.sim.live_host import LiveHost
 from happysim.sim.route import Route
 from happysim.sim.stable_fields import FieldsWithSets
+from happysim.step.guard_error import GuardError
 from happysim.step.local_step import DOWN, FAILING, NEW, UP, NodeState, raised_by
 from happysim.step.process import NodeProcess, check_fields, freeze_fields, unknown_message
 
@@ -254,8 +255,14 @@ class LiveNode:
 
     def _follow(self, kind: Kind, source: str, what: Any, operation: Operation | None) -> None:
         """What follows from a handler: actions whose guards hold now, time, and judgement."""
-        if self.guards:
-            self._plan_actions()
+        if self.guards and self.raised is None:
+            try:
+                self._plan_actions()
+            except GuardError:
+                if self.observe is not None:  # The step before the guard was whole.
+                    self.observe(kind, self, source, what, operation)
+                self.host.forget()
+                raise
         if self.host.is_slow:
             self._take_time()
         if self.observe is not None:
@@ -263,12 +270,23 @@ class LiveNode:
 
     def enabled(self) -> list[str]:
         """The actions whose guards hold."""
-        return [name for name, holds in self.guards.items() if holds is None or holds(self.node)]
+        return [name for name in self.guards if self._holds(name)]
+
+    def _holds(self, action: str) -> bool:
+        guard = self.guards[action]
+        try:
+            return guard is None or bool(guard(self.node))
+        except DeterminismError:
+            raise
+        except (Exception, SystemExit) as error:
+            self.cut_short = Kind.ACT, "", action, None
+            where = self.kind.happysim_where(action, self.name)
+            raise GuardError.of(where, action, error) from error
 
     def _plan_actions(self) -> None:
         """Put each action whose guard holds on the agenda, at some moment of the next second."""
-        for name, guard in self.guards.items():
-            if name not in self.actions and (guard is None or guard(self.node)):
+        for name in self.guards:
+            if name not in self.actions and self._holds(name):
                 self.actions.add(name)
                 delay = 1 + int(self.timers.draw() * NS)
                 self.agenda.at(self.agenda.now + delay, self.act, name, self.life)
@@ -282,8 +300,7 @@ class LiveNode:
             self.actions.discard(name)
             return
         self.actions.discard(name)
-        guard = self.guards[name]
-        if guard is None or guard(self.node):
+        if self._holds(name):
             self.run(Kind.ACT, name, getattr(self.node, name))
         else:
             self._plan_actions()

@@ -31,6 +31,7 @@ from happysim.model.host import Host, picks_text
 from happysim.model.node import Node
 from happysim.model.site import Site
 from happysim.model.timer import DataTimer
+from happysim.step.guard_error import GuardError
 from happysim.step.local_step import (
     ADVICE,
     DOWN,
@@ -128,10 +129,7 @@ class NodeProcess:
         except DeterminismError:
             raise
         except (Exception, SystemExit) as error:
-            raise ProtocolError(
-                f"{self._where(name)}: its guard raised {type(error).__name__}: {error}; "
-                "a guard only reads fields"
-            ) from error
+            raise GuardError.of(self._where(name), name, error) from error
         if again != holds:
             raise DeterminismError(f"{self._where(name)}: its guard is not deterministic; {ADVICE}")
         return holds

@@ -29,6 +29,7 @@ from happysim.model.network import Delivery, Inbox
 from happysim.model.node import Node
 from happysim.model.script import Operation
 from happysim.model.topology import Network
+from happysim.step.guard_error import GuardError
 from happysim.step.local_step import (
     FAILING,
     UP,
@@ -382,7 +383,14 @@ class Tables:
         known = self._events[slot].get(state)
         if known is None:
             value = self.states[slot].values[state]
-            known = self._events[slot][state] = tuple(self.processes[slot].events(value))
+            try:
+                known = tuple(self.processes[slot].events(value))
+            except GuardError as error:
+                known = (Event("act", error.action),)
+                choice = Choice(Kind.ACT, self.names[slot], "", error.action)
+                ended = self._numbered(slot, state, self._misused(error), choice, FREE)
+                self._by_event[slot][state, known[0]] = [ended]
+            self._events[slot][state] = known
         return known
 
     def event_effects(self, slot: int, state: int, event: Event) -> list[Effect]:

@@ -100,6 +100,27 @@ def test_what_a_property_does_wrong_is_a_counterexample(
     assert f"happysim: p.py, counting(): property p {said}" in checked.err
 
 
+@pytest.mark.parametrize(
+    ("by", "steps"), [("bfs", 0), ("bfs", 2), ("uniform", 2), ("simulated", 2), ("swarm", 2)]
+)
+def test_a_guard_that_raises_is_a_counterexample(project: Project, by: str, steps: int) -> None:
+    guard = f"self.n < 3 and (not self.wrong or 1 / ({steps} - self.n))"
+    project.write("p.py", WRONG.format(handler="pass") + BY_HAND)
+    project.edit("p.py", ("self.n < 3", guard), ("+= 1", "+= host.choose([1, 1.0])"))
+    checked = project.run("check", "p.py", "--by", by, "--save", "traces")
+    assert checked.code == 2
+    way, _, reason = checked.out.partition("× broken")
+    assert "Counter.go on a: its guard raised ZeroDivisionError" in reason, checked.err
+    assert (way.count(" ■ ") >= steps, way.count(" ╳ ")) == (True, 1)
+    assert by in ("simulated", "swarm") or way.count("act go") == steps + 1
+    assert guard in checked.err
+    (path,) = project.root.glob("traces/p/no_handler_raises--*.trace")
+    replayed = project.run("replay", str(path))
+    assert (replayed.code, "as recorded" in replayed.out) == (1, True), replayed
+    project.edit("p.py", (guard, "self.n < 3"))
+    assert "not broken any more" in project.run("replay", str(path)).out
+
+
 def test_an_error_does_not_keep_others_from_being_judged(project: Project) -> None:
     raises = "@always(counting)\ndef p(world):\n    return 1 // (3 - world['a'].n) < 9\n"
     small = "@always(counting)\ndef small(world):\n    return world['a'].n < 4\n"
