@@ -96,20 +96,14 @@ class SharedSearches:
         self.told: set[int] = set()
         # Scenarios of which it was said why they have no end.
         self.grown: set[str] = set()
+        self._by_fixtures: dict[frozenset[str], list[_Group]] = {}
 
     def report(self, item: Judged) -> Report:
         """The report that judges an item's property. Raises what the search raised."""
         if id(item.prop) not in self.reports:
-            fixtures = _fixtures(item)
-            alike = [
-                each.prop
-                for each in self.session.items
-                if _is_judged(each)
-                and (each is item or (_fixtures(each) == fixtures and not _is_left_out(each)))
-            ]
-            groups = [each for each in self._groups(alike) if id(each[1][0]) not in self.reports]
+            groups = [each for each in self._beside(item) if id(each[1][0]) not in self.reports]
             # The one that is waited for is the first. Others have their turn where it goes on.
-            groups.sort(key=lambda group: all(prop is not item.prop for prop in group[1]))
+            groups.sort(key=lambda group: item.prop not in group[1])
             if not self.has_terminal:
                 del groups[1:]  # Nobody would see them, and another worker may have them.
             for (_, properties), made in in_turns(groups, self._turn):
@@ -129,6 +123,21 @@ class SharedSearches:
         is_new = not any(each is raised for each in self.shown)
         self.shown.append(raised)
         return is_new
+
+    def _beside(self, item: Judged) -> list[_Group]:
+        """The searches for an item and for all others that have its fixtures."""
+        fixtures = _fixtures(item)
+        if fixtures not in self._by_fixtures:
+            alike = [
+                each.prop
+                for each in self.session.items
+                if _is_judged(each) and _fixtures(each) == fixtures and not _is_left_out(each)
+            ]
+            self._by_fixtures[fixtures] = [*self._groups(alike)]
+        groups = self._by_fixtures[fixtures]
+        if any(item.prop in properties for _, properties in groups):
+            return groups
+        return [(item.prop.scenario, [item.prop]), *groups]  # It runs in spite of its marks.
 
     def _groups(self, properties: list[Property]) -> Iterator[tuple[Scenario, list[Property]]]:
         """Properties by scenario. One that has a policy of its own keeps it."""
@@ -255,9 +264,9 @@ def _is_judged(item: object) -> TypeGuard[Judged]:
     return isinstance(getattr(item, "prop", None), Property)
 
 
-def _fixtures(item: Judged) -> set[str]:
+def _fixtures(item: Judged) -> frozenset[str]:
     """What surrounds an item when it runs, and so the search that judges it."""
-    return {*item.fixturenames} - {*item.arguments}
+    return frozenset(item.fixturenames) - {*item.arguments}
 
 
 def _is_left_out(item: Judged) -> bool:
