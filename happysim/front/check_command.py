@@ -19,11 +19,12 @@ from happysim.front.coverage_text import coverage_text, never_ran
 from happysim.front.doctor import slower_kernel
 from happysim.front.errors_as_text import error_as_text
 from happysim.front.growth import growth_in
+from happysim.front.marks import Expectation
 from happysim.front.options import BAD_INPUT
 from happysim.front.plain_console import cell
 from happysim.front.policies import add_search, check_shared, search_of
 from happysim.front.progress import Progress
-from happysim.front.property_files import collect_properties, parse_target
+from happysim.front.property_files import collect_properties, expectations, parse_target
 from happysim.front.results import (
     PropertyResult,
     ResultStatus,
@@ -46,6 +47,7 @@ from happysim.spec.verdict import Broken, Unknown, Verdict
 _PATIENCE, _LONG, _GROWTH_AFTER = 1.5, 5.0, 5.0
 # The budgets that end a search which would have gone on.
 _BUDGETS = ("seconds", "memory", "worlds")
+_XFAILED, _XPASSED, _SKIPPED = "failed as expected", "passed unexpectedly", "skipped"
 
 
 def add_check(commands: Any) -> None:
@@ -68,14 +70,16 @@ def _check(options: argparse.Namespace, console: Console) -> int:
         Path.cwd(),
         on_error=lambda error: errors.append(error_as_text(error)),
     )
-    groups = group_by_scenario([prop for _, prop in found], budgets["by"])
+    expected = expectations(found, Path.cwd())
+    skipped = [prop for prop, each in expected.items() if each.is_skipped]
+    groups = group_by_scenario([prop for _, prop in found if prop not in skipped], budgets["by"])
     check_shared(options, len(groups))
     homes = {id(prop): path for path, prop in found}
     searches = [
         _Search(number, scenario, properties, homes[id(properties[0])], budgets)
         for number, (scenario, properties) in enumerate(groups)
     ]
-    check = _Check(options, console, errors)
+    check = _Check(options, console, errors, expected)
     for search, report in in_turns(searches, check.turn):
         search.report = report
         check.say_verdicts(search)
@@ -83,6 +87,8 @@ def _check(options: argparse.Namespace, console: Console) -> int:
     for search in searches:
         if search.report is not None:
             check.add_rows(search, search.report, homes, table)
+    for prop in skipped:
+        table.add_skipped(homes[id(prop)], prop, expected[prop])
     return check.conclude(table, interrupted=any(each.is_interrupted for each in searches))
 
 
@@ -148,6 +154,7 @@ class _Check:
     options: argparse.Namespace
     console: Console
     errors: list[str]
+    expected: dict[Property, Expectation]
     # Counterexamples, by the numbers of the search and of the property, where what a handler raised
     # comes last. With the text of the error, if they lead to one of ours.
     broken: dict[tuple[int, int], tuple[Broken, str]] = field(default_factory=dict)
@@ -156,6 +163,13 @@ class _Check:
     codes: set[int] = field(default_factory=set)
     reports: list[Report] = field(default_factory=list)
     began: float = field(default_factory=time.perf_counter)
+
+    def result(self, prop: Property, report: Report) -> PropertyResult:
+        """What a report means for a property with its marks. They excuse no interrupted search."""
+        result = result_of(prop, report, strict=self.options.strict)
+        if prop not in self.expected or report.stopped == "interrupt":
+            return result
+        return self.expected[prop].applied(result)
 
     def turn(self, search: _Search, seconds: float | None) -> Report | None:
         """Let a search go on for so many seconds; None where it ends with an error."""
@@ -170,7 +184,7 @@ class _Check:
         for prop, verdict in report.verdicts.items():
             self.note(search, prop, verdict)
         for prop in search.properties:
-            result = result_of(prop, report, strict=self.options.strict)
+            result = self.result(prop, report)
             if result.status is ResultStatus.FAILED and result.verdict.of.sort is Sort.NO_RAISE:
                 # So a handler keeps a mistake from being caught.
                 self.note(search, result.verdict.of, result.verdict, is_failure=True)
@@ -187,7 +201,8 @@ class _Check:
         if not isinstance(verdict, Broken):
             return
         raised = prop.sort is Sort.NO_RAISE
-        meant = [each.must_break for each in search.properties] if raised else [prop.must_break]
+        concerned = search.properties if raised else [prop]
+        meant = [each.must_break or each in self.expected for each in concerned]
         asked = not raised and (self.options.show or self.options.save is not None)
         error = error_behind(verdict)
         if is_failure or asked or error is not None or not all(meant):
@@ -238,7 +253,7 @@ class _Check:
         if time.perf_counter() - self.began < _LONG or search.report is None:
             return
         for prop in search.properties:
-            text = result_of(prop, search.report, strict=self.options.strict).text
+            text = self.result(prop, search.report).text
             line = f"{search.path}::{prop.name}: {text.partition(chr(10))[0]}"
             print(plain(line), file=sys.stderr, flush=True)
 
@@ -248,10 +263,11 @@ class _Check:
         """Show the verdicts of a search in the table, but for what is an error."""
         self.reports.append(report)
         for prop in search.properties:
-            result = result_of(prop, report, strict=self.options.strict)
+            result = self.result(prop, report)
             if error_behind(result.verdict) is None:
                 self.codes.add(result.status.value)
-                table.add(homes[id(prop)], result, report)
+                unmarked = result_of(prop, report, strict=self.options.strict)
+                table.add(homes[id(prop)], result, report, result.status is not unmarked.status)
 
     def conclude(self, table: _VerdictTable, interrupted: bool) -> int:
         """Print what was not shown yet; returns the exit code."""
@@ -284,21 +300,32 @@ class _VerdictTable:
         self.path: Path | None = None
         self.counts = dict.fromkeys(ResultStatus, 0)
         self.let_pass = 0  # how many are unknown, and may be
+        self.marked = dict.fromkeys((_XFAILED, _XPASSED, _SKIPPED), 0)
 
-    def add(self, path: Path, result: PropertyResult, report: Report) -> None:
+    def _begin(self, path: Path) -> None:
         if path != self.path:
             self.table.add_row(cell(path, "bold"))
             self.path = path
-        self.counts[result.status] += 1
-        self.let_pass += result.status is ResultStatus.PASSED and isinstance(
-            result.verdict, Unknown
-        )
+
+    def add_skipped(self, path: Path, prop: Property, why: Expectation) -> None:
+        self._begin(path)
+        self.marked[_SKIPPED] += 1
+        self.table.add_row(cell(f"  {prop.name}"), cell(why, "yellow"))
+
+    def add(self, path: Path, result: PropertyResult, report: Report, by_mark: bool) -> None:
+        self._begin(path)
+        passes = result.status is ResultStatus.PASSED
+        if by_mark:
+            self.marked[_XFAILED if passes else _XPASSED] += 1
+        else:
+            self.counts[result.status] += 1
+            self.let_pass += passes and isinstance(result.verdict, Unknown)
         colors = {
             ResultStatus.PASSED: "green",
             ResultStatus.FAILED: "red",
             ResultStatus.UNDECIDED: "yellow",
         }
-        color = colors[result.status]
+        color = "yellow" if by_mark and passes else colors[result.status]
         # Of a long reason the first line; the picture of the run has it in full.
         text = result.text.partition("\n")[0]
         self.table.add_row(
@@ -317,6 +344,7 @@ class _VerdictTable:
         passed, undecided = passed - self.let_pass, undecided + self.let_pass
         summary = f"{passed} hold or are caught, {failed} broken, {undecided} unknown"
         summary += f", {self.let_pass} of them let pass" if self.let_pass else ""
+        summary += "".join(f", {count} {what}" for what, count in self.marked.items() if count)
         stop = f"; {errors} not searched, see below" if errors else ""
         stop += "; interrupted, the rest was not judged" if interrupted else ""
         self.console.print(f"\n{summary}{stop} ({kernel().name} kernel)")

@@ -15,6 +15,7 @@ from types import ModuleType
 from typing import Any
 
 from happysim.content.errors import ScenarioError
+from happysim.front.marks import marks_of
 from happysim.spec.property import Property
 from happysim.spec.scenario import scenario_of
 
@@ -29,9 +30,7 @@ def cases_of(prop: Property, module: ModuleType) -> Iterator[Property]:
 
     Raises `ScenarioError` for a mark that gives the scenario no arguments.
     """
-    of_module = vars(module).get("pytestmark", [])
-    marks = [*prop.pytestmark, *(of_module if isinstance(of_module, list) else [of_module])]
-    marks = [each for each in marks if getattr(each, "name", "") == "parametrize"]
+    marks = marks_of(prop, module, "parametrize")
     if not marks:
         yield prop
         return
@@ -40,8 +39,9 @@ def cases_of(prop: Property, module: ModuleType) -> Iterator[Property]:
     except (TypeError, ValueError) as error:
         raise ScenarioError(f"{prop.name}: parametrize: {error}") from None
     for rows in product(*tables):
-        case = with_arguments(prop, {key: row[key] for _, row in rows for key in row})
-        case.name = f"{prop.name}[{'-'.join(name for name, _ in rows)}]"
+        case = with_arguments(prop, {key: row[key] for _, row, _ in rows for key in row})
+        case.name = f"{prop.name}[{'-'.join(name for name, _, _ in rows)}]"
+        case.pytestmark = [*prop.pytestmark, *(mark for _, _, own in rows for mark in own)]
         yield case
 
 
@@ -57,8 +57,8 @@ def _rows(
     indirect: object = False,
     ids: Any = None,
     scope: object = None,
-) -> list[tuple[str, dict[str, Any]]]:
-    """The cases of one mark, whose parameters these are: the id and the arguments of each."""
+) -> list[tuple[str, dict[str, Any], Sequence[Any]]]:
+    """The cases of one mark, whose parameters these are: the id, arguments and marks of each."""
     names, given = argument_names(argnames), list(argvalues)
     if indirect:
         raise ValueError("no fixture can give an argument to a scenario; leave `indirect` out")
@@ -68,16 +68,17 @@ def _rows(
     if len(listed) < len(given):
         raise ValueError(f"{len(given)} cases, but ids for {len(listed)}; give one for each")
     is_bare = isinstance(argnames, str) and len(names) == 1
-    texts, rows = [], []
+    texts, rows, marks = [], [], []
     for number, (each, named) in enumerate(zip(given, listed, strict=True)):
         is_param = type(each).__name__ == "ParameterSet"  # of `pytest.param`
         values = each.values if is_param else (each,) if is_bare else each
         if not isinstance(values, Sequence) or len(values) != len(names):
             raise ValueError(f"{values!r:.60} is not one value for each of {', '.join(names)}")
         rows.append(dict(zip(names, values, strict=True)))
+        marks.append(each.marks if is_param else ())
         own = each.id if is_param and each.id is not None else named
         texts.append(_id_of(rows[-1], number, ids) if own is None else _text(own, str(number)))
-    return list(zip(_distinct(texts), rows, strict=True))
+    return list(zip(_distinct(texts), rows, marks, strict=True))
 
 
 def _id_of(row: Mapping[str, Any], number: int, ids: Any) -> str:

@@ -14,6 +14,7 @@ from types import FunctionType, ModuleType
 
 from happysim.content.errors import HappysimError, ScenarioError
 from happysim.front.errors_as_text import short_path
+from happysim.front.marks import Expectation, expectation_of
 from happysim.front.property_cases import cases_of
 from happysim.front.source_files import FOLDER, files_of
 from happysim.spec.property import Property, always
@@ -186,3 +187,9 @@ def collect_properties(
             wanted = f"property {each.name!r}" if known else "properties"
             raise CollectError(f"{each.path}: no {wanted} there; {there}")
     return list(found.values())
+
+
+def expectations(found: list[tuple[Path, Property]], root: Path) -> dict[Property, Expectation]:
+    """Of collected properties, those that a mark skips or expects to fail."""
+    modules = {path: import_file(path, root) for path in dict(found)}
+    return {prop: said for path, prop in found if (said := expectation_of(prop, modules[path]))}

@@ -20,7 +20,7 @@ from typing import Any
 from happysim.content.branches import tracing
 from happysim.front.errors_as_text import error_as_text
 from happysim.front.progress import ProgressLog
-from happysim.front.property_files import Target, collect_properties
+from happysim.front.property_files import Target, collect_properties, expectations
 from happysim.front.results import ResultStatus, result_of
 from happysim.model.node import Node
 from happysim.search.check import explore, group_by_scenario
@@ -155,7 +155,8 @@ def trial(
 def _groups(targets: list[Target]) -> list[tuple[Scenario, list[Property]]]:
     """What must break is left out: that a change mends a wrong variant says nothing."""
     found = collect_properties(targets, Path.cwd())
-    return group_by_scenario([prop for _, prop in found if not prop.must_break])
+    marked = expectations(found, Path.cwd())
+    return group_by_scenario([prop for _, prop in found if not (prop.must_break or prop in marked)])
 
 
 def _explore(scenario: Scenario, properties: Sequence[Property], **budgets: Any) -> Report:

@@ -53,6 +53,33 @@ def test_a_mark_does_to_a_property_what_it_does_to_a_test(
 ) -> None:
     project.write("properties/p.py", marked(mark))
     run("-o", "markers=slow").assert_outcomes(**outcomes)
+    checked = project.run("check")
+    fails = "failed" in outcomes
+    assert (checked.code, "× broken" in checked.out) == (fails, fails)  # noqa: RUF001
+    assert f"1 hold or are caught, {2 * fails} broken" in checked.out
+    is_skipped = "skipped" in outcomes or "run=False" in mark
+    assert ("2 skipped" in checked.out) == is_skipped
+    assert ("2 failed as expected" in checked.out) == (not fails and not is_skipped)
+
+
+@pytest.mark.parametrize(
+    ("mark", "code", "said"),
+    [
+        ("skip('later')", 0, "skipped (later)"),
+        ("xfail", 0, "expected to fail, but: Holds"),
+        ("xfail(strict=True)", 1, "2 failed as expected, 1 passed unexpectedly"),
+        ("xfail(False, reason='elsewhere')", 1, "2 broken"),
+        ("parametrize('name', ['a', pytest.param('b', marks=pytest.mark.skip)])", 1, "3 skipped"),
+        ("skipif('config.option.x')", 2, "small: the condition of skipif raised NameError"),
+    ],
+)
+def test_the_command_reads_the_marks_of_a_module_and_of_a_case(
+    project: Project, mark: str, code: int, said: str
+) -> None:
+    project.write("properties/p.py", f"{marked('')}\npytestmark = pytest.mark.{mark}\n")
+    checked = project.run("check")
+    assert checked.code == code
+    assert said in checked.out + checked.err
 
 
 def test_marks_select(project: Project, run: Runner) -> None:

@@ -1,0 +1,78 @@
+"""What the marks `skip`, `skipif` and `xfail` of a property mean where pytest does not run.
+
+Marks are only read: pytest is not imported, nor is its configuration read.
+"""
+
+from __future__ import annotations
+
+import os
+import platform
+import sys
+from dataclasses import dataclass, replace
+from types import ModuleType
+from typing import Any
+
+from happysim.content.errors import ScenarioError
+from happysim.front.results import PropertyResult, ResultStatus
+from happysim.spec.property import Property
+
+
+@dataclass(frozen=True)
+class Expectation:
+    """That a property is not to be judged, or else that it is known to fail."""
+
+    is_skipped: bool
+    reason: str
+    is_strict: bool = False
+
+    def __str__(self) -> str:
+        what = "skipped" if self.is_skipped else "expected to fail"
+        return f"{what} ({self.reason})" if self.reason else what
+
+    def applied(self, result: PropertyResult) -> PropertyResult:
+        """The result of a property that is known to fail."""
+        if result.status is not ResultStatus.PASSED:
+            return replace(result, status=ResultStatus.PASSED, text=f"{self}: {result.text}")
+        status = ResultStatus.FAILED if self.is_strict else ResultStatus.PASSED
+        return replace(result, status=status, text=f"{self}, but: {result.text}")
+
+
+def marks_of(prop: Property, module: ModuleType, name: str) -> list[Any]:
+    """The marks of that name on a property, then those on its module."""
+    shared = vars(module).get("pytestmark", [])
+    marks = [*prop.pytestmark, *(shared if isinstance(shared, list) else [shared])]
+    return [each for each in marks if getattr(each, "name", "") == name]
+
+
+def expectation_of(prop: Property, module: ModuleType) -> Expectation | None:
+    """What its marks expect of a property. Raises `ScenarioError` for a condition that raises."""
+    for mark in marks_of(prop, module, "skipif"):
+        if _applies(mark, prop, module):
+            return Expectation(True, mark.kwargs.get("reason", ""))
+    for mark in marks_of(prop, module, "skip"):
+        return Expectation(True, mark.args[0] if mark.args else mark.kwargs.get("reason", ""))
+    for mark in marks_of(prop, module, "xfail"):
+        if _applies(mark, prop, module):
+            given = mark.kwargs
+            is_skipped = not given.get("run", True)
+            # To pytest a property that does not hold is an AssertionError.
+            raises = given.get("raises") or AssertionError
+            is_meant = isinstance(raises, type | tuple) and issubclass(AssertionError, raises)
+            if not (is_skipped or is_meant):
+                return None
+            return Expectation(is_skipped, given.get("reason", ""), bool(given.get("strict")))
+    return None
+
+
+def _applies(mark: Any, prop: Property, module: ModuleType) -> bool:
+    conditions = [mark.kwargs["condition"]] if "condition" in mark.kwargs else mark.args
+    # A text is an expression of the module, which has been run by now; pytest gives it these names.
+    names = {"os": os, "sys": sys, "platform": platform, **vars(module)}
+    try:
+        met = [eval(each, names) if isinstance(each, str) else each for each in conditions]
+        return not met or any(met)
+    except Exception as error:
+        raise ScenarioError(
+            f"{prop.name}: the condition of {mark.name} raised {type(error).__name__}: {error}; "
+            "write one that is True or False without pytest"
+        ) from None
