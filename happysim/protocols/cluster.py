@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import enum
+import re
 import warnings
 from collections.abc import Callable, Iterable
 from typing import Any, TypeVar
@@ -40,24 +41,37 @@ def cluster_of(
 
 
 def warn_of_two_clusters(node: Any, peers: Iterable[Node]) -> None:
-    """Warn where servers without `peers` are named like several clusters: a1 to a3, and b1 to b3.
+    """Warn where servers without `peers` look like several clusters.
 
-    Nothing else tells them from one cluster in two regions, so they cannot be refused.
+    Nothing tells them from one cluster in two regions, so they cannot be refused.
     """
     names = sorted(each.name for each in (node, *peers))
-    if node.peers is not None or node.name != names[0]:
-        return
-    by_stem: dict[str, list[str]] = {}
-    for name in names:
-        by_stem.setdefault(name.rstrip("0123456789"), []).append(name)
-    groups = [group for group in by_stem.values() if len(group) >= _CLUSTER_MIN]
-    if len(groups) > 1:
-        kind = type(node).__name__
+    if node.peers is None and node.name == names[0] and (who := _like_several_clusters(names)):
         warnings.warn(
-            f"{' and '.join(map(str, groups))} name no peers, and so are one cluster. Write "
-            f"cluster_of({kind}, names) for each cluster, or for all of them if one is meant",
+            f"{who} name no peers, and so are one cluster. Write cluster_of({type(node).__name__}, "
+            "names) for each cluster, or for all of them if one is meant",
             stacklevel=1,
         )
+
+
+def _like_several_clusters(names: list[str]) -> str:
+    """Who looks so, if any: a1 to a3 and b1 to b3; or twice an odd number, not of one series.
+
+    Few mean a cluster of six or ten: it outlives no more crashes than one of five or nine.
+    """
+    series: dict[str, list[str]] = {}
+    for name in names:
+        series.setdefault(re.sub(r"\d+(?=\D*$)", "", name), []).append(name)
+    groups = [group for group in series.values() if len(group) >= _CLUSTER_MIN]
+    if len(groups) > 1:
+        return " and ".join(map(str, groups))
+    half, rest = divmod(len(names), 2)
+    # In node-a, node-b, ... each last letter is as far from the first as its name is.
+    is_lettered = len({(name[:-1], ord(name[-1]) - at) for at, name in enumerate(names)}) == 1
+    is_one_series = is_lettered or any(len(group) > half for group in groups)
+    if rest or half < _CLUSTER_MIN or half % 2 == 0 or is_one_series:
+        return ""
+    return f"{names}, as many as two clusters of {half},"
 
 
 def option(name: str, setting: str, kind: type[_Option], value: str) -> _Option:

@@ -81,8 +81,35 @@ def test_one_cluster_may_span_regions(kind: Any, recwarn: pytest.WarningsRecorde
     assert not recwarn
 
 
-def test_known_limit_clusters_whose_names_do_not_tell_are_one() -> None:
-    world = Simulation(World.of(*map(RaftNode, "abc"), *map(RaftNode, "xyz"))).run(2.0).world
+@pytest.mark.parametrize(
+    ("names", "told"),
+    [
+        ("a b c x y z", "two clusters of 3"),
+        ("a b c d e v w x y z", "two clusters of 5"),
+        ("kv-a kv-b kv-c lock-a lock-b lock-c", "two clusters of 3"),
+        ("ka kb kc ld le lf", "two clusters of 3"),
+        ("n1 n2 n3 ann bob eve", "two clusters of 3"),
+        ("n1.eu n2.eu n3.eu n1.us n2.us n3.us n4.us", r"'n3.eu'\] and \['n1.us'"),
+    ],
+)
+def test_two_clusters_are_warned_of_under_other_names(names: str, told: str) -> None:
+    with pytest.warns(UserWarning, match=told):
+        World.of(*map(PaxosNode, names.split()))
+
+
+@pytest.mark.parametrize(
+    "names",
+    ["a x", "a b c w x y z", "a b c d w x y z", "na nb nc nd ne nf", "n1 n2 n3 n4 n5 spare"],
+)
+def test_what_looks_like_one_cluster_is_not_warned_of(
+    names: str, recwarn: pytest.WarningsRecorder
+) -> None:
+    World.of(*map(PaxosNode, names.split()))
+    assert not recwarn
+
+
+def test_known_limit_clusters_that_are_named_in_one_series_are_one() -> None:
+    world = Simulation(World.of(*map(RaftNode, "abc"), *map(RaftNode, "def"))).run(2.0).world
     assert sum(each.is_leader for each in world.nodes(RaftNode)) == 1
 
 

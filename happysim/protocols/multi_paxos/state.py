@@ -14,8 +14,9 @@ from happysim.model.node import Node, durable, optional
 from happysim.model.quorums import Quorums
 from happysim.model.topology import Network
 from happysim.protocols.ballot import NO_BALLOT, Ballot
-from happysim.protocols.cluster import check_peers, check_timeouts, nearest_quorum, no_answer_in
-from happysim.protocols.machine import Journal, Machine, check_machine, check_same_cluster
+from happysim.protocols.cluster import nearest_quorum, no_answer_in
+from happysim.protocols.log_server import LogServer
+from happysim.protocols.machine import Journal, Machine, check_same_cluster
 from happysim.protocols.multi_paxos import phases
 from happysim.protocols.multi_paxos.elections import Role
 from happysim.protocols.multi_paxos.messages import (
@@ -23,14 +24,13 @@ from happysim.protocols.multi_paxos.messages import (
 )
 from happysim.protocols.multi_paxos.phases import Phase, quorums_of
 from happysim.protocols.requests import Forwarded
-from happysim.protocols.roll_call import CallsTheRoll, RollCall, check_roll_call
-from happysim.protocols.status import ServerStatus
+from happysim.protocols.roll_call import RollCall
 
 # After so many elections in vain the pause before the next one does not grow any more.
 DOUBLINGS_MAX = 6
 
 
-class MultiPaxosState(Node, CallsTheRoll):
+class MultiPaxosState(Node, LogServer):
     """The settings and the fields of a `MultiPaxosNode`."""
 
     happysim_fields_of = "MultiPaxosNode"
@@ -69,11 +69,7 @@ class MultiPaxosState(Node, CallsTheRoll):
     roll_call: RollCall | None = optional()
 
     def __post_init__(self, network: Network | None) -> None:
-        check_roll_call(self.name, self.roll_call)
-        check_peers(self.name, self.peers)
-        check_machine(self.name, self.machine)
-        beat = self.heartbeat_seconds
-        check_timeouts(self.name, beat, self.election_seconds, "election_seconds")
+        self._check_common_settings()
         if self.peers is not None:
             self.check_quorums((self.name, *self.peers))
         elif isinstance(self.phase_1, Quorums) and isinstance(self.phase_2, Quorums):
@@ -130,10 +126,6 @@ class MultiPaxosState(Node, CallsTheRoll):
     def on_the_roll(self, host: Host) -> Iterable[str]:
         """The rest of the cluster."""
         return self.others(host)
-
-    def status(self) -> ServerStatus:
-        """Who leads, and who is alive, as far as this server knows."""
-        return ServerStatus(self.leader, self.found_alive())
 
     def happysim_check_together(self, peers: Sequence[Node]) -> None:
         """Servers of one cluster keep one machine."""

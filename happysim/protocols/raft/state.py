@@ -15,12 +15,11 @@ from happysim.model.node import Node, durable, optional
 from happysim.model.script import Operation
 from happysim.model.topology import Network
 from happysim.protocols.cluster import (
-    check_peers,
-    check_timeouts,
     nearest_quorum,
     no_answer_in,
 )
-from happysim.protocols.machine import Journal, Machine, check_machine, check_same_cluster
+from happysim.protocols.log_server import LogServer
+from happysim.protocols.machine import Journal, Machine, check_same_cluster
 from happysim.protocols.raft.configuration import Configuration, is_quorum
 from happysim.protocols.raft.elections import Role
 from happysim.protocols.raft.log import Log
@@ -30,14 +29,13 @@ from happysim.protocols.raft.messages import (
 from happysim.protocols.raft.reads import PendingRead
 from happysim.protocols.raft.transfer import Transfer
 from happysim.protocols.requests import Forwarded
-from happysim.protocols.roll_call import CallsTheRoll, RollCall, check_roll_call
-from happysim.protocols.status import ServerStatus
+from happysim.protocols.roll_call import RollCall
 
 # In Python 3.11 it takes longer to look up a member of an enum than to compare it.
 _LEADER = Role.LEADER
 
 
-class RaftState(Node, CallsTheRoll):
+class RaftState(Node, LogServer):
     """The settings and the fields of a `RaftNode`.
 
     A server that `joins` belongs to none until it is added to one by ChangeMembership; those of the
@@ -139,11 +137,8 @@ class RaftState(Node, CallsTheRoll):
     roll_call: RollCall | None = optional()
 
     def __post_init__(self, network: Network | None) -> None:
-        check_roll_call(self.name, self.roll_call)
-        check_peers(self.name, self.peers)
-        check_machine(self.name, self.machine)
+        self._check_common_settings()
         beat = self.heartbeat_seconds
-        check_timeouts(self.name, beat, self.election_seconds, "election_seconds")
         if self.lease_reads and not (self.check_quorum and beat and 0 <= self.clock_drift < 1):
             raise ProtocolError(
                 f"{self.name}: lease_reads needs check_quorum and heartbeats, "
@@ -185,10 +180,6 @@ class RaftState(Node, CallsTheRoll):
     def on_the_roll(self, host: Host) -> Iterable[str]:
         """The rest of the cluster."""
         return sorted(self.configuration.members - {self.name})
-
-    def status(self) -> ServerStatus:
-        """Who leads, and who is alive, as far as this server knows."""
-        return ServerStatus(self.leader, self.found_alive())
 
     def happysim_check_together(self, peers: Sequence[Node]) -> None:
         """Servers of one cluster keep one machine. Whom one will join is not known yet."""
