@@ -1,0 +1,243 @@
+"""Raft, Paxos and elections: who leads again counts nothing of the first time. See `stories.py`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Any
+
+from happysim import (
+    ClientRequest,
+    Host,
+    LeaderElection,
+    MultiPaxosNode,
+    PaxosNode,
+    RaftNode,
+    RandomizedStrategy,
+    ReadRequest,
+    World,
+    always,
+    reachable,
+)
+from happysim.model.choice import Choice
+from happysim.protocols.paxos import Accepted, Promise, Propose
+from happysim.protocols.raft import (
+    AppendEntriesRefusal,
+    ChangeMembership,
+    Configuration,
+    PreVoteGranted,
+    TransferLeadership,
+)
+from properties import multi_paxos, paxos, raft
+from properties.stories import Story, cast, every_step, has_synced, ignores, keeps, story, tell
+from properties.turmoil import READ, Text, names_of
+
+
+def writers(**servers: str) -> dict[str, tuple[str, ClientRequest]]:
+    """Each client writes its name at its server."""
+    return {client: (server, ClientRequest(client)) for client, server in servers.items()}
+
+
+# -- Raft -----------------------------------------------------------------------------------------
+
+
+class GoesFarBack(RaftNode):
+    """After a refusal it begins with the first entry, so a follower is sent what it has."""
+
+    def take_refusal(self, host: Host, sender: str, refusal: AppendEntriesRefusal) -> None:
+        super().take_refusal(host, sender, replace(refusal, conflict_term=0, first_index=1))
+
+
+RAFT = {"machine": Text(), "check_quorum": False, "max_entries": 1, "trailing_entries": 0}
+
+
+@story
+def a_log_is_overwritten(kind: type[RaftNode] = GoesFarBack, snapshots: int | None = None) -> Story:
+    """n1 alone has a change of members and two commands. It stands in vain, and follows n3."""
+    servers = [kind(name, snapshot_entries=snapshots, **RAFT) for name in names_of(3)]
+    change = "n1", ChangeMembership(("n1", "n3"), ("n2",))
+    plot = """
+        fire n1 election; n1 n2 n3; ask a; n1 n2 n3
+        ask b; n1 > n2; n1 > n3; ask m; ask c; ask d; n3 > n1; lose
+        fire n2 election; n2 n3; deliver n2 -> n1 RequestVote; fire n1 election; n1 n3
+        lose; fire n3 election; n2 n3; n3 > n1; lose; deliver n1 -> n3 AppendEntriesRefusal; n1 n3
+    """
+    return tell(cast(*servers, m=change, **writers(a="n1", b="n1", c="n1", d="n1")), plot)
+
+
+@story
+def a_raft_server_leads_again(kind: type[RaftNode] = RaftNode) -> Story:
+    """n1 confirms a read, hands over, is elected at its second attempt, and is read twice."""
+    readers = dict.fromkeys("qrs", ("n1", ReadRequest(READ)))
+    servers = [kind(name, **RAFT) for name in names_of(3)]
+    plot = """
+        fire n1 election; n1 n2; ask q; n1 n2; ask t; n1 n2; lose
+        fire n1 election; n1 > n2; n2 > n1; n1 > n2; lose; fire n1 election; n1 n2
+        ask r; n1 > n2; ask s; n1 n2
+    """
+    return tell(cast(*servers, t=("n1", TransferLeadership("n2")), **readers), plot)
+
+
+@story
+def a_snapshot_is_late(kind: type[RaftNode] = RaftNode) -> Story:
+    """n3 makes no snapshots. It catches up without the first that it is sent, and by the next."""
+    settings = RAFT | {"pipeline": False, "pre_vote": False, "max_entries": 9}
+    servers = [
+        kind(name, snapshot_entries=None if name == "n3" else 2, **settings) for name in names_of(3)
+    ]
+    plot = """
+        fire n1 election; n1 n2; ask a; n1 > n3; n1 n2; fire n1 heartbeat; lose
+        ask b; n1 n2; fire n1 heartbeat; n1 > n3; ask c; n1 n2; lose; fire n1 heartbeat; n1 n3
+    """
+    return tell(cast(*servers, **writers(a="n1", b="n1", c="n1")), plot)
+
+
+def is_of_an_older_term(node: Any, message: Any) -> bool:
+    term = getattr(message, "term", node.current_term)
+    return bool(term - isinstance(message, PreVoteGranted) < node.current_term)
+
+
+def votes_once(choice: Choice, before: World, after: World) -> Iterator[str]:
+    old, new = before[choice.node], after[choice.node]
+    if old.current_term == new.current_term and old.voted_for not in (None, new.voted_for):
+        yield "a vote is taken back"
+
+
+def keeps_its_books(choice: Choice, before: World, after: World) -> Iterator[str]:
+    old, new = before[choice.node], after[choice.node]
+    if not (old.is_up and new.is_up):
+        return
+    if new.commit_index < old.commit_index:
+        yield "what was applied is undone"
+    if any(each.round <= old.round for each in new.reads if each not in old.reads):
+        yield "a read is to be confirmed by a question from before it"
+    for peer, index in new.match_index.items():
+        other = after[peer]
+        if other.current_term <= new.current_term and raft.differ(new.log, other.log, index):
+            yield f"{peer} is taken to have entry {index}"
+    first = Configuration(frozenset(names_of(3)))
+    changes = [each.command for each in new.log.entries if isinstance(each.command, Configuration)]
+    # No change is committed in these stories.
+    if new.configuration != [first, *changes][-1] or new.snapshot.configuration not in (
+        None,
+        first,
+    ):
+        yield f"the members are {new.configuration}, and {new.snapshot.configuration} in a snapshot"
+
+
+@always(a_log_is_overwritten)
+def no_step_misleads_raft(world: World) -> bool | str:
+    return every_step(
+        world,
+        ignores(is_of_an_older_term),
+        has_synced("current_term voted_for log snapshot"),
+        votes_once,
+        keeps_its_books,
+        keeps(raft.leader_completeness, raft.state_machine_safety),
+    )
+
+
+nor_with_snapshots = no_step_misleads_raft.over(a_log_is_overwritten, snapshots=3)
+nor_who_leads_again = no_step_misleads_raft.over(a_raft_server_leads_again)
+nor_with_a_late_snapshot = no_step_misleads_raft.over(a_snapshot_is_late)
+
+
+@reachable(a_log_is_overwritten)
+def the_first_leader_has_the_log_of_the_third(world: World) -> bool:
+    return bool(world["n1"].log.last_term == 3)
+
+
+@reachable(a_raft_server_leads_again)
+def both_reads_are_confirmed(world: World) -> bool:
+    return (world["n1"].current_term, world["n1"].rounds) == (4, {"n2": 2})
+
+
+@reachable(a_snapshot_is_late)
+def the_second_snapshot_is_installed(world: World) -> bool:
+    return bool(world["n3"].snapshot.index == 4)
+
+
+# -- Paxos ----------------------------------------------------------------------------------------
+
+
+@story
+def a_ballot_is_overtaken(kind: type[MultiPaxosNode] = MultiPaxosNode) -> Story:
+    """n2 alone accepts n1's command. n5 has two others chosen, and n1 proposes them again."""
+    plot = """
+        fire n1 election; n1 n2 n3; ask a; n1 > n2; lose
+        fire n5 election; n3 n4 n5; ask b; ask c; n3 n4 n5; lose; fire n5 heartbeat; n5 > n2
+        deliver n5 -> n1 Prepare; fire n1 election; n1 n3 n4; fire n1 heartbeat
+        deliver n1 -> n5 Prepare(ballot=Ballot(2
+        deliver n1 -> n5 Accept(slot=1, entry=Entry(ballot=Ballot(2; n2 n5
+    """
+    servers = [kind(name, Text()) for name in names_of(5)]
+    return tell(cast(*servers, **writers(a="n1", b="n5", c="n5")), plot)
+
+
+def is_of_a_lower_ballot(node: Any, message: Any) -> bool:
+    return bool(getattr(getattr(message, "entry", message), "ballot", node.ballot) < node.ballot)
+
+
+def gives_way(choice: Choice, before: World, after: World) -> Iterator[str]:
+    node = after[choice.node]
+    if any(entry and entry.ballot > node.ballot for entry in node.log):
+        yield f"{node.name} has an entry of a higher ballot, and stays with {node.ballot}"
+
+
+@always(a_ballot_is_overtaken)
+def no_step_misleads_multi_paxos(world: World) -> bool | str:
+    agreement = keeps(multi_paxos.state_machine_safety)
+    return every_step(world, ignores(is_of_a_lower_ballot), gives_way, agreement)
+
+
+@reachable(a_ballot_is_overtaken)
+def entries_of_two_ballots_are_learnt_at_once(world: World) -> bool:
+    return [each and each.ballot.name for each in world["n2"].log] == ["n1", "n5"]
+
+
+@story
+def two_propose_twice(kind: type[PaxosNode] = PaxosNode) -> Story:
+    """In round 1 n1 alone accepts its value, and that of n2 is chosen, which nobody learns."""
+    plot = """
+        ask a; n1 > n3; n3 > n1; lose; ask b; n2 > n3; n3 > n2; n2 > n3; lose
+        fire n1 retry; n1 > n3; n3 > n1; lose; fire n2 retry; n2 n3
+    """
+    return tell(cast(*map(kind, names_of(3)), a=("n1", Propose(1)), b=("n2", Propose(2))), plot)
+
+
+def answers_another_attempt(node: Any, message: Any) -> bool:
+    return isinstance(message, Promise | Accepted) and message.ballot != node.ballot
+
+
+@always(two_propose_twice)
+def no_step_misleads_paxos(world: World) -> bool | str:
+    synced = has_synced("promised accepted chosen")
+    return every_step(world, ignores(answers_another_attempt), synced, keeps(paxos.every_theorem))
+
+
+@reachable(two_propose_twice)
+def the_second_value_is_learnt(world: World) -> bool:
+    return bool(world["n3"].chosen == 2)
+
+
+# -- elections ------------------------------------------------------------------------------------
+
+
+@story
+def a_member_is_elected_again(kind: type[LeaderElection] = LeaderElection) -> Story:
+    plot = """
+        fire n1 leader; n1 n2 n3; fire n2 leader; n1 n2
+        fire n1 leader; n1 > n3; lose; fire n1 campaign; n1 n2 n3
+    """
+    return tell(cast(*(kind(name, RandomizedStrategy()) for name in names_of(3))), plot)
+
+
+@always(a_member_is_elected_again)
+def no_step_misleads_an_election(world: World) -> bool | str:
+    synced = has_synced("current_term voted_for")
+    return every_step(world, ignores(is_of_an_older_term), synced, votes_once)
+
+
+@reachable(a_member_is_elected_again)
+def the_fourth_term_is_led(world: World) -> bool:
+    return (world["n3"].current_term, world["n3"].current_leader) == (4, "n1")

@@ -1,0 +1,105 @@
+"""Failure detectors: an old sign of life is none. See `stories.py`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from happysim import (
+    CRDTStore,
+    MembershipProtocol,
+    PhiAccrualDetector,
+    RollCall,
+    World,
+    always,
+    reachable,
+)
+from happysim.model.choice import Choice, Kind
+from happysim.protocols.swim import Leave
+from properties.phi_accrual import Process, Watcher
+from properties.stories import Story, arriving, cast, every_step, has_synced, story, tell
+
+IN_VAIN = "fire m1 probe; fire m1 period"
+
+
+@story
+def a_member_is_suspected_twice(kind: type[MembershipProtocol] = MembershipProtocol) -> Story:
+    """m2 answers, is suspected, refutes that, is buried, comes back, leaves, and restarts."""
+    plot = f"""
+        fire m1 period; m1 m2; fire m1 period; {IN_VAIN}; m1 m2
+        fire m1 period; {IN_VAIN}; {IN_VAIN}; {IN_VAIN}; m1 m2
+        ask a; m2 > m1; crash m2; restart m2; fire m2 period; m2 > m1
+    """
+    members = [kind(name, suspicion_factor=1, gossip_factor=5) for name in ("m1", "m2")]
+    return tell(cast(*members, a=("m2", Leave())), plot)
+
+
+@story
+def a_watched_node_falls_silent(kind: type[MembershipProtocol] = MembershipProtocol) -> Story:
+    node = CRDTStore("m2")
+    plot = f"fire m1 period; m1 m2; fire m1 period; {IN_VAIN}; {IN_VAIN}; m1 m2"
+    return tell(cast(kind("m1", nodes=[node]), node), plot)
+
+
+def goes_by_what_is_new(choice: Choice, before: World, after: World) -> Iterator[str]:
+    old, new = before[choice.node], after[choice.node]
+    if not hasattr(new, "claims") or not (old.is_up and new.is_up):
+        return
+    if new.has_left:
+        if old.served:
+            yield "a request to leave is obeyed a second time"
+        return
+    if set(new.suspicions) != set(new.suspected_members):
+        yield f"time runs for {list(new.suspicions)}, and suspected are {new.suspected_members}"
+    for name, claim in new.claims.items():
+        if claim != old.claims[name] and name not in new.watched and new.gossip.get(name, 2) > 1:
+            yield f"news of {name} does not go round as often as it should"
+    if choice.kind is Kind.DELIVER:
+        age = old.sequence - getattr(arriving(choice, before), "sequence", old.sequence)
+        if age > 0 and old.probe != new.probe:
+            yield "a probe is answered by the answer to an earlier one"
+        if age > 1 and new.watched and old.claims != new.claims:
+            yield "a suspicion is cleared by an answer from before it"
+
+
+@always(a_member_is_suspected_twice)
+def no_step_misleads_a_member(world: World) -> bool | str:
+    return every_step(world, has_synced("incarnation served"), goes_by_what_is_new)
+
+
+nor_a_watcher = no_step_misleads_a_member.over(a_watched_node_falls_silent)
+
+
+@reachable(a_member_is_suspected_twice)
+def it_is_alive_in_its_fourth_incarnation(world: World) -> bool:
+    return world["m1"].claims["m2"].incarnation == 3 and "m2" in world["m1"].alive_members
+
+
+@story
+def a_roll_call_is_answered_late(roll: type[RollCall] = RollCall) -> Story:
+    """n2 answers the first round alone, and that arrives in the second."""
+    plot = "n1 > n2; fire n1 roll; n2 > n1; fire n1 roll; fire n1 roll; fire n1 roll"
+    return tell(cast(CRDTStore("n1", roll_call=roll(rounds=2)), CRDTStore("n2")), plot)
+
+
+@always(a_roll_call_is_answered_late)
+def an_answer_counts_from_its_own_round(world: World) -> bool:
+    return world["n1"].roll_call.number <= 3 or world["n1"].status().alive == ("n1",)
+
+
+@reachable(a_roll_call_is_answered_late)
+def it_counts_for_two_rounds_more(world: World) -> bool:
+    return world["n1"].roll_call.number == 3 and world["n1"].status().alive == ("n1", "n2")
+
+
+@story
+def heartbeats_are_quicker_than_expected(window: int = 3) -> Story:
+    """One a second, where one in ten was expected; then none for three seconds."""
+    watcher = Watcher("watcher", detector=PhiAccrualDetector(first_interval=10, window=window))
+    plot = "act process; process > watcher; lose;" * 4 + "act watcher;" * 3
+    return tell(cast(Process("process", 4), watcher), plot)
+
+
+@always(heartbeats_are_quicker_than_expected)
+def only_the_newest_intervals_count(world: World) -> bool:
+    watcher = world["watcher"]
+    return bool(watcher.detector.is_available(watcher.now) == (watcher.now - watcher.newest < 2))
