@@ -10,8 +10,9 @@ from pathlib import Path
 import pytest
 
 from benchmarks import mutation
-from benchmarks.evidence.bench import Bench, Noticed
-from benchmarks.evidence.checks import Check, Measure, measure
+from benchmarks.evidence.bench import Bench, Candidate, alone
+from benchmarks.evidence.mistakes import Mistake, mistakes
+from benchmarks.evidence.state import State, Trial, digest, marks_of
 from benchmarks.evidence.trial import functions_of, load, swap
 from happysim.front.mutation.apart import TIME_RAN_OUT, Job, apart
 from happysim.front.mutation.mutants import Mutant, mutants, sample
@@ -195,8 +196,14 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 PATHS = ("properties/counter.py", "test_counter.py")
 
 
-def measured(project: Path, most: float = 9.0) -> list[Measure]:
-    return mutation.alone(measure, PATHS, project, project, most, 1)
+FILE = "mutated_counter.py"
+TWICE = mutants(PROTOCOL)[-1]
+
+
+def tried(project: Path, *wanted: Mutant) -> dict[str, Trial]:
+    state = State(project / "state")
+    Bench(project, project, PATHS, state, 1).run([Candidate(FILE, each, 60.0) for each in wanted])
+    return state.trials[FILE]
 
 
 # To begin at 1 is a way to stay within three and to get there.
@@ -205,46 +212,35 @@ SURVIVORS = {"Counter: 0 -> -1 (no. 2)", "Counter: 0 -> 1 (no. 2)", "Counter: 0 
 
 @pytest.mark.slow
 def test_a_trial_tells_what_caught_a_mutant_and_which_survive(project: Path) -> None:
-    bench = Bench("mutated_counter.py", PROTOCOL, measured(project), project, 8.0, 1)
-    found = mutants(PROTOCOL)
-    inside = [each for each in found if not each.on_import]
-    at_the_top = [each for each in found if each.on_import]
-    in_place = {each.name: by for each, by in mutation.alone(bench.caught_in_place, inside, PATHS)}
-    assert [*in_place] == [each.name for each in inside]
-    assert "it_stays_within_three: Broken" in in_place["Counter.add: 1 -> 2"]
-    assert in_place["twice: a + a -> a - a"] == "test_counter.py::test_twice: a test fails"
-    anew = {
-        each.name: by for each, by in mutation.alone(tried_anew, bench, [*at_the_top, *inside[-1:]])
-    }
-    assert {name for name, by in anew.items() if not by} == SURVIVORS
-    assert "it_gets_there: Broken" in anew["Counter: 3 -> 2"]
-    assert anew["twice: a + a -> a - a"] == in_place["twice: a + a -> a - a"]
-
-
-def tried_anew(bench: Bench, wanted: list[Mutant]) -> list[Noticed]:
-    return list(bench.tried_anew(wanted))
+    endless = Mistake(
+        "", "return a + a", "while True: pass", 0, 0, TWICE.lines, False, title="loop"
+    )
+    trials = tried(project, *mutants(PROTOCOL), endless)
+    assert {name for name, trial in trials.items() if not trial.by} == SURVIVORS
+    assert "it_stays_within_three: Broken" in trials["Counter.add: 1 -> 2"].how
+    assert "it_gets_there: Broken" in trials["Counter: 3 -> 2"].how
+    assert trials[endless.name].how == TIME_RAN_OUT
 
 
 @pytest.mark.slow
-def test_what_is_caught_with_nothing_changed_is_no_trial(project: Path) -> None:
-    measures = measured(project)
-    (project / "test_counter.py").write_text(TESTS.replace("6", "7"))
-    bench = Bench("mutated_counter.py", PROTOCOL, measures, project, 8.0, 1)
-    some = mutants(PROTOCOL)[:1]
-    for way, *arguments in ((bench.caught_in_place, some, PATHS), (tried_anew, bench, some)):
-        with pytest.raises(RuntimeError, match="is caught with nothing changed: test_counter"):
-            mutation.alone(way, *arguments)
+def test_what_an_earlier_run_found_is_no_verdict(project: Path) -> None:
+    assert tried(project, TWICE)[TWICE.name].by
+    (project / "test_counter.py").write_text(TESTS.replace("== 6", "in (0, 6)"))
+    assert not tried(project, TWICE)[TWICE.name].by
+    (project / "test_counter.py").write_text(TESTS.replace("6", "77"))
+    with pytest.raises(RuntimeError, match="with nothing changed, test_counter"):
+        tried(project, TWICE)
 
 
 def test_a_change_that_cannot_be_put_in_place_is_refused(project: Path) -> None:
-    mutation.alone(changes_are_refused, project)
+    alone(changes_are_refused, project)
 
 
 def changes_are_refused(project: Path) -> None:
     file = str(project / "mutated_counter.py")
     load("mutated_counter", PROTOCOL, file)
     gc.freeze()  # as the collection of tests does
-    functions = functions_of(file)
+    functions = functions_of([file])[file]
     assert swap(functions, PROTOCOL, PROTOCOL.replace("a + a", "a - a"), file)
     # At the level of the module; and a function that is another one altogether.
     assert not swap(functions, PROTOCOL, PROTOCOL.replace("count: int = 0", "count: int = 1"), file)
@@ -261,81 +257,61 @@ def test_a_trial_that_takes_too_long_ends() -> None:
     assert ended.fault == TIME_RAN_OUT
 
 
-def test_a_check_is_measured_with_the_lines_that_it_runs(project: Path) -> None:
-    test, scenario = measured(project)
-    assert scenario.fault is None
-    assert {9, 11} <= {*scenario.lines["mutated_counter.py"]}
-    assert (test.check, test.fault) == (Check("test_counter.py", "test_twice"), None)
-    assert test.lines["mutated_counter.py"] == [15]
+def test_a_mutant_is_caught_by_the_check_that_runs_its_line(project: Path) -> None:
+    check = tried(project, TWICE)[TWICE.name].by
+    assert check == "test_counter.py::test_twice"
+    measure = State(project / "state").measures[check]
+    assert measure.marks[FILE] == [marks_of(project / FILE)[TWICE.line]]
 
 
-def row_of(file: str, report: str) -> list[str]:
-    (row,) = (line.split() for line in report.splitlines() if line.startswith(f"{file} "))
-    return row[1:]
+# -- the command -----------------------------------------------------------------------------------
+
+BALLOT = "happysim/protocols/ballot.py"
 
 
-def test_a_survivor_is_reported_until_it_is_known_to_be_harmless(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize(("is_explained", "row"), [(False, "2 1 0 1"), (True, "2 1 1 0")])
+def test_a_survivor_is_reported_until_it_has_a_reason(
+    tmp_path: Path, is_explained: bool, row: str
 ) -> None:
-    file = "happysim/protocols/ballot.py"
-    source = mutation.digest(file)
-    source_text = (ROOT / file).read_text()
-    first, second = mutants(source_text)
-    state = mutation.State(tmp_path / "state")
-    state.add(mutation.Trial(file, first.name, first.line, "", source, "checks"))
-    state.add(
-        mutation.Trial(file, second.name, second.line, "properties/x.py: y", source, "checks")
-    )
-    options = mutation.parser().parse_args(["--state", str(tmp_path / "state")])
-    monkeypatch.setattr(mutation, "protocol_files", lambda: [file])
-    monkeypatch.setattr(mutation, "REASONS", tmp_path / "survivors.toml")
-
-    told = mutation.report(mutation.State(tmp_path / "state"), options)
-    assert row_of("ballot.py", told) == ["2", "2", "0", "1", "0"]
-    assert f"{first.name}\n  {mutation.NOT_EXPLAINED}" in told
-
-    mutation.REASONS.write_text(f'["{file}"]\n"{first.name}" = "Equivalent: nobody looks."\n')
-    told = mutation.report(state, options)
-    assert row_of("ballot.py", told) == ["2", "2", "0", "1", "1"]
-    assert first.name not in told
+    lived, died = mutants((ROOT / BALLOT).read_text())
+    for mutant, by in ((lived, ""), (died, "properties/x.py::y()")):
+        State(tmp_path).add_trial(Trial(BALLOT, mutant.name, mutant.line, by, "", "", ""))
+    candidates = [Candidate(BALLOT, lived, 1, is_explained), Candidate(BALLOT, died, 1)]
+    table, wanting = mutation.report(candidates, State(tmp_path))
+    assert table.split()[-5:] == ["together", *row.split()]
+    assert [lived.name in each for each in wanting] == [True] * (not is_explained)
 
 
-def test_every_reason_is_about_a_mutant_that_there_is() -> None:
+def test_every_reason_is_about_a_mutant_that_there_is_and_admits_no_harm() -> None:
     for file, explained in mutation.reasons().items():
         there = {each.name for each in mutants((ROOT / file).read_text())}
         assert not explained.keys() - there, f"{file}: take these out of benchmarks/survivors.toml"
+        for why in explained.values():
+            assert why.startswith(("Equivalent: ", "Harmless: ")), "write a property for it"
 
 
-def test_a_survivor_is_tried_again_only_when_its_checks_change(tmp_path: Path) -> None:
-    state = mutation.State(tmp_path)
-    state.add(mutation.Trial("f.py", "lived", 1, "", "source", "checks"))
-    state.add(mutation.Trial("f.py", "died", 1, "properties/x.py: y", "source", "checks"))
-    state = mutation.State(tmp_path)
-
-    def known(mutant: str, source: str, checks: str, why: str = "", again: bool = False) -> bool:
-        return state.known("f.py", mutant, source, checks, why, again)
-
-    assert known("lived", "source", "checks")
-    assert not known("lived", "source", "checks", again=True)
-    assert not known("lived", "source", "other checks", "Missing: somebody has to look.")
-    assert known("lived", "source", "other checks", "Harmless: so it is.", again=True)
-    assert known("died", "source", "other checks", again=True)
-    assert not known("died", "other source", "checks")
+def test_every_mistake_can_be_made() -> None:
+    for file, listed in mistakes(mutation.MISTAKES, ROOT).items():
+        source = (ROOT / file).read_text()
+        for mistake in listed:
+            assert compile(mistake.source(source), file, "exec")
 
 
-def test_a_check_that_takes_longer_than_a_trial_may_is_not_used(project: Path) -> None:
-    slow = PROPERTIES.replace("-> bool:\n", "-> bool:\n    while True: pass\n", 1)
-    (project / "properties" / "counter.py").write_text(slow)
-    assert [each.fault for each in measured(project, 0.1)] == [None, "takes more than 0.1 s"]
+@pytest.mark.parametrize("text", ["a * a", "count"])
+def test_a_mistake_names_a_text_that_is_there_once(project: Path, text: str) -> None:
+    (project / "listed.toml").write_text(f'["{FILE}"]\nwrong = ["{text}", "0"]')
+    with pytest.raises(ValueError, match="give a text that it has once"):
+        mistakes(project / "listed.toml", project)
 
 
-def test_a_report_says_which_trials_are_of_an_older_text(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    file = "happysim/protocols/ballot.py"
-    state = mutation.State(tmp_path)
-    for mutant in mutants((ROOT / file).read_text()):
-        state.add(mutation.Trial(file, mutant.name, 1, "tests/x.py: a test fails", "old", ""))
-    monkeypatch.setattr(mutation, "protocol_files", lambda: [file])
-    told = mutation.report(state, mutation.parser().parse_args([]))
-    assert row_of("ballot.py", told) == ["2", "2", "2", "0", "0"]
+def test_a_survivor_is_tried_again_only_when_its_checks_change() -> None:
+    def is_known(by: str, source: str, checks: str, survivors: bool = False) -> bool:
+        last = Trial(BALLOT, TWICE.name, 1, by, "", source, checks)
+        return mutation.is_known(Candidate(BALLOT, TWICE, 1), last, "checks", survivors)
+
+    same = digest(ROOT / BALLOT)
+    assert is_known("", same, "checks")
+    assert not is_known("", same, "checks", survivors=True)
+    assert not is_known("", same, "other checks")
+    assert is_known("a check", same, "other checks", survivors=True)
+    assert not is_known("a check", "another source", "checks")

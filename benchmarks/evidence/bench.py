@@ -1,115 +1,224 @@
-"""Where the mutants of a file are tried: first in place, then what is left with imports anew."""
+"""Where mutants are tried, each in a forked process, by the checks most likely to notice it.
+
+What earlier runs measured and caught only says which checks come first. A mutant counts as caught
+where, in this run, a check fails with it and passes without it.
+"""
 
 from __future__ import annotations
 
 import gc
+import importlib
+import sys
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
+from typing import Any
 
-from benchmarks.evidence.checks import Check, Collected, Measure, collected
-from benchmarks.evidence.trial import attempt, first_notice, functions_of, swap
-from happysim.front.mutation.apart import Ended, Job, apart
+from benchmarks.evidence.checks import Checks, Outcome, with_checks
+from benchmarks.evidence.state import Measure, State, Trial, digest, marks_of
+from benchmarks.evidence.trial import codes_of, functions_of, load, swap
+from happysim.content.branches import tracing
+from happysim.front.mutation.apart import TIME_RAN_OUT, Job, apart
 from happysim.front.mutation.mutants import Mutant
 
-# A mutant, and what has caught it, or an empty text.
-Noticed = tuple[Mutant, str]
-# To collect and import everything with a change, on top of the time for its checks.
-_IMPORT_SECONDS = 5.0
+# All times are processor seconds. A check is traced for so long, and then taken to be so long.
+_TRACED_SECONDS, _LONG_SECONDS = 0.4, 2.0
+_CHECK_SECONDS_MAX = 120.0
+_RUN_SECONDS_MAX = 86_400.0
+# A check has noticed a mutant with which it takes that many times as long, and a second.
+_SLOWDOWN_MAX = 5
+_IMPORT = "the import"
 
 
 @dataclass(frozen=True)
-class Bench:
-    """Where the mutants of a file are tried, for so many `seconds` of processor time each.
-
-    Half of them are for the checks: with a change they may take longer.
-    """
+class Candidate:
+    """A mutant of a file, and for how long it is tried; `is_explained` where it is to survive."""
 
     file: str
-    source: str
-    measures: Sequence[Measure]
-    root: Path
+    mutant: Mutant
     seconds: float
-    processes: int
+    is_explained: bool = False
 
-    def checks(self, lines: range | None, seconds: float) -> list[Check]:
-        """What is run, for that many seconds, where these lines are changed."""
-        return affordable(self.file, lines, self.measures, seconds)
 
-    def caught_in_place(self, wanted: Sequence[Mutant], paths: Sequence[str]) -> list[Noticed]:
-        """Those that are noticed, with everything collected once and changed in each process."""
-        return collected(paths, self.root, lambda found: list(self._in_place(found, wanted)))
+class Bench:
+    """Tries mutants of files `below` a folder, by the checks in `paths`, and tells `state`."""
 
-    def _in_place(self, found: Collected, wanted: Sequence[Mutant]) -> Iterator[Noticed]:
-        file = str(self.root / self.file)
-        functions = functions_of(file)
-        gc.freeze()  # a collection in a child would copy all there is
+    checks: Checks
 
-        def attempt_in_place(changed: str | None, checks: Sequence[Check]) -> str | None:
-            done = changed is None or swap(functions, self.source, changed, file)
-            return first_notice(found, checks) if done else None
+    def __init__(
+        self, root: Path, below: Path, paths: Sequence[str], state: State, processes: int
+    ) -> None:
+        self.root, self.below, self.paths = root, below, paths
+        self.state, self.processes = state, processes
+        self.digest = digest(*(root / path for path in paths))
+        self.names: list[str] = []
+        self.passed: dict[str, float] = {}
 
-        def job(mutant: Mutant | None) -> Job:
-            arguments = (
-                (mutant.source(self.source), self.checks(mutant.lines, self.seconds / 2))
-                if mutant
-                else (None, self.control())
-            )
-            return Job(mutant, attempt_in_place, arguments, self.seconds)
+    def run(self, candidates: Sequence[Candidate]) -> None:
+        """Raises `RuntimeError` where a check fails with nothing changed."""
+        alone(with_checks, self.root, partial(self._run, candidates))
+        self.state.read()
 
-        for mutant, by in self._outcomes(job, wanted):
-            if by:
-                yield mutant, by
+    def _run(self, candidates: Sequence[Candidate], checks: Checks) -> None:
+        self.checks = checks
+        _import_engine()
+        self.names, left = alone(self._in_place, candidates)
+        self.state.read()
+        self._try(left, self._load)
 
-    def tried_anew(self, wanted: Sequence[Mutant]) -> Iterator[Noticed]:
-        """Each mutant with what caught it, or an empty text; all is imported with the change."""
-        module = ".".join(Path(self.file).with_suffix("").parts)
+    def _in_place(self, candidates: Sequence[Candidate]) -> tuple[list[str], list[Candidate]]:
+        """Collect all, and try changes within functions. Returns all checks, and what is left."""
+        self.names = [name for path in self.paths for name in self.checks.of(path)]
+        self._measure([name for name in self.names if name not in self.state.measures])
+        functions = functions_of({str(self.root / each.file) for each in candidates})
+        for file in functions:
+            codes_of(Path(file).read_text(), file)  # once, for all children
 
-        def job(mutant: Mutant | None) -> Job:
-            checks, changed = self.control(), self.source
-            if mutant:
-                lines = None if mutant.on_import else mutant.lines
-                checks = self.checks(lines, self.seconds / 2)
-                changed = mutant.source(self.source)
-            arguments = (module, changed, str(self.root / self.file), checks, self.root)
-            return Job(mutant, attempt, arguments, self.seconds + _IMPORT_SECONDS)
+        def change(file: Path, changed: str) -> bool:
+            return swap(functions[str(file)], file.read_text(), changed, str(file))
 
-        yield from self._outcomes(job, wanted)
+        inside = [each for each in candidates if not each.mutant.on_import]
+        left = self._try(inside, change)
+        return self.names, [*left, *(each for each in candidates if each.mutant.on_import)]
 
-    def control(self) -> list[Check]:
-        """What is run with nothing changed: were that caught, being caught would mean nothing."""
-        return self.checks(None, self.seconds / 10)
+    def _load(self, file: Path, changed: str) -> bool:
+        load(".".join(file.relative_to(self.root).with_suffix("").parts), changed, str(file))
+        return True
 
-    def _outcomes(
-        self, job: Callable[[Mutant | None], Job], wanted: Sequence[Mutant]
-    ) -> Iterator[Noticed]:
-        jobs = map(job, [None, *wanted] if wanted else [])
+    # -- what checks take --------------------------------------------------------------------------
+
+    def _measure(self, names: Sequence[str]) -> None:
+        if names:
+            print(f"measuring {len(names):,} checks", flush=True)
+        for file in self.below.rglob("*.py"):
+            marks_of(file)  # once, for all children
+        gc.freeze()  # A collection in a child would copy all there is.
+        jobs = (Job(name, self._measured, (name,), _CHECK_SECONDS_MAX) for name in names)
         for ended in apart(jobs, self.processes):
-            by = caught(ended)
-            if ended.job.key is not None:
-                yield ended.job.key, by
-            elif by:
-                raise RuntimeError(f"{self.file} is caught with nothing changed: {by}")
+            if ended.fault is not None:
+                raise RuntimeError(f"{ended.job.key} cannot be measured: {ended.fault}")
+            self.state.add_measure(ended.result)
+
+    def _measured(self, check: str) -> Measure:
+        with tracing(lambda file: file.startswith(str(self.below))) as lines:
+            outcome = self.checks.run(check, _TRACED_SECONDS)
+        marks = {
+            Path(file).relative_to(self.root).as_posix(): [marks_of(Path(file))[n] for n in at]
+            for file, at in lines.items()
+        }
+        seconds = _LONG_SECONDS if outcome.is_cut else outcome.seconds
+        return Measure(check, seconds, outcome.is_cut, marks)
+
+    def _control(self, check: str) -> float:
+        """How long a check takes with nothing changed. Were it to fail, it would show nothing."""
+        if check not in self.passed:
+            job = Job(check, self.checks.run, (check, _CHECK_SECONDS_MAX), 2 * _CHECK_SECONDS_MAX)
+            (ended,) = apart(iter([job]), 1)
+            outcome: Outcome = ended.result
+            if why := ended.fault or outcome.wrong or outcome.is_cut * TIME_RAN_OUT:
+                raise RuntimeError(f"with nothing changed, {check}: {why}")
+            self.passed[check] = outcome.seconds
+            self.state.add_measure(replace(self.state.measures[check], seconds=outcome.seconds))
+        return self.passed[check]
+
+    # -- trials ------------------------------------------------------------------------------------
+
+    def _ranked(self, candidate: Candidate) -> list[Measure]:
+        """What caught it last; then what is cheap, and has caught changes near it."""
+        file, mutant = candidate.file, candidate.mutant
+        last = self.state.trial(file, mutant.name)
+        marks = {marks_of(self.root / file)[line] for line in mutant.lines}
+        folder = file.rpartition("/")[0]
+        merit: Counter[str] = Counter()
+        for trial in self.state.trials.get(file, {}).values():
+            merit[trial.by] += 20 / (1 + abs(trial.line - mutant.line))
+        ranks: dict[str, tuple[int, float]] = {}
+        for name in self.names:
+            measure = self.state.measures[name]
+            cost = measure.seconds / (1 + merit[name])
+            if last is not None and last.by == name:
+                ranks[name] = 0, cost
+            elif not marks.isdisjoint(measure.marks.get(file, ())):
+                ranks[name] = 1, cost
+            elif file in measure.marks:
+                # It may get there all the same: after its cut, or since it was measured.
+                ranks[name] = 1 if mutant.on_import else 2 if measure.is_cut else 3, cost
+            elif mutant.on_import and any(each.startswith(folder) for each in measure.marks):
+                ranks[name] = 1, 3 * cost
+        return [self.state.measures[name] for name in sorted(ranks, key=ranks.__getitem__)]
+
+    def _attempt(
+        self, candidate: Candidate, change: Callable[[Path, str], bool]
+    ) -> tuple[str, Outcome] | None:
+        """The check that notices, or an empty text. None where the change cannot be made so."""
+        file, left = self.root / candidate.file, candidate.seconds
+        changed = candidate.mutant.source(file.read_text())
+        try:
+            if not change(file, changed):
+                return None
+        except ImportError as error:
+            return _IMPORT, Outcome(0, str(error))
+        last = self.state.trial(candidate.file, candidate.mutant.name)
+        for measure in self._ranked(candidate):
+            is_last = last is not None and last.by == measure.check
+            if left <= 0:
+                break
+            is_limited = measure.is_cut and not is_last
+            limit = left if is_limited else 1 + 2 * _SLOWDOWN_MAX * measure.seconds
+            outcome = self.checks.run(measure.check, limit)
+            if outcome.is_cut and is_limited:
+                break
+            if outcome.wrong or outcome.is_cut:
+                return measure.check, outcome
+            left -= outcome.seconds
+        return "", Outcome(0)
+
+    def _try(
+        self, candidates: Sequence[Candidate], change: Callable[[Path, str], bool]
+    ) -> list[Candidate]:
+        """Returns those that `change` cannot make."""
+        left, again = [], []
+        gc.freeze()
+        jobs: Iterator[Job] = (
+            Job(each, self._attempt, (each, change), each.seconds + _CHECK_SECONDS_MAX)
+            for each in candidates
+        )
+        for ended in apart(jobs, self.processes):
+            candidate = ended.job.key
+            if ended.fault is not None:
+                self._tell(candidate, "", f"the trial has no result: {ended.fault}")
+            elif ended.result is None:
+                left.append(candidate)
+            else:
+                check, outcome = ended.result
+                usual = self._control(check) if check in self.state.measures else 0.0
+                if outcome.is_cut and outcome.seconds < _SLOWDOWN_MAX * usual:
+                    again.append(candidate)  # The check is longer than was thought.
+                else:
+                    self._tell(candidate, check, TIME_RAN_OUT if outcome.is_cut else outcome.wrong)
+        return left + (self._try(again, change) if again else [])
+
+    def _tell(self, candidate: Candidate, by: str, how: str) -> None:
+        file, mutant = candidate.file, candidate.mutant
+        source = digest(self.root / file)
+        self.state.add_trial(Trial(file, mutant.name, mutant.line, by, how, source, self.digest))
+        told = by or ("survived, as it may" if candidate.is_explained else "SURVIVED")
+        print(f"{file}:{mutant.line}: {mutant.name}: {told}{how and ': '}{how}", flush=True)
 
 
-def affordable(
-    file: str, lines: range | None, measures: Sequence[Measure], seconds: float
-) -> list[Check]:
-    """The checks that reach these lines of a file, cheapest first, as far as there is time.
-
-    Those named after the file come before the others. None are the lines that run on import: every
-    check is taken to reach them.
-    """
-    found, stem = [], Path(file).stem
-    for each in sorted(measures, key=lambda each: (stem not in each.check.path, each.seconds)):
-        reached = each.lines.get(file, [])
-        reaches = lines is None or not set(lines).isdisjoint(reached)
-        if each.fault is None and reaches and each.seconds <= seconds:
-            found.append(each.check)
-            seconds -= each.seconds
-    return found
+def _import_engine() -> None:
+    """What the engine imports at its first use, it would import in each trial."""
+    package = Path(sys.modules["happysim"].__path__[0])
+    for layer in ("content", "model", "step", "worlds", "spec", "search", "sim", "kernel", "trace"):
+        for file in sorted((package / layer).glob("[a-z]*.py")):
+            importlib.import_module(f"happysim.{layer}.{file.stem}")
 
 
-def caught(ended: Ended) -> str:
-    """What caught a mutant; empty where it survived."""
-    return ended.fault or ended.result or ""
+def alone(work: Callable[..., Any], *arguments: Any) -> Any:
+    """What some work returns, done in a process of its own: this one imports nothing for it."""
+    (ended,) = apart(iter([Job(None, work, arguments, _RUN_SECONDS_MAX, quiet=False)]), 1)
+    if ended.fault is not None:
+        raise RuntimeError(ended.fault)
+    return ended.result

@@ -1,6 +1,7 @@
-"""Checks: a test, or a scenario with the properties over it. What each takes, and which lines run.
+"""Checks: a test, or a scenario with the properties over it.
 
-Files of tests and properties are collected once, by pytest; processes forked from there run some.
+pytest collects a file when one of its checks is first asked for. So a process that is forked before
+that can import it with a change, and one that is forked afterwards has nothing to import.
 """
 
 from __future__ import annotations
@@ -8,191 +9,162 @@ from __future__ import annotations
 import contextlib
 import signal
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
+import hypothesis
 import pytest
 
-from happysim.content.branches import tracing
-from happysim.front.mutation.apart import Job, apart
 from happysim.front.mutation.trial import judged
 from happysim.front.property_items import PropertyItem
 from happysim.search.check import explore, group_by_scenario
+from happysim.sim.policy import Simulated
+from happysim.spec.property import Property, Sort
 
-TOO_DEAR = "takes more than"
 _MEMORY_MIB = 1500.0
-T = TypeVar("T")
+# Returns what is wrong, or an empty text.
+_Run = Callable[[], str]
 
 
 @dataclass(frozen=True)
-class Check:
-    """A test of a file, or a scenario of a file of properties; equal titles are numbered."""
+class Outcome:
+    """Of one run of a check: its processor time, what was `wrong`, or that it was cut short."""
 
-    path: str
-    title: str
-    number: int = 1
-
-    def __str__(self) -> str:
-        again = f" (no. {self.number})" if self.number > 1 else ""
-        return f"{self.path}::{self.title}{again}"
-
-
-@dataclass(frozen=True)
-class Measure:
-    """What a check takes, where nothing is changed: seconds, and the lines that it runs by file."""
-
-    check: Check
     seconds: float
-    fault: str | None
-    lines: dict[str, list[int]]
+    wrong: str = ""
+    is_cut: bool = False
 
 
-class Collected:
-    """The checks of some files, imported and ready to run."""
+def path_of(check: str) -> str:
+    """The file of a check, which is named `path::title`."""
+    return check.partition("::")[0]
+
+
+class Checks:
+    """The checks of a project."""
 
     def __init__(self, session: pytest.Session) -> None:
-        root = session.config.rootpath
-        self.wrong: list[str] = []
-        self.runs: dict[Check, Callable[[], str | None]] = {}
-        properties: dict[str, list[PropertyItem]] = {}
-        for item in session.items:
-            path = item.path.relative_to(root).as_posix()
-            if isinstance(item, PropertyItem):
-                properties.setdefault(path, []).append(item)
-            else:
-                title = item.nodeid.partition("::")[2]
-                self._add(path, title, lambda item=item: self._test(item))
-        for path, items in properties.items():
-            for scenario, stated in group_by_scenario([each.prop for each in items]):
-                run = lambda scenario=scenario, stated=stated: _judged(scenario, stated)  # noqa: E731
-                self._add(path, str(scenario), run)
+        self.session, self.root = session, session.config.rootpath
+        self._runs: dict[str, dict[str, _Run]] = {}
 
-    def _add(self, path: str, title: str, run: Callable[[], str | None]) -> None:
-        number = sum((each.path, each.title) == (path, title) for each in self.runs) + 1
-        self.runs[Check(path, title, number)] = run
+    def of(self, path: str) -> dict[str, _Run]:
+        """Those of a file, by name. Raises `RuntimeError` where it cannot be imported."""
+        if path not in self._runs:
+            failures = self.session.testsfailed
+            items = self.session.perform_collect([str(self.root / path)])
+            if self.session.testsfailed > failures:
+                raise RuntimeError(f"{path} is not collected; `pytest {path}` says why")
+            titles: Counter[str] = Counter()
+            self._runs[path] = {}
+            for title, run in self._titled(items):
+                titles[title] += 1
+                again = f" (no. {titles[title]})" if titles[title] > 1 else ""
+                self._runs[path][f"{path}::{title}{again}"] = run
+        return self._runs[path]
 
-    def _test(self, item: pytest.Item) -> str | None:
-        self.wrong.clear()
+    def _titled(self, items: Sequence[Any]) -> Iterator[tuple[str, _Run]]:
+        for item in items:
+            if not isinstance(item, PropertyItem):
+                yield item.nodeid.partition("::")[2], partial(self._test, item)
+        stated = [each.prop for each in items if isinstance(each, PropertyItem)]
+        for scenario, properties in group_by_scenario(stated):
+            yield str(scenario), partial(_search, scenario, properties)
+
+    def _test(self, item: pytest.Item) -> str:
+        failures = self.session.testsfailed
+        item.repr_failure = lambda *_: "fails"  # A traceback takes longer than most tests.
         item.ihook.pytest_runtest_protocol(item=item, nextitem=None)
-        return self.wrong[0] if self.wrong else None
+        return "fails" if self.session.testsfailed > failures else ""
 
-    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        """Note a failure, of the test or of what it stands on."""
-        if report.failed:
-            self.wrong.append("a test fails")
-
-    def run(self, check: Check) -> str | None:
-        """None where all is as it should be, else what is wrong."""
-        if check not in self.runs:
-            return "is not collected"
+    def run(self, check: str, seconds: float) -> Outcome:
+        """Run one, for so much processor time at most. After a cut, run none in this process."""
+        began, wrong, cut = time.process_time(), "", []
         try:
-            return self.runs[check]()
-        except Exception as error:
-            return f"{type(error).__name__}: {error}".partition("\n")[0]
+            # A change of a default may change the title too. Nothing has noticed it by that.
+            run = self.of(path_of(check)).get(check, str)
+            began = time.process_time()
+            with _interrupted_after(seconds) as cut:
+                wrong = run()
+        except (Exception, _Interrupt) as error:
+            wrong = f"{type(error).__name__}: {error}".partition("\n")[0]
+        return Outcome(time.process_time() - began, "" if cut else wrong, bool(cut))
 
 
-def _judged(scenario: Any, properties: Sequence[Any]) -> str | None:
-    report = explore(scenario, *properties, memory_mib=_MEMORY_MIB)
-    return judged(properties, report)[1] or None
-
-
-def collected(paths: Sequence[str], root: Path, work: Callable[[Collected], T]) -> T:
-    """What `work` returns, called with the checks of these files.
-
-    Raises `RuntimeError` where they cannot be collected: what is imported is wrong.
-    """
-    plugin = _Loop(work)
-    # Not what depends on the session as a whole, and nothing that writes files.
-    options = [
-        "-qq",
-        "-s",
-        "--assert=plain",
-        "-pno:cacheprovider",
-        "-mnot slow",
-        f"--rootdir={root}",
-    ]
-    code = pytest.main([*options, *(str(root / path) for path in paths)], plugins=[plugin])
-    if not plugin.result:
-        raise RuntimeError(f"not collected: pytest ends with {code!r}")
-    status = plugin.result[0]
-    if isinstance(status, Exception):
-        raise status
-    return status
-
-
-class _Loop:
-    """Runs something else where pytest would run its tests."""
-
-    def __init__(self, work: Callable[[Collected], Any]) -> None:
-        self.work = work
-        self.result: list[Any] = []
-
-    def pytest_runtestloop(self, session: pytest.Session) -> bool:
-        """Called once all is collected."""
-        if session.testsfailed:
-            return True
-        checks = Collected(session)
-        session.config.pluginmanager.register(checks)
-        try:
-            self.result.append(self.work(checks))
-        except Exception as error:
-            self.result.append(error)
-        return True
-
-
-# -- what a check takes ----------------------------------------------------------------------------
-
-
-def measure(
-    paths: Sequence[str], root: Path, below: Path, most: float, processes: int
-) -> list[Measure]:
-    """Each check of these files run once, in a process of its own, for `most` seconds.
-
-    Notes which lines below a folder run meanwhile.
-    """
-
-    def work(checks: Collected) -> list[Measure]:
-        jobs = (
-            Job(each, _measured, (checks, each, root, below, most), 5 * most + 5)
-            for each in checks.runs
-        )
-        ended = apart(jobs, processes)
-        return [each.result or Measure(each.job.key, 0, each.fault, {}) for each in ended]
-
-    return collected(paths, root, work)
-
-
-def _measured(checks: Collected, check: Check, root: Path, below: Path, most: float) -> Measure:
-    began = time.process_time()
-    traced = tracing(lambda file: Path(file).is_relative_to(below))
-    with traced as lines, _ending_after(most) as ended:
-        fault = checks.run(check)
-    seconds = time.process_time() - began
-    named = {Path(file).relative_to(root).as_posix(): sorted(at) for file, at in lines.items()}
-    return Measure(check, seconds, f"{TOO_DEAR} {most:g} s" if ended else fault, named)
-
-
-class _TooDear(Exception):
-    """A check that takes longer than a trial may."""
+class _Interrupt(KeyboardInterrupt):
+    """Ends a check early."""
 
 
 @contextlib.contextmanager
-def _ending_after(seconds: float) -> Iterator[list[bool]]:
-    """Raise in whatever runs, once it has taken so much processor time; the list then holds True.
+def _interrupted_after(seconds: float) -> Iterator[list[bool]]:
+    """The list holds True once the time is over: what runs may have caught the exception."""
+    cut: list[bool] = []
 
-    What runs may take the exception for a failure of its own.
-    """
-    ended: list[bool] = []
+    def interrupt(number: int, frame: object) -> None:
+        cut.append(True)
+        raise _Interrupt
 
-    def end(number: int, frame: object) -> None:
-        ended.append(True)
-        raise _TooDear
-
-    signal.signal(signal.SIGPROF, end)
-    signal.setitimer(signal.ITIMER_PROF, seconds)
+    signal.signal(signal.SIGPROF, interrupt)
+    signal.setitimer(signal.ITIMER_PROF, seconds, 0.1)
     try:
-        yield ended
+        yield cut
     finally:
         signal.setitimer(signal.ITIMER_PROF, 0)
+
+
+class _Broken(BaseException):
+    """Ends a search at the first property that is broken."""
+
+
+class _UntilBroken:
+    """A `progress` for `explore`."""
+
+    def __call__(self, explored: object) -> None:
+        """How far it is does not matter."""
+
+    def found(self, prop: Property, verdict: object) -> None:
+        if prop.sort is not Sort.REACHABLE and not prop.must_break:
+            raise _Broken(f"{prop.name}: Broken")
+
+
+def _search(scenario: Any, properties: Sequence[Property]) -> str:
+    by = scenario.bounds.by
+    if isinstance(by, Simulated):
+        by = replace(by, workers=1)  # Lines are traced, and time is counted, in this process.
+    try:
+        report = explore(
+            scenario, *properties, by=by, memory_mib=_MEMORY_MIB, progress=_UntilBroken()
+        )
+    except _Broken as broken:
+        return str(broken)
+    return judged(properties, report)[1]
+
+
+def with_checks(root: Path, work: Callable[[Checks], None]) -> None:
+    """Call `work` within a session of pytest in which nothing is collected yet."""
+    raised: list[BaseException] = []
+
+    class Instead:
+        def pytest_collection(self) -> bool:
+            return True
+
+        def pytest_runtestloop(self, session: pytest.Session) -> bool:
+            # That a test fails is enough: its example need not be shrunk.
+            phases = hypothesis.Phase.explicit, hypothesis.Phase.generate
+            hypothesis.settings.register_profile("mutation", hypothesis.settings(phases=phases))
+            hypothesis.settings.load_profile("mutation")
+            try:
+                work(Checks(session))
+            except (Exception, KeyboardInterrupt) as error:
+                raised.append(error)
+            return True
+
+    options = ["-qq", "-s", "--assert=plain", "-pno:cacheprovider", "-mnot slow"]
+    code = pytest.main([*options, f"--rootdir={root}", str(root)], plugins=[Instead()])
+    if raised:
+        raise raised[0]
+    if code not in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED):
+        raise RuntimeError(f"pytest ends with {code!r}")

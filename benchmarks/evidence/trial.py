@@ -1,8 +1,7 @@
-"""Trials: does some property or test notice that a protocol's source was changed?
+"""Two ways to change a module in this process.
 
-Every trial is a forked process of its own. A change inside a function is put into the functions
-that are there (`swap`), with all checks collected before: cheap. Any other is loaded under the
-module's name (`load`), and protocols, properties and tests are imported anew.
+A change inside a function is put into the functions that are there (`swap`), with all checks
+collected before: cheap. Any other is loaded under the module's name (`load`) before they are.
 """
 
 from __future__ import annotations
@@ -10,54 +9,30 @@ from __future__ import annotations
 import gc
 import importlib
 import sys
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+from functools import cache
 from pathlib import Path
 from types import CodeType, FunctionType
 from typing import Any
 
 import happysim
-from benchmarks.evidence.checks import Check, Collected, collected
 from happysim.front.mutation.trial import substitute
 
 _LOADED_ANEW = ("happysim.protocols", "properties", "tests.")
 
 
-def first_notice(collected: Collected, checks: Sequence[Check]) -> str | None:
-    """The first check that something is wrong, and what; None where all is well."""
-    for check in checks:
-        wrong = collected.run(check)
-        if wrong is not None:
-            return f"{check}: {wrong}"
-    return None
-
-
-# -- loaded anew -----------------------------------------------------------------------------------
-
-
-def attempt(module: str, source: str, file: str, checks: Sequence[Check], root: Path) -> str | None:
-    """What is wrong with a module's changed source, by the first check that notices."""
-    try:
-        load(module, source, file)
-    except Exception as error:
-        return f"does not import: {type(error).__name__}: {error}"
-    if not checks:
-        return None
-    paths = list(dict.fromkeys(each.path for each in checks))
-    try:
-        return collected(paths, root, lambda found: first_notice(found, checks))
-    except RuntimeError as error:
-        return f"{', '.join(paths)}: {error}"
-
-
 def load(module: str, source: str, file: str) -> None:
     """Make `module` what this source says, for whoever imports it from now on.
 
-    What has imported it, or may have, is loaded again.
+    What has imported it, or may have, is loaded again. Raises `ImportError` where it raises.
     """
     for name in [each for each in sys.modules if each.startswith(_LOADED_ANEW)]:
         del sys.modules[name]
     substitute(Path(file), source)
-    importlib.import_module(module)
+    try:
+        importlib.import_module(module)
+    except Exception as error:
+        raise ImportError(f"{type(error).__name__}: {error}") from error
     importlib.reload(happysim)
 
 
@@ -67,14 +42,14 @@ def load(module: str, source: str, file: str) -> None:
 _Place = tuple[tuple[str, int], ...]
 
 
-def functions_of(file: str) -> list[FunctionType]:
-    """The functions of a source file that exist now, lambdas and what decorators hold included."""
+def functions_of(files: Collection[str]) -> dict[str, list[FunctionType]]:
+    """The functions of source files that exist now, lambdas and what decorators hold included."""
     gc.unfreeze()  # What is frozen is not listed.
-    return [
-        each
-        for each in gc.get_objects()
-        if isinstance(each, FunctionType) and each.__code__.co_filename == file
-    ]
+    found: dict[str, list[FunctionType]] = {file: [] for file in files}
+    for each in gc.get_objects():
+        if type(each) is FunctionType and each.__code__.co_filename in found:
+            found[each.__code__.co_filename].append(each)
+    return found
 
 
 def swap(functions: Sequence[FunctionType], source: str, changed: str, file: str) -> bool:
@@ -82,7 +57,7 @@ def swap(functions: Sequence[FunctionType], source: str, changed: str, file: str
 
     False where that is not all of the change, or cannot be done; nothing is changed then.
     """
-    before, after = _codes(_compiled(source, file)), _codes(_compiled(changed, file))
+    before, after = codes_of(source, file), codes_of(changed, file)
     places: dict[tuple[str, int], list[_Place]] = {}
     for place, code in before.items():
         places.setdefault((code.co_qualname, code.co_firstlineno), []).append(place)
@@ -101,8 +76,10 @@ def swap(functions: Sequence[FunctionType], source: str, changed: str, file: str
     return bool(new)
 
 
-def _compiled(source: str, file: str) -> CodeType:
-    return compile(source, file, "exec", dont_inherit=True)
+@cache
+def codes_of(source: str, file: str) -> dict[_Place, CodeType]:
+    """The code of every function of a source text."""
+    return _codes(compile(source, file, "exec", dont_inherit=True))
 
 
 def _codes(code: CodeType, place: _Place = ()) -> dict[_Place, CodeType]:

@@ -1,0 +1,44 @@
+"""Mutants that are written down one by one: mistakes that no change of one operator makes."""
+
+from __future__ import annotations
+
+import tomllib
+from dataclasses import dataclass
+from pathlib import Path
+
+from happysim.front.mutation.mutants import Mutant
+
+
+@dataclass(frozen=True)
+class Mistake(Mutant):
+    """Any text in place of another, under a `title`."""
+
+    title: str = ""
+
+    @property
+    def name(self) -> str:
+        """What goes wrong."""
+        return f"mistake: {self.title}"
+
+    def source(self, original: str) -> str:
+        """The whole file, changed."""
+        return original.replace(self.before, self.after)
+
+
+def mistakes(listed: Path, root: Path) -> dict[str, list[Mistake]]:
+    """Those of a list, by file. Raises `ValueError` for one whose text is not there just once."""
+    found: dict[str, list[Mistake]] = {}
+    for file, changes in tomllib.loads(listed.read_text()).items():
+        source = (root / file).read_bytes()
+        for title, (before, after) in changes.items():
+            if (count := source.count(text := before.encode())) != 1:
+                raise ValueError(
+                    f"{listed}: {title}: {file} has {before!r} {count} times; "
+                    "give a text that it has once"
+                )
+            start = source.index(text)
+            line = source.count(b"\n", 0, start) + 1
+            lines = range(line, line + before.count("\n") + 1)
+            made = Mistake("", before, after, start, start + len(text), lines, False, title=title)
+            found.setdefault(file, []).append(made)
+    return found
