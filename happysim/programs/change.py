@@ -8,6 +8,7 @@ from itertools import count
 from typing import Any
 
 from happysim.programs import packets, zone
+from happysim.programs.connections import Numbering, renumbered
 from happysim.programs.files import File, after_crash
 from happysim.programs.moment import EPOCH, NOW, Burst, Due, Moment, Timed, coming, next_of, owner
 from happysim.programs.packets import ANY_PORT, End, Packet, Port
@@ -204,6 +205,8 @@ class Change:
             self._renumber(name, step.origins)
             for packet in step.sent:
                 self._send(packet)
+            if step.numbering:
+                self._renumber_connections(name, step.numbering)
             if after.is_done:
                 ends = [
                     *before.ends,
@@ -261,6 +264,11 @@ class Change:
             self.held.append(packet)
         else:
             self._add(packet, *self.states[packet.end.owner].start.latency)
+
+    def _renumber_connections(self, name: str, numbering: Numbering) -> None:
+        for at, each in enumerate(self.timed):
+            if type(each) is Packet and each.kind != packets.DATAGRAM:
+                self.timed[at] = Packet(each.kind, renumbered(each.end, numbering, name), *each[2:])
 
     def _hang_up(self, ends: list[End], kind: str) -> None:
         for end in ends:

@@ -3,7 +3,7 @@
 Suspended frames are part of it, with their locals and what lies on their stacks. Where an object
 has no content that can be told, `Opaque` is raised, and the state is known by how it came about.
 
-The rules in `_NATIVE_RULES`, `tell`, `alone` and `suspended` have twins in
+The rules in `_NATIVE_RULES`, and what `Walk` begins with, have twins in
 `kernel/native/src/content_walk.rs`.
 """
 
@@ -17,12 +17,13 @@ import gc
 import logging
 import sys
 import types
+import warnings
 import weakref
 from collections import OrderedDict, deque
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from hashlib import blake2b
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 from happysim.content.codec import native_part
 from happysim.content.snapshots.taking import base_in_c
@@ -48,6 +49,7 @@ _SKIPPED = (
 _TRANSPARENT = frozenset(
     {
         "_asyncio.FutureIter",
+        "_asyncio.TaskStepMethWrapper",
         "builtins.TaskStepMethWrapper",
         "builtins.coroutine_wrapper",
         "builtins.async_generator_asend",
@@ -60,7 +62,9 @@ _TRANSPARENT = frozenset(
 )
 _VIEWS: tuple[type, ...] = (type({}.keys()), type({}.values()), type({}.items()))
 # Attributes that say when something was made, not what it is.
-_LEFT_OUT = frozenset({"_source_traceback", "_happysim_number"})
+_LEFT_OUT = ("_source_traceback", "_log_destroy_pending", "_happysim_number", "_happysim_hash")
+_CONSTANTS = {None: b"N", True: b"T", False: b"F"}
+_T = TypeVar("_T")
 # By `module.Class`: what gives the parts that objects of it, and of its subclasses, are told by.
 _PARTS: dict[str, Callable[[Any], Any]] = {}
 
@@ -72,7 +76,6 @@ class Opaque(Exception):
 def tell_by(parts: Mapping[str, Callable[[Any], Any]]) -> None:
     """From now on objects of these classes, named `module.Class`, are told by such parts."""
     _PARTS.update(parts)
-    _TELLERS_BY_KIND.clear()
     _PLANS.clear()
 
 
@@ -81,70 +84,137 @@ def digest(*parts: Any, known: dict[int, str] | None = None) -> tuple[str, list[
 
     Objects that they share stay shared. Those that are `known`, by `id`, are told by that name.
     """
-    known = known or {}
+
+    def told(walk: Walk) -> tuple[str, list[Any]]:
+        walk.all(parts)
+        return walk.digest(), walk.kept
+
+    return with_walk(told, known or {})
+
+
+def with_walk(function: Callable[[Walk], _T], known: dict[int, str]) -> _T:
+    """What a function returns that is given a new walk. It may be called twice."""
     if _NativeWalk is not None:
         with suppress(RecursionError):  # Python says what is too deep, with either kernel.
-            return _digest(_NativeWalk(known, id(known), _PLANS, _LEFT_OUT), parts)
-    return _digest(_Walk(known), parts)
+            return function(_NativeWalk(known, id(known), _PLANS))
+    return function(Walk(known))
 
 
-def _digest(walk: _Walk, parts: tuple[Any, ...]) -> tuple[str, list[Any]]:
-    walk.all(parts)
-    found = "\0".join(walk.out)
-    text = blake2b(found.encode("utf-8", "surrogateescape"), digest_size=16).hexdigest()
-    return text, walk.kept
+class Walk:
+    """Writes the content of objects to `out`. Numbers have one width, so they sort as bytes do."""
 
-
-class _Walk:
     def __init__(self, known: dict[int, str]) -> None:
         self.known = known
-        self.out: list[str] = []
+        self.out = bytearray()
         self.seen: dict[int, int] = {}
         # Objects made on the way must not give their address to others.
         self.kept: list[Any] = []
+        # Of each set, the order of a loop over it. That is no content.
+        self.orders: list[list[int]] = []
+
+    def _text(self, tag: bytes, text: str) -> None:
+        data = text.encode("utf-8", "surrogatepass")
+        self.out += tag + len(data).to_bytes(4) + data
+
+    def say(self, word: str) -> None:
+        self._text(b"w", word)
+
+    def has_met(self, value: Any) -> bool:
+        return id(value) in self.seen
 
     def tell(self, value: Any) -> None:
         kind = type(value)
         if kind in _ATOMS:
-            self.out.append(f"{kind.__name__} {value!r}")
+            self._atom(value, kind)
+        # `id` is called once: each call is heard by the audit hook.
+        elif (address := id(value)) in self.seen:
+            self.out += b"^" + self.seen[address].to_bytes(4)
+        elif address in self.known:
+            self._text(b"k", self.known[address])
+        elif (plan := _PLANS[kind]).teller is _nothing:
+            self.out += b"-"
+        else:
+            self.seen[address] = len(self.seen)
+            self.kept.append(value)
+            self._text(b"(", plan.name)
+            plan.teller(self, value)
+            self.out += b")"
+
+    def _atom(self, value: Any, kind: type) -> None:
+        if kind is str:
+            self._text(b"s", value)
+        elif value is None or kind is bool:
+            self.out += _CONSTANTS[value]
+        elif kind is bytes:
+            self.buffer(value)
+        elif kind is int and 0 <= value < 1 << 32:
+            self.out += b"i" + value.to_bytes(4)
+        else:
+            self._text(b"r", repr(value))
+
+    def all(self, values: Any) -> None:
+        for each in values:
+            self.tell(each)
+
+    def alone(self, value: Any) -> bytes:
+        """What would be told of an object next. Nothing is."""
+        walk = Walk(self.known)
+        walk.seen = dict(self.seen)
+        walk.tell(value)
+        return bytes(walk.out)
+
+    def suspended(self, value: Any, frame: Any) -> None:
+        if frame is None:
+            self.tell(value.__qualname__)
             return
-        address = id(value)  # once: each call is heard by the audit hook
-        at = self.known.get(address) or self.seen.get(address)
-        if at is not None:
-            self.out.append(f"^{at}")
-            return
-        teller = _TELLERS_BY_KIND.get(kind) or _teller(kind)
-        if teller is _nothing:
-            return
-        self.seen[address] = len(self.seen)
-        self.kept.append(value)
-        self.out.append(kind.__qualname__)
-        teller(self, value)
-        self.out.append(")")
+        names = frame.f_locals
+        self.tell(frame.f_lasti)
+        for name in names:
+            self.say(name)
+        if sys.version_info < (3, 13):
+            names.clear()  # It would keep alive what the program lets go.
+        # Its names and function, locals and what lies on the stack, and last an exception that is
+        # handled, or None, or nothing: where it is depends on what ran before.
+        parts = gc.get_referents(value)
+        held = [each for each in parts if type(each) not in _OF_FRAMES and each is not names]
+        while held and held[-1] is None:
+            held.pop()
+        self.all(held)
+
+    # -- for both kernels ------------------------------------------------------------------------
+
+    def digest(self) -> str:
+        return blake2b(self.out, digest_size=16).hexdigest()
+
+    def in_order(self, values: list[_T]) -> list[_T]:
+        """By their content; those that were met, as they were met."""
+        return sorted(values, key=self.alone) if len(values) > 1 else values
+
+    # -- rules -----------------------------------------------------------------------------------
 
     def name(self, value: Any) -> None:
         found = getattr(value, "__qualname__", None) or getattr(value, "name", None) or repr(value)
-        self.out.append(f"{getattr(value, '__module__', '')}.{found}")
+        self.say(f"{getattr(value, '__module__', '')}.{found}")
 
     def function(self, value: Any) -> None:
-        self.out.append(f"{value.__module__}.{value.__qualname__}")
-        for cell in value.__closure__ or ():
-            self.tell(cell)
-        if value.__name__ == "<lambda>":
+        name = value.__qualname__
+        self.tell(value.__module__)
+        self.say(name)
+        self.all(value.__closure__ or ())
+        if name.endswith("<lambda>"):
             self.tell(value.__code__.co_firstlineno)
-        if "<" in value.__qualname__:  # made while the program ran, as `lambda key=key: ...`
+        if "<" in name:  # made while the program ran, as `lambda key=key: ...`
             self.all(value.__defaults__ or ())
             self.all((value.__kwdefaults__ or {}).values())
 
     def method_in_c(self, value: Any) -> None:
         """A function of a module, or one that knows whose it is."""
-        self.name(value)
-        if not isinstance(value.__self__, types.ModuleType):
-            self.tell(value.__self__)
+        owner = value.__self__
+        self.tell(value.__qualname__)
+        self.tell(owner.__name__ if isinstance(owner, types.ModuleType) else owner)
 
-    def all(self, values: Any) -> None:
-        for each in values:
-            self.tell(each)
+    def buffer(self, value: Any) -> None:
+        self.out += b"b" + len(value).to_bytes(4) + value
 
     def pairs(self, value: Any) -> None:
         for key, held in value.items():
@@ -154,80 +224,70 @@ class _Walk:
             self.attributes(value)
 
     def unordered(self, value: Any) -> None:
-        if all(type(each) in _ATOMS for each in value):
-            self.out += sorted(map(repr, value))
-        else:
-            self.all(sorted(value, key=self.alone))
+        held = list(value)
+        if len(held) > 1:
+            texts = list(map(repr if _ATOMS.issuperset(map(type, held)) else self.alone, held))
+            order = sorted(range(len(held)), key=texts.__getitem__)  # type: ignore[arg-type]
+            self.orders.append(order)
+            held = [held[at] for at in order]
+        self.all(held)
 
-    def alone(self, value: Any) -> list[str]:
-        """The content of an element of a set, whatever other elements hold too."""
-        walk = _Walk(self.known)
-        walk.seen = dict(self.seen)
-        walk.tell(value)
-        return walk.out
+    def _named(self, held: Mapping[str, Any]) -> None:
+        for name, each in sorted(held.items()):
+            if name not in _LEFT_OUT:
+                self.say(name)
+                self.tell(each)
 
     def attributes(self, value: Any) -> None:
-        for name, held in sorted(getattr(value, "__dict__", {}).items()):
-            if name not in _LEFT_OUT:
-                self.out.append(name)
-                self.tell(held)
-        for name in _PLANS[type(value)].slots:
+        self._named(getattr(value, "__dict__", {}))
+        for name in _PLANS[type(value)].names:
             if hasattr(value, name):
-                self.out.append(name)
+                self.say(name)
                 self.tell(getattr(value, name))
 
+    def sparse(self, value: Any) -> None:
+        """Of a class with `happysim_untold`: neither these attributes, nor those that are false."""
+        held, untold = vars(value).items(), value.happysim_untold
+        self._named({name: each for name, each in held if each and name not in untold})
+
+    def task(self, value: Any) -> None:
+        if not value.done():
+            self.tell(value._coro)
+        self.all((value._fut_waiter, value._must_cancel, value.cancelling()))
+        self.future(value)
+
     def future(self, value: Any) -> None:
-        self.out.append(value._state)
-        if isinstance(value, asyncio.Task):
-            self.tell(None if value.done() else value.get_coro())
-            self.tell(value._fut_waiter)  # type: ignore[attr-defined]
-            self.out.append(f"{value.cancelling()} {value._must_cancel}")  # type: ignore[attr-defined]
+        self.say(value._state)
         if value._state == "FINISHED":
-            self.tell(value._exception)
-            self.tell(value._result if value._exception is None else None)
+            self.all((value._exception, value._result, value._log_traceback))
         for callback, _ in value._callbacks or ():
             self.tell(callback)
         # Before Python 3.12 a future has attributes, and no `__dict__` to show them.
         own: Any = object.__getstate__(value) or {}
-        for name, held in sorted((own if type(own) is dict else (own[0] or {}) | own[1]).items()):
-            if name not in _LEFT_OUT and name != "_log_destroy_pending":
-                self.out.append(name)
-                self.tell(held)
+        self._named(own if type(own) is dict else (own[0] or {}) | own[1])
 
     def handle(self, value: Any) -> None:
-        self.out.append(str(value._cancelled))
-        self.tell(value._callback)
-        self.tell(value._args)
-        self.tell(value._context)
+        self.all((value._cancelled, value._callback, value._args, value._context))
 
     def context(self, value: Any) -> None:
         for variable, held in sorted(value.items(), key=lambda item: str(item[0].name)):
-            self.out.append(variable.name)
+            self.say(variable.name)
             self.tell(held)
 
     def reduced(self, value: Any) -> None:
         """By what `copy` and `pickle` make such an object of again."""
         try:
-            made = value.__reduce_ex__(4)
+            with warnings.catch_warnings(action="ignore"):  # such as of pickling an iterator
+                made = value.__reduce_ex__(4)
         except TypeError as error:
             raise Opaque(str(error)) from None
         self.tell(made)
 
-    def suspended(self, value: Any, frame: Any) -> None:
-        self.out.append(value.__qualname__)
-        if frame is None:
-            self.out.append("done")
-            return
-        names = frame.f_locals
-        self.out += str(frame.f_lasti), ",".join(sorted(names))
-        if sys.version_info < (3, 13):
-            names.clear()  # It would keep alive what the program lets go.
-        # Locals and what lies on the stack, in order, and last an exception that is handled, or
-        # None, or nothing: where it is depends on what ran before.
-        held = [part for part in gc.get_referents(value) if not isinstance(part, _OF_FRAMES)]
-        while held and held[-1] is None:
-            held.pop()
-        self.all(part for part in held if part is not names)
+    def coroutine(self, value: Any) -> None:
+        self.suspended(value, value.cr_frame)
+
+    def referents(self, value: Any) -> None:
+        self.all(gc.get_referents(value))
 
     def method(self, value: Any) -> None:
         self.tell(value.__func__)
@@ -237,13 +297,12 @@ class _Walk:
         try:
             held = value.cell_contents
         except ValueError:
-            self.out.append("empty")
             return
         self.tell(held)
 
     def timeout(self, value: Any) -> None:
         # When it rings is told by the clock, which knows what is still to happen.
-        self.out.append(str(value._state))
+        self.say(str(value._state))
         self.tell(value._task)
 
     def partial(self, value: Any) -> None:
@@ -259,30 +318,27 @@ class _Walk:
 _OF_FRAMES = (types.CodeType, types.FrameType)
 
 
-def _nothing(walk: _Walk, value: Any) -> None:
+def _nothing(walk: Walk, value: Any) -> None:
     """What is the same in all states, or has no part in what comes."""
 
 
-def _teller(kind: type) -> Callable[[_Walk, Any], None]:
-    """What tells the content of objects of a class. Raises `Opaque` where nothing does."""
-    found = _TELLERS_BY_KIND[kind] = _found_teller(kind)
-    return found
-
-
-def _found_teller(kind: type) -> Callable[[_Walk, Any], None]:
+def _teller(kind: type) -> Callable[[Walk, Any], None]:
+    """What tells the content of objects of a class."""
     name = f"{kind.__module__}.{kind.__name__}"
     names = (f"{base.__module__}.{base.__name__}" for base in kind.__mro__)
     if parts := next((_PARTS[each] for each in names if each in _PARTS), None):
         return lambda walk, value: walk.tell(parts(value))
+    if hasattr(kind, "happysim_untold"):
+        return Walk.sparse
     for kinds, teller in _TELLERS:
         if issubclass(kind, kinds):
             return teller
     if name in _TRANSPARENT:
-        return lambda walk, value: walk.all(gc.get_referents(value))
+        return Walk.referents
     if kind.__module__ == "_thread":
-        return lambda walk, value: walk.out.append(str(value.locked()))
+        return lambda walk, value: walk.say(str(value.locked()))
     # A class written in Python has its attributes, and nothing else, unless a base of it is in C.
-    return _Walk.attributes if base_in_c(kind) is object else _Walk.reduced
+    return Walk.attributes if base_in_c(kind) is object else Walk.reduced
 
 
 def _slots_of(kind: type) -> Iterator[str]:
@@ -296,52 +352,56 @@ def _slots_of(kind: type) -> Iterator[str]:
 
 
 class _Plan(NamedTuple):
-    """What the native walk knows of a class. `rule` is a place in `_NATIVE_RULES`, or beyond."""
+    """What a walk knows of a class. `rule` is a place in `_NATIVE_RULES`, or beyond."""
 
     rule: int
     name: str
-    teller: Callable[[_Walk, Any], None] | None
-    slots: tuple[str, ...]
+    teller: Any
+    # Its slots, or what is not told of it.
+    names: tuple[str, ...]
 
 
 class _Plans(dict[type, _Plan]):
     def __missing__(self, kind: type) -> _Plan:
         teller = None if kind in _ATOMS else _teller(kind)
         rule = [*_NATIVE_RULES, teller].index(teller)
-        name = kind.__qualname__ if teller else f"{kind.__name__} "
-        return self.setdefault(kind, _Plan(rule, name, teller, tuple(_slots_of(kind))))
+        names = getattr(kind, "happysim_untold", None) or tuple(_slots_of(kind))
+        return self.setdefault(kind, _Plan(rule, kind.__qualname__, teller, names))
 
 
 _PLANS = _Plans()
 # None is for atoms.
 _NATIVE_RULES = (
-    *(None, _nothing, _Walk.all, _Walk.pairs),
-    *(_Walk.attributes, _Walk.function, _Walk.method, _Walk.cell, _Walk.future),
+    *(None, _nothing, Walk.all, Walk.pairs),
+    *(Walk.attributes, Walk.function, Walk.method, Walk.cell, Walk.future, Walk.task),
+    *(Walk.coroutine, Walk.referents, Walk.method_in_c, Walk.context, Walk.handle),
+    *(Walk.buffer, Walk.sparse),
 )
 _NativeWalk = native_part("ContentWalk")
 if _NativeWalk is not None:
-    _NativeWalk = type("NativeWalk", (_NativeWalk, _Walk), {"__init__": object.__init__})
-_TELLERS_BY_KIND: dict[type, Callable[[_Walk, Any], None]] = {}
-_TELLERS: tuple[tuple[Any, Callable[[_Walk, Any], None]], ...] = (
-    (types.FunctionType, _Walk.function),
-    ((types.BuiltinFunctionType, types.MethodWrapperType), _Walk.method_in_c),
-    (_NAMED, _Walk.name),
+    _NativeWalk = type("NativeWalk", (_NativeWalk, Walk), {"__init__": object.__init__})
+_TELLERS: tuple[tuple[Any, Callable[[Walk, Any], None]], ...] = (
+    (types.FunctionType, Walk.function),
+    ((types.BuiltinFunctionType, types.MethodWrapperType), Walk.method_in_c),
+    (_NAMED, Walk.name),
     (_SKIPPED, _nothing),
-    (contextvars.Context, _Walk.context),
-    (enum.Enum, lambda walk, value: walk.out.append(str(value))),
-    ((list, tuple, deque), _Walk.all),
-    (dict, _Walk.pairs),
-    ((set, frozenset), _Walk.unordered),
+    (contextvars.Context, Walk.context),
+    (enum.Enum, lambda walk, value: walk.say(str(value))),
+    ((list, tuple, deque), Walk.all),
+    (dict, Walk.pairs),
+    ((set, frozenset), Walk.unordered),
     (_VIEWS, lambda walk, value: walk.all(list(value))),
-    ((range, bytearray), lambda walk, value: walk.out.append(repr(value))),
-    (asyncio.Future, _Walk.future),
-    (asyncio.Handle, _Walk.handle),
-    (asyncio.Timeout, _Walk.timeout),
-    (types.CoroutineType, lambda walk, value: walk.suspended(value, value.cr_frame)),
+    (bytearray, Walk.buffer),
+    (range, lambda walk, value: walk.say(repr(value))),
+    (asyncio.Task, Walk.task),
+    (asyncio.Future, Walk.future),
+    (asyncio.Handle, Walk.handle),
+    (asyncio.Timeout, Walk.timeout),
+    (types.CoroutineType, Walk.coroutine),
     (types.GeneratorType, lambda walk, value: walk.suspended(value, value.gi_frame)),
     (types.AsyncGeneratorType, lambda walk, value: walk.suspended(value, value.ag_frame)),
-    (types.MethodType, _Walk.method),
-    (types.CellType, _Walk.cell),
-    (functools.partial, _Walk.partial),
-    (BaseException, _Walk.error),
+    (types.MethodType, Walk.method),
+    (types.CellType, Walk.cell),
+    (functools.partial, Walk.partial),
+    (BaseException, Walk.error),
 )

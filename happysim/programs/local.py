@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import dataclass, field
-from typing import Any
+from itertools import groupby
+from typing import Any, NamedTuple
 
-from happysim.programs.content import digest
+from happysim.programs.connections import Numbering
+from happysim.programs.content import Walk, with_walk
 from happysim.programs.errors import Stuck
 from happysim.programs.files import Disk
 from happysim.programs.frames import own_frame, place
-from happysim.programs.loop import Pending
+from happysim.programs.loop import Future, Pending, Task
 from happysim.programs.packets import End, Port
 from happysim.programs.running import Running
 from happysim.programs.shown import globals_text, is_shown, task_text, waits_for
@@ -27,17 +29,28 @@ _IDLE = (
 )
 
 
+class Move(NamedTuple):
+    """All that it takes to make a step again. What is pending after it is put in this `order`."""
+
+    before: Local
+    after: Local
+    happened: tuple[Any, ...]
+    answers: tuple[tuple[Any, Any], ...]
+    order: list[int]
+    numbering: Numbering
+
+
 @dataclass(eq=False)
 class Local:
-    """The first way that led to it is kept: from `before`, by `happened`, with `answers`.
+    """Runs in one state may differ in their `accidents`, such as the order of a set.
 
-    The `keys` of what is `pending`, and the numbers of `cancellable` tasks, are those of that way.
+    Those of the first way that led to it count, and `moves_here` are the moves that give the same.
+    `keys` name what is `pending`, to let it happen.
     """
 
     name: str
-    before: Local | None = None
-    happened: tuple[Any, ...] = ()
-    answers: tuple[tuple[Any, Any], ...] = ()
+    moves_here: list[Move] = field(default_factory=list, repr=False)
+    accidents: Any = None
     pending: tuple[Pending, ...] = ()
     keys: tuple[int, ...] = ()
     is_up: bool = False
@@ -56,45 +69,92 @@ class Local:
     # By what happens: a `Step`, or the first question on the way to one.
     steps: dict[Any, Any] = field(default_factory=dict)
 
+    def first_way(self) -> list[Move]:
+        """From the beginning of the program."""
+        way, local = [], self
+        while local.moves_here:
+            way.append(local.moves_here[0])
+            local = way[-1].before
+        return way[::-1]
+
 
 class Content:
     """A program as it is now. To be used inside the run, and outside of its surroundings."""
 
-    def __init__(self, running: Running) -> None:
-        self.running = running
+    def __init__(self, running: Running, renumbers: bool) -> None:
+        self.running, self.renumbers = running, renumbers
         loop, folder = running.loop, running.surroundings.folder
-        self.keys = (
-            ()
-            if running.is_done
-            else tuple(sorted(loop.pending, key=lambda key: loop.pending[key][0]))
-        )
+        self.keys = sorted(running.keys, key=self._pending)
         self.disk = () if folder is None else folder.disk()
         changed = running.isolation.changed().items()
         self.changes = [each for at, held in changed for each in at.changes(held)]
-        # All objects that it holds, once it has a name.
+        # Once it has a name: all objects that it holds, and new numbers for its connections.
         self.held: list[Any] = loop.tasks
+        self.numbering: Numbering = {}
+        self.accidents: Any = None
+
+    def _pending(self, key: int) -> Pending:
+        return self.running.loop.pending[key][0]
 
     def name(self) -> str:
         """One text for all states with the same future. Raises `Opaque`."""
+        return with_walk(self._name, self.running.isolation.reachable.names)
+
+    def _name(self, walk: Walk) -> str:
         running = self.running
-        loop, around = running.loop, running.surroundings
-        parts = [running.main, running.has_exited, self.changes, self.disk]
+        loop, around, network = running.loop, running.surroundings, running.loop.network
+        walk.all((running.main, running.has_exited, self.changes, self.disk))
         if not running.is_done:
-            network = loop.network
-            flags = loop.has_rung, loop.looks, around.uniques, running.was_cancelled
-            pending = [loop.pending[key] for key in self.keys]
-            parts += [repr((flags, sorted(around.calls), [tuple(what) for what, _ in pending]))]
-            parts += [[handle for _, handle in pending], loop._ready, running.failed, around.seeded]
-            parts += [each for _, each in sorted(network.bound.items(), key=repr)]
-            parts += [each for _, each in sorted(network.ends.items(), key=repr)]
-            parts += [around.folder and around.folder.descriptors(), around.identified]
-        known = running.isolation.reachable.names
-        name, self.held = digest(*parts, known=known)
-        # Tasks are met in order of content. Those that only a weak reference leads to come last.
-        met = {hash(each) for each in self.held if type(each) is type(running.main)}
-        if not running.is_done and (left := [each for each in loop.tasks if hash(each) not in met]):
-            name, self.held = digest(*parts, left, known=known)
-        return name
+            walk.all((loop.has_rung, loop.looks, around.uniques, running.was_cancelled))
+            walk.all((network.gives_ports, network.late_ports, sorted(around.calls), around.seeded))
+            walk.all((around.folder and around.folder.descriptors(), around.identified))
+            walk.tell([network.bound[key] for key in sorted(network.bound, key=repr)])
+            numbering = self._tell_connections(walk) if network.ends else {}
+            keys = self._tell_pending(walk) if self.keys else []
+            walk.tell(loop._ready)
+            walk.tell(walk.in_order(running.failed))
+            # Those that only a weak reference leads to.
+            walk.all(walk.in_order([each for each in loop.tasks if not walk.has_met(each)]))
+            if "get_name" in running.isolation.reachable.words:
+                walk.all([each.given_name for each in walk.kept if type(each) is Task])
+            self.keys, self.numbering = keys, numbering
+        self.held, self.accidents = walk.kept, [walk.orders]
+        if loop.hashed:
+            futures = [each for each in self.held if type(each) in (Task, Future)]
+            self.accidents += loop.hashed, [each._happysim_hash for each in futures]
+        if running.start.cancels:
+            numbers = [each._happysim_number for each in walk.in_order(loop.tasks)]
+            self.accidents += loop.made, numbers
+        return walk.digest()
+
+    def _tell_connections(self, walk: Walk) -> Numbering:
+        ends = self.running.loop.network.ends
+        clients: list[Any] = []
+        servers: list[Any] = []
+        for end in sorted(ends, key=lambda end: (str(end[2]), end[3:], end[:2])):
+            if not self.renumbers or end.client != end.server:
+                walk.all((*end, ends[end]))
+            elif not end.serves:
+                clients.append(ends[end])
+            elif ends[end].far not in ends:
+                servers.append(ends[end])
+        found: Numbering = {}
+        for sockets in clients, servers:
+            for sock in walk.in_order(sockets):
+                walk.all((sock.end.serves, sock, ends.get(sock.far)))
+                found.setdefault(sock.end.port, []).append(sock.end.number)
+        return {port: old for port, old in found.items() if old != [*range(len(old))]}
+
+    def _tell_pending(self, walk: Walk) -> list[int]:
+        pending, found = self.running.loop.pending, []
+        for what, alike in groupby(self.keys, self._pending):
+            keys = list(alike)
+            if len(keys) > 1:
+                keys.sort(key=lambda key: walk.alone(pending[key][1]))
+            for key in keys:
+                walk.all((*what, pending[key][1]))
+            found += keys
+        return found
 
     @property
     def may_pause(self) -> bool:
@@ -113,7 +173,8 @@ class Content:
         if local.is_done:
             return
         local.is_up, local.is_busy, local.has_rung = True, bool(loop._ready), loop.has_rung
-        local.keys, local.pending = self.keys, tuple(loop.pending[key][0] for key in self.keys)
+        local.keys, local.accidents = tuple(range(len(self.keys))), self.accidents
+        local.pending = tuple(map(self._pending, self.keys))
         local.ends = {end: len(sock.buffer) for end, sock in loop.network.ends.items()}
         for task in () if local.is_busy else running.failed:
             name = type(task._exception).__name__
@@ -125,9 +186,9 @@ class Content:
             may_go = [task for task in tasks if task is not running.main]
             if running.start.is_app:
                 may_go = [
-                    task for task in loop.tasks if task.get_name() == "request" and is_shown(task)
+                    task for task in loop.tasks if task.given_name == "request" and is_shown(task)
                 ]
-            local.cancellable = tuple((_cancelled(task), hash(task)) for task in may_go)
+            local.cancellable = tuple((_cancelled(task), task._happysim_number) for task in may_go)
         if not local.is_busy and not local.pending:
             local.stuck = stuck(running)
 

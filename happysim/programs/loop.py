@@ -29,6 +29,8 @@ _NEVER, _ROUGHLY, _EXACTLY = range(3)
 # These look at a clock for their timeouts and statistics, at nearly every step.
 _ROUGH = frozenset({"aiohttp", "anyio", "httpcore", "httpx", "redis", "uvicorn"})
 _SLEEP = asyncio.sleep.__code__
+# What Python 3.13 calls a task of a factory that was given no name.
+_NO_NAME = "None"
 OWN_LOOP = (
     "starts an event loop of its own, as asyncio.run() and uvloop do",
     "it runs on that of the checker; give program() the coroutine function, or await it",
@@ -44,29 +46,52 @@ class Pending(NamedTuple):
     is_timer: bool
 
 
-class _Future(asyncio.Future[Any]):
-    """Its hash is a number, so that a set of them has one order in all runs."""
+def _hash(future: Any) -> int:
+    """A number, so that a set of futures has one order in all runs.
 
-    _happysim_number: int
+    It is given when it is asked for: most never are, and then two ways to a state do not differ.
+    """
+    if not future._happysim_hash:
+        future._happysim_hash = future._loop.hashed = future._loop.hashed + 1
+    number: int = future._happysim_hash
+    return number
 
-    def __hash__(self) -> int:
-        return self._happysim_number
+
+class Future(asyncio.Future[Any]):
+    """A future of a program."""
+
+    _happysim_hash = 0
+    __hash__ = _hash
 
 
-class _Task(asyncio.Task[Any]):
-    _happysim_number: int
+class Task(asyncio.Task[Any]):
+    """A task of a program."""
+
+    _happysim_hash = 0
+    __hash__ = _hash
 
     def __init__(self, loop: Any, coroutine: Any, **more: Any) -> None:
         self._happysim_number = loop.made = loop.made + 1
-        more["name"] = more.get("name") or f"Task-{self._happysim_number}"
+        more["name"] = more.get("name") or _NO_NAME
         given = more.get("context")
         self.context = more["context"] = copy_context() if given is None else given
-        super().__init__(coroutine, loop=loop, **more)
+        if loop.lists_tasks or more.get("eager_start"):
+            super().__init__(coroutine, loop=loop, **more)
+            hash(self)
+        else:
+            # For asyncio's one set of the tasks of all runs, where small numbers would collide.
+            self._happysim_hash = object.__hash__(self)
+            super().__init__(coroutine, loop=loop, **more)
+            del self._happysim_hash
         self._log_destroy_pending = False
         loop.tasks.append(self)
 
-    def __hash__(self) -> int:
-        return self._happysim_number
+    @property
+    def given_name(self) -> str:
+        return super().get_name()
+
+    def get_name(self) -> str:
+        return f"Task-{hash(self)}" if self.given_name == _NO_NAME else self.given_name
 
     def __repr__(self) -> str:
         # Libraries put it into messages, which are part of a state.
@@ -91,8 +116,10 @@ class Loop(asyncio.BaseEventLoop):
         self.note = start.remarks.fixed.add
         self.looks = _NEVER
         self.pending: dict[int, tuple[Pending, asyncio.Handle]] = {}
-        self.tasks: list[_Task] = []
-        self.made = self.expected = 0
+        self.tasks: list[Task] = []
+        self.made = self.hashed = self.expected = 0
+        # Whether the program may ask for `all_tasks`, which shows the order they were made in.
+        self.lists_tasks = False
         # Where a real loop has looked at its timers already, what arrives waits for the next turn.
         self.has_rung = False
         # Whether a timer may ring, or something arrive, before any time passes.
@@ -104,7 +131,7 @@ class Loop(asyncio.BaseEventLoop):
         self.refused: HappysimError | None = None
         # What ends the program, though its main task has not raised it.
         self.failure: BaseException | None = None
-        self.set_task_factory(_Task)
+        self.set_task_factory(Task)
 
     def refuse(self, what: str, instead: str) -> NoReturn:
         """Raise `ProgramError` with the line that calls; also where the program catches it."""
@@ -131,9 +158,7 @@ class Loop(asyncio.BaseEventLoop):
         self.refuse("stops its loop", "let its main coroutine return instead")
 
     def create_future(self) -> asyncio.Future[Any]:
-        future = _Future(loop=self)
-        future._happysim_number = self.made = self.made + 1
-        return future
+        return Future(loop=self)
 
     def call_exception_handler(self, context: dict[str, Any]) -> None:
         """What a callback has raised. Tasks are looked at by `Running`, not when collected."""

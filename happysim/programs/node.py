@@ -160,7 +160,7 @@ def _of_nodes(faults: Faults, nodes: Sequence[str]) -> Faults:
 
 
 def _node(starts: Sequence[Start], is_node: bool) -> Program:
-    system = System(starts)
+    system = System(starts, renumbers=True)
     members: dict[str, str] = {}
     for at, start in enumerate(() if is_node else starts):
         field = re.sub(r"\W|^(?=\d)", "_", start.name, flags=re.ASCII)

@@ -43,6 +43,9 @@ class Running:
         self.loop.ask = no_choice
         if "when" in isolation.reachable.words:  # as in `timeout.reschedule(timeout.when() + 1)`
             self.loop.keep_time()
+        self.loop.lists_tasks = "all_tasks" in isolation.reachable.words
+        # The keys of what is pending, in the order that it has in the state of this run.
+        self.keys: list[int] = []
         self.surroundings = ProgramSurroundings(self.loop)
         self.main: Any = None
         self.was_cancelled = self.has_exited = False
@@ -101,7 +104,7 @@ class Running:
                 loop.happen(what)
             elif kind == CANCEL:
                 self.was_cancelled = True
-                next(task for task in loop.tasks if hash(task) == what).cancel()
+                next(task for task in loop.tasks if task._happysim_number == what).cancel()
             else:
                 if kind == BEGIN:
                     self._begin(what)

@@ -11,6 +11,7 @@ from itertools import count
 from typing import Any, NoReturn
 
 from happysim.programs import packets
+from happysim.programs.connections import Route, give_ports
 from happysim.programs.loop import Loop
 from happysim.programs.packets import ANY_PORT, End, Packet, Port
 
@@ -38,6 +39,8 @@ class Network:
         self.sent: list[Packet] = []
         # Bytes of these, by the end that they go to.
         self.written: dict[End, int] = {}
+        # See `connections`.
+        self.gives_ports, self.late_ports = False, 0
 
     def address_of(self, name: str) -> str:
         """The made-up address of a program, of a range that is kept for documentation."""
@@ -66,6 +69,18 @@ class Network:
 
     def first_port(self, name: str) -> int:
         return _FIRST_FREE_PORT + _PORTS_EACH * self.loop.start.names.index(name)
+
+    def first_client_port(self, name: str) -> int:
+        return self.first_port(name) + _PORTS_EACH // 2
+
+    def route(self, end: End) -> Route:
+        client, server, port, number, _ = end
+        if isinstance(port, str):
+            return Route(port, "", 0)
+        if client == server:
+            return Route((HERE, port), HERE, 0)
+        own = self.first_client_port(client) + number
+        return Route((self.address_of(server), port), self.address_of(client), own)
 
     def send(self, packet: Packet) -> None:
         self.sent.append(packet)
@@ -106,7 +121,11 @@ class Socket:
     `on_read` is called when there is something to take, `on_room` when it may write.
     """
 
+    # Its end is told by `Content`, which gives it its number.
+    happysim_untold = ("network", "end", "far")
+
     proto = 0
+    route: Route | None = None
     end: End | None = None
     far: End
     port: Port = 0
@@ -127,13 +146,6 @@ class Socket:
 
     def __repr__(self) -> str:
         return f"<socket of {self.network.name}>"
-
-    def parts(self) -> list[Any]:
-        """Its content."""
-        held = {name: each for name, each in sorted(vars(self).items()) if each}
-        objects = [held.pop(name, None) for name in ("on_read", "on_room", "queue", "wire")]
-        del held["network"]
-        return [repr(held), *objects]
 
     # -- what arrives ----------------------------------------------------------------------------
 
@@ -189,7 +201,11 @@ class Socket:
 
     def join(self, end: End) -> None:
         self.end, self.far = end, end.other
-        self.network.ends[end] = self
+        network = self.network
+        network.ends[end], other = self, network.ends.get(self.far)
+        self.route = network.route(end) if other is None else other.route
+        if network.gives_ports and other is None and end.client == end.server:
+            give_ports(network)
 
     def dial(self, address: Any) -> None:
         """Begin to connect."""
@@ -263,19 +279,13 @@ class Socket:
         self.is_closed, self.queue, self.error = True, [], errno.EBADF
 
     def getsockname(self) -> Any:
-        if self.end is not None:
-            return self._address(self.end)
+        if self.route is not None:
+            return self.route.addresses(self.network, not self.far.serves)[0]
         return self.port if isinstance(self.port, str) else (HERE, self.port)
 
     def getpeername(self) -> Any:
-        return self.peer if self.end is None else self._address(self.far)
-
-    def _address(self, end: End) -> Any:
-        if isinstance(end.port, str):
-            return end.port if end.serves else ""
-        host = HERE if end.client == end.server else self.network.address_of(end.owner)
-        own = self.network.first_port(end.client) + _PORTS_EACH // 2 + end.number
-        return host, end.port if end.serves else own
+        route = self.route
+        return self.peer if route is None else route.addresses(self.network, self.far.serves)[0]
 
     def fileno(self) -> int:
         if not self.is_closed and not self.descriptor:

@@ -1,27 +1,28 @@
 """The states of one program, and the steps between them: each is computed once.
 
 A coroutine cannot be copied. So a state is made again by letting the same happen to the program
-anew; the run that first reached a state is kept, so that many steps go on with one that is alive.
+anew, from its beginning or from where a run waits that is still alive (`spare_runs`).
 What a step does may hang on answers of the world, such as the time: the steps of one state and
 input are a tree of its questions.
 """
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from functools import cached_property
 from typing import Any, NamedTuple, NoReturn
 
 from happysim.content.errors import DeterminismError
 from happysim.content.outside import surrounded
+from happysim.programs.connections import Numbering, renumber
 from happysim.programs.content import digest
 from happysim.programs.files import Disk
 from happysim.programs.isolation import Isolation
-from happysim.programs.local import Content, Local
+from happysim.programs.local import Content, Local, Move
 from happysim.programs.packets import Ask, Packet
-from happysim.programs.running import Running
+from happysim.programs.running import DUE, Running
 from happysim.programs.shown import is_shown, task_text
+from happysim.programs.spare_runs import SpareRuns
 from happysim.programs.start import Start
 
 # Runs kept alive, of which those with files hold descriptors; others are made again.
@@ -40,6 +41,8 @@ class Step(NamedTuple):
     records: Sequence[tuple[str, str, Any]] = ()
     error: Exception | None = None
     is_polling: bool = False
+    # For all that is on its way, with what was `sent`.
+    numbering: Numbering | None = None
 
 
 class _Asked(NamedTuple):
@@ -50,13 +53,13 @@ class _Asked(NamedTuple):
 class States:
     """The states of a program that were met, by name."""
 
-    def __init__(self, start: Start) -> None:
-        self.start = start
+    def __init__(self, start: Start, renumbers: bool = False) -> None:
+        """With `renumbers`, whoever takes a step heeds its `numbering`."""
+        self.start, self.renumbers = start, renumbers
         self.known: dict[str, Local] = {}
         self.without_content = ""
-        self._live: dict[Local, Running] = {}
-        self._shown: dict[Local, Running] = {}
-        self._live_max = _LIVE_WITH_FILES_MAX if start.folder else _LIVE_MAX
+        most = _LIVE_WITH_FILES_MAX if start.folder else _LIVE_MAX
+        self._spare, self._shown = SpareRuns(most), SpareRuns(most)
 
     @cached_property
     def isolation(self) -> Isolation:
@@ -86,58 +89,68 @@ class States:
     def _compute(
         self, local: Local, happened: tuple[Any, ...], answers: _Answers, ask: Ask
     ) -> Step:
-        running, count = self._live.pop(local, None) or Running(self.isolation), len(self.known)
-        is_kept = False
-        with running:
+        spare, way = self._spare.nearest(local)
+        count, is_kept = len(self.known), False
+        with spare or Running(self.isolation) as running:
             try:
-                if running.main is None:
-                    self._replay(running, local)
-                running.happen(*happened, self._answering(running, answers, ask))  # type: ignore[call-arg]
-                error = running.error()
-                surrounded(None, self.isolation.check)
-                if error is not None:
+                self._replay(running, way)
+                keys = running.keys
+                if (error := self._happen(running, happened, answers, ask)) is not None:
+                    surrounded(None, self.isolation.check)
                     return Step(local, error=error)
-                new = Local("", local, happened, tuple(answers))
-                content = surrounded(None, self._named, running, new)
-                after = self.known.get(new.name, new)
-                if after is new:
-                    content.fill(new)
-                    self.known[new.name] = new
-                    is_kept = new.is_up and content.may_pause
-                places = {key: at for at, key in enumerate(local.keys)}
-                origins = tuple(places.get(key, -1) for key in content.keys)
-                sent, records = running.loop.network.sent, running.surroundings.records
-                step = Step(after, origins, tuple(sent), tuple(records), None, running.is_polling)
-                del content
+                move, is_kept = surrounded(None, self._arrive, running, local, happened, answers)
+                places = {key: at for at, key in enumerate(keys)}
+                origins = tuple([places.get(key, -1) for key in running.keys])
+                sent, records = (*running.loop.network.sent,), (*running.surroundings.records,)
             finally:
                 if not is_kept:
                     running.close()
         if is_kept:
-            self._keep(self._live, after, running)
-        if after is new and (count <= _CHECKED_FIRST or count % _CHECKED_EVERY == 0):
-            self._check(after)
-        return step
+            self._spare.keep(move.after, running)
+        if len(self.known) > count and (count <= _CHECKED_FIRST or count % _CHECKED_EVERY == 0):
+            self._check(move)
+        return Step(move.after, origins, sent, records, None, running.is_polling, move.numbering)
 
-    def _named(self, running: Running, local: Local) -> Content:
-        """Give a state its name: by its content, or else by how it came about."""
-        content = Content(running)
+    def _arrive(
+        self, running: Running, before: Local, happened: tuple[Any, ...], answers: _Answers
+    ) -> tuple[Move, bool]:
+        """The move that a run has just made, and whether the run is of use for further ones."""
+        self.isolation.check()
+        content = Content(running, self.renumbers)
+        name = self._name(content, before, happened, answers)
+        after = self.known.get(name) or Local(name)
+        order = list(map(running.keys.index, content.keys))
+        move = Move(before, after, happened, tuple(answers), order, content.numbering)
+        _put_in_order(running, move)
+        if not after.moves_here:
+            content.fill(after)
+            self.known[name] = after
+        elif after.is_done or content.accidents != after.accidents:
+            return move, False
+        after.moves_here.append(move)
+        return move, after.is_up and content.may_pause
+
+    def _name(
+        self, content: Content, before: Local, happened: tuple[Any, ...], answers: Sequence[Any]
+    ) -> str:
+        """The name of a state: by its content, or else by how it came about."""
         try:
-            with warnings.catch_warnings(action="ignore"):  # such as of pickling an iterator
-                local.name = content.name()
+            return content.name()
         except Exception as error:  # `Opaque`, or what an object raises when it is asked
-            assert local.before is not None
-            local.name, _ = digest(local.before.name, repr((local.happened, local.answers)))
+            running = content.running
             at = "; ".join(task_text(each) for each in running.loop.tasks if is_shown(each))
             self.without_content = self.without_content or (
                 f"program {self.start.name} holds an object without content ({error}; {at}), so "
                 "its states were told apart by how they came about"
             )
             self.start.remarks.fixed.add(self.without_content)
-        return content
+        return digest(before.name, repr((happened, *answers)))[0]
 
-    def _answering(self, running: Running, answers: _Answers, ask: Ask | None) -> Ask:
-        """Gives the answers that are there, and adds those of the world."""
-        given = iter(list(answers))
+    def _happen(
+        self, running: Running, happened: tuple[Any, ...], answers: Any, ask: Ask | None
+    ) -> Exception | None:
+        """Gives the answers that are there, and adds those of the world. Returns what is raised."""
+        given = iter(tuple(answers))
 
         def answer(*question: Any) -> Any:
             known = next(given, None)
@@ -148,32 +161,35 @@ class States:
                 self._differs(running)
             return known[1]
 
-        return answer
+        kind, what, may_ring, may_arrive = happened
+        loop, keys = running.loop, running.keys
+        first = loop.expected + 1
+        running.happen(kind, keys[what] if kind == DUE else what, may_ring, may_arrive, answer)
+        if keys or loop.pending:
+            pending = () if running.is_done else loop.pending
+            running.keys = [n for n in (*keys, *range(first, loop.expected + 1)) if n in pending]
+        return running.error()
 
-    def _replay(self, running: Running, local: Local) -> None:
-        way = []
-        while local.before is not None:
-            way.append(local)
-            local = local.before
+    def _replay(self, running: Running, way: list[Move]) -> None:
         running.surroundings.is_replayed = True
-        for each in reversed(way):
-            ask = self._answering(running, list(each.answers), None)
-            running.happen(*each.happened, ask)  # type: ignore[call-arg]
-            is_same = each.is_done or running.loop.pending.keys() == set(each.keys)
-            if (error := running.error()) is not None:
+        for move in way:
+            if (error := self._happen(running, move.happened, move.answers, None)) is not None:
                 self._differs(running, [f"one raised {error!r}", vars(error)["happysim_place"]])
-            if not is_same:
-                self._differs(running, each.tasks)
+            if len(running.keys) != len(move.order):
+                self._differs(running, move.after.tasks)
+            _put_in_order(running, move)
         running.surroundings.is_replayed = False
 
-    def _check(self, local: Local) -> None:
+    def _check(self, move: Move) -> None:
+        """A new run has to come to the same state, whichever way the first one took."""
         with Running(self.isolation) as running:
             try:
-                self._replay(running, local)
-                again = Local("", local.before, local.happened, local.answers)
-                surrounded(None, self._named, running, again)
-                if again.name != local.name:
-                    self._differs(running, local.tasks)
+                self._replay(running, move.after.first_way())
+                content = surrounded(None, Content, running, self.renumbers)
+                how = move.before, move.happened, move.answers
+                if surrounded(None, self._name, content, *how) != move.after.name:
+                    self._differs(running, move.after.tasks)
+                del content
             finally:
                 running.close()
 
@@ -188,22 +204,22 @@ class States:
 
     def shown(self, local: Local) -> Running:
         """A run that stays in a state, for properties to look at."""
-        running = self._shown.pop(local, None)
+        running = self._shown.take(local)
         if running is None:
-            with Running(self.isolation) as running:
-                self._replay(running, local)
-        self._keep(self._shown, local, running)
+            spare, way = self._spare.nearest(local)
+            with spare or Running(self.isolation) as running:
+                self._replay(running, way)
+        self._shown.keep(local, running)
         return running
-
-    def _keep(self, kept: dict[Local, Running], local: Local, running: Running) -> None:
-        kept[local] = running
-        if len(kept) > self._live_max:
-            with kept.pop(next(iter(kept))) as oldest:
-                oldest.close()
 
     def close(self) -> None:
         """Let go of the runs that are alive."""
-        for kept in (self._live, self._shown):
-            while kept:
-                with kept.popitem()[1] as running:
-                    running.close()
+        self._spare.close()
+        self._shown.close()
+
+
+def _put_in_order(running: Running, move: Move) -> None:
+    if len(move.order) > 1:
+        running.keys = [running.keys[at] for at in move.order]
+    if move.numbering:
+        renumber(running.loop.network, move.numbering)

@@ -35,8 +35,9 @@ class Reached(NamedTuple):
 class System:
     """Where the engine crashes the only program itself, the faults of its `Start` have no crash."""
 
-    def __init__(self, starts: Sequence[Start]) -> None:
-        self.states = {each.name: States(each) for each in starts}
+    def __init__(self, starts: Sequence[Start], renumbers: bool = False) -> None:
+        """`renumbers` is for those whose steps are all taken by a `Change`; see `connections`."""
+        self.states = {each.name: States(each, renumbers) for each in starts}
         self.faults, self.remarks = starts[0].faults, starts[0].remarks
         self.is_alone = len(starts) == 1
         self.first = tuple(

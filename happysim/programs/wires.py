@@ -89,12 +89,21 @@ class Listener(asyncio.AbstractServer):
 
 class _Transport(asyncio.BaseTransport):
     tls: Any = None
+    named: tuple[Any, ...] = ()
 
     def __init__(self, sock: Socket, protocol: Any) -> None:
         self.sock, self.protocol = sock, protocol
         self.context = copy_context()
-        self.addresses = sock.getsockname(), sock.getpeername()
+        if sock.route is None:
+            self.named = sock.getsockname(), sock.getpeername()
+        else:
+            self.route, self.serves = sock.route, not sock.far.serves
         sock.network.loop.call_soon(protocol.connection_made, self)
+
+    @property
+    def addresses(self) -> Any:
+        """Its own, and that of its peer."""
+        return self.named or self.route.addresses(self.sock.network, self.serves)
 
     def close(self, error: Exception | None = None) -> None:
         if not self.is_closing():
@@ -113,7 +122,9 @@ class _Transport(asyncio.BaseTransport):
         return self.sock.is_closed or not self.sock.network.loop.is_entered
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
-        known = {"socket": self.sock, "sockname": self.addresses[0], "peername": self.addresses[1]}
+        if name in ("sockname", "peername"):
+            return self.addresses[name == "peername"]
+        known: dict[str, Any] = {"socket": self.sock}
         if self.tls:
             known |= {"sslcontext": self.tls, "ssl_object": PlainTls(None, None)}
         return known.get(name, default)

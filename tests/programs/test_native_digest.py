@@ -1,4 +1,4 @@
-"""The native walk says, word for word, what the walk in Python says."""
+"""The native walk says, byte for byte, what the walk in Python says."""
 
 import asyncio
 import hashlib
@@ -19,13 +19,13 @@ def said(walk, parts):
         walk.all(parts)
     except content.Opaque as error:
         return str(error)
-    return walk.out, [type(each) for each in walk.kept]
+    return walk.out, walk.orders, [type(each) for each in walk.kept]
 
 
 def compare(*parts, known=None):
     known = known or {}
-    native = content._NativeWalk(known, id(known), content._PLANS, content._LEFT_OUT)
-    assert said(native, parts) == said(content._Walk(known), parts), REMEDY
+    native = content._NativeWalk(known, id(known), content._PLANS)
+    assert said(native, parts) == said(content.Walk(known), parts), REMEDY
 
 
 @needs_native

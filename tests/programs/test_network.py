@@ -124,7 +124,7 @@ def test_content_and_histories_and_single_runs_come_to_the_same_results(monkeypa
     def no_content(*parts, known):
         raise Opaque
 
-    monkeypatch.setattr(local, "digest", no_content)
+    monkeypatch.setattr(local, "with_walk", no_content)
     assert results_of(all_in_one, overlaps=0) == by_content
 
 

@@ -396,7 +396,7 @@ def test_states_that_are_taken_for_one_have_the_same_future(monkeypatch) -> None
     def only_histories(*parts, known):
         raise Opaque
 
-    monkeypatch.setattr(local, "digest", only_histories)
+    monkeypatch.setattr(local, "with_walk", only_histories)
     by_history, all_of_them = outcomes()
     assert by_content == by_history
     assert len(by_content) > 3

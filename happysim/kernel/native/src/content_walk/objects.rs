@@ -1,0 +1,80 @@
+//! The rules for functions, and for objects with attributes.
+
+use pyo3::types::PyModule;
+
+use super::*;
+
+/// As `_LEFT_OUT`.
+const LEFT_OUT: [&str; 4] = ["_source_traceback", "_log_destroy_pending", "_happysim_number", "_happysim_hash"];
+
+/// Tells attributes in order of their names.
+pub fn named(walk: &Walk<'_>, pairs: Vec<(Any<'_>, Any<'_>)>) -> PyResult<()> {
+    let mut told = Vec::with_capacity(pairs.len());
+    for (name, held) in &pairs {
+        let name = name.cast::<PyString>()?.to_str()?;
+        if !LEFT_OUT.contains(&name) {
+            told.push((name, held));
+        }
+    }
+    told.sort_unstable_by(|one, other| one.0.bytes().cmp(other.0.bytes()));
+    told.into_iter().try_for_each(|(name, held)| {
+        walk.get().state().word(name);
+        ContentWalk::tell(walk, held)
+    })
+}
+
+pub fn pairs<'py>(mapping: &Any<'py>) -> PyResult<Vec<(Any<'py>, Any<'py>)>> {
+    match mapping.cast_exact::<PyDict>() {
+        Ok(dict) => Ok(dict.iter().collect()),
+        Err(_) => mapping.call_method0("items")?.try_iter()?.map(|pair| pair?.extract()).collect(),
+    }
+}
+
+pub fn attributes(walk: &Walk<'_>, value: &Any<'_>, slots: &Bound<'_, PyTuple>) -> PyResult<()> {
+    if let Some(held) = value.getattr_opt(intern!(walk.py(), "__dict__"))? {
+        named(walk, pairs(&held)?)?;
+    }
+    for name in slots {
+        if let Some(held) = value.getattr_opt(name.cast::<PyString>()?)? {
+            walk.get().say(&name)?;
+            ContentWalk::tell(walk, &held)?;
+        }
+    }
+    Ok(())
+}
+
+pub fn sparse(walk: &Walk<'_>, value: &Any<'_>, untold: &Bound<'_, PyTuple>) -> PyResult<()> {
+    let mut told = Vec::with_capacity(16);
+    for (name, held) in pairs(&value.getattr(intern!(walk.py(), "__dict__"))?)? {
+        if held.is_truthy()? && !untold.contains(&name)? {
+            told.push((name, held));
+        }
+    }
+    named(walk, told)
+}
+
+pub fn function(walk: &Walk<'_>, value: &Any<'_>) -> PyResult<()> {
+    let py = walk.py();
+    let all_of = |held: Any<'_>| if held.is_none() { Ok(()) } else { ContentWalk::all(walk, &held) };
+    let name = value.getattr(intern!(py, "__qualname__"))?.cast_into::<PyString>()?;
+    parts(walk, value, &[intern!(py, "__module__")])?;
+    walk.get().say(&name)?;
+    all_of(value.getattr(intern!(py, "__closure__"))?)?;
+    let name = name.to_string_lossy();
+    if name.ends_with("<lambda>") {
+        parts(walk, &value.getattr(intern!(py, "__code__"))?, &[intern!(py, "co_firstlineno")])?;
+    }
+    if name.contains('<') {
+        all_of(value.getattr(intern!(py, "__defaults__"))?)?;
+        if let Ok(defaults) = value.getattr(intern!(py, "__kwdefaults__"))?.cast::<PyDict>() {
+            ContentWalk::all(walk, &defaults.values())?;
+        }
+    }
+    Ok(())
+}
+
+pub fn method_in_c(walk: &Walk<'_>, value: &Any<'_>) -> PyResult<()> {
+    let (py, owner) = (walk.py(), value.getattr(intern!(walk.py(), "__self__"))?);
+    parts(walk, value, &[intern!(py, "__qualname__")])?;
+    if owner.is_instance_of::<PyModule>() { parts(walk, &owner, &[intern!(py, "__name__")]) } else { ContentWalk::tell(walk, &owner) }
+}

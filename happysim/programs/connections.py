@@ -1,0 +1,81 @@
+"""The connections of a program to itself have no identity but what holds them.
+
+Their numbers say in which order they were opened, which no code can see. So after each step they
+are numbered anew, in order of content, and states that differ in nothing else are one. The port of
+a client can be seen: it is given out when the program first asks for one, and is content from then.
+"""
+
+from __future__ import annotations
+
+from itertools import count
+from typing import Any, Protocol
+
+from happysim.programs.packets import End, Port
+
+# By the port of the server: the old numbers of the connections that are 0, 1, ... from now on.
+Numbering = dict[Port, list[int]]
+# Ports of connections that were closed before anybody asked lie from here on.
+_FIRST_LATE_PORT = 61_000
+
+
+class Network(Protocol):
+    """What is needed here of `sockets.Network`."""
+
+    name: str
+    ends: dict[End, Any]
+    gives_ports: bool
+    late_ports: int
+
+    def first_client_port(self, name: str) -> int: ...
+
+
+def renumbered(end: End, numbering: Numbering, program: str) -> End:
+    """Connections that the program does not hold follow the others, in the order that they had."""
+    client, server, port, number, serves = end
+    if port not in numbering or not client == server == program:
+        return end
+    held = numbering[port]
+    number = held.index(number) if number in held else number + sum(n > number for n in held)
+    return End(client, server, port, number, serves)
+
+
+def renumber(network: Network, numbering: Numbering) -> None:
+    """Give the sockets of a program their new numbers."""
+    ends = {}
+    for end, sock in network.ends.items():
+        if (new := renumbered(end, numbering, network.name)) != end:
+            sock.end, sock.far = new, new.other
+        ends[new] = sock
+    network.ends = ends
+
+
+class Route:
+    """The addresses of a connection. Within one program both of its ends have the same object."""
+
+    def __init__(self, server: Any, client_host: str, client_port: int) -> None:
+        self.server, self.client_host, self.client_port = server, client_host, client_port
+
+    def addresses(self, network: Network, serves: bool) -> tuple[Any, Any]:
+        """That of one end, and that of the other."""
+        client: Any = ""
+        if not isinstance(self.server, str):
+            if not self.client_port:
+                give_ports(network)
+            if not self.client_port:
+                network.late_ports += 1
+                self.client_port = _FIRST_LATE_PORT + network.late_ports
+            client = self.client_host, self.client_port
+        return (self.server, client) if serves else (client, self.server)
+
+
+def give_ports(network: Network) -> None:
+    """To all open connections at once: no two that were open together may have the same."""
+    network.gives_ports = True
+    ends = network.ends
+    routes = [ends[end].route for end in sorted(ends, key=lambda end: end.number)]
+    taken = {(each.server, each.client_port) for each in routes}
+    for each in routes:
+        if not each.client_port:
+            ports = count(network.first_client_port(network.name))
+            each.client_port = next(port for port in ports if (each.server, port) not in taken)
+            taken.add((each.server, each.client_port))

@@ -1,0 +1,63 @@
+"""Runs that are alive and wait in some state, and the shortest way from one of them to another.
+
+Each step that is computed takes a run from its state, and leaves it in the next, also where that is
+known already. As many steps lead into states as out of them, so most find a run close by.
+"""
+
+from __future__ import annotations
+
+from happysim.programs.local import Local, Move
+from happysim.programs.running import Running
+
+# So many states before one are looked through for a run.
+_LOOKED_AT_MAX = 150
+
+
+class SpareRuns:
+    """Of more than `most`, that which has waited longest is closed."""
+
+    def __init__(self, most: int) -> None:
+        self.most = most
+        self._states: dict[Running, Local] = {}
+        self._runs: dict[Local, list[Running]] = {}
+
+    def keep(self, local: Local, running: Running) -> None:
+        self._states[running] = local
+        self._runs.setdefault(local, []).append(running)
+        self.close(self.most)
+
+    def take(self, local: Local) -> Running | None:
+        """A run that is in this very state."""
+        runs = self._runs.get(local)
+        if runs is None:
+            return None
+        if len(runs) == 1:
+            del self._runs[local]
+        del self._states[runs[0]]
+        return runs.pop(0)
+
+    def nearest(self, local: Local) -> tuple[Running | None, list[Move]]:
+        """A run, or None for a new one, and the moves that bring it to a state."""
+        if running := self.take(local):
+            return running, []
+        onward: dict[Local, Move] = {}
+        waiting, runs = [local], self._runs
+        for state in waiting:
+            for move in state.moves_here:
+                before = move.before
+                if before in runs:
+                    way = [move]
+                    while way[-1].after is not local:
+                        way.append(onward[way[-1].after])
+                    return self.take(before), way
+                if before not in onward and len(waiting) < _LOOKED_AT_MAX:
+                    onward[before] = move
+                    waiting.append(before)
+        return None, local.first_way()
+
+    def close(self, but: int = 0) -> None:
+        while len(self._states) > but:
+            oldest = self.take(next(iter(self._states.values())))
+            assert oldest is not None
+            with oldest:
+                oldest.close()
