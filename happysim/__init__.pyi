@@ -19,6 +19,7 @@ from happysim.front.counterexamples import show
 from happysim.front.hypothesis_strategies import runs
 from happysim.histories.files import read_transactions
 from happysim.model.adopted import adopt
+from happysim.model.awaited import run_script
 from happysim.model.byzantine import byzantine
 from happysim.model.choice import Choice, Faults, Kind, unlimited
 from happysim.model.disk import Atlas
@@ -47,7 +48,9 @@ from happysim.model.message import message
 from happysim.model.network import duplicating, ordered, unordered
 from happysim.model.node import Node, action, durable, on
 from happysim.model.script import Operation, Script, TimedOut, call, post, sleep
+from happysim.model.service_messages import HttpRequest, HttpResponse, TcpRequest, TcpResponse
 from happysim.model.topology import Network
+from happysim.programs.mail import Received, receive
 from happysim.programs.once import run_programs
 from happysim.programs.program import program, recorded
 from happysim.protocols.chain import ChainMaster, ChainServer
@@ -223,6 +226,8 @@ __all__ = [
     "HistoryError",
     "Holds",
     "Host",
+    "HttpRequest",
+    "HttpResponse",
     "Jump",
     "KeyValue",
     "Kind",
@@ -270,6 +275,7 @@ __all__ = [
     "Read",
     "ReadRequest",
     "Realised",
+    "Received",
     "Register",
     "Release",
     "Report",
@@ -291,6 +297,8 @@ __all__ = [
     "SlowDisk",
     "SpawnError",
     "Swizzle",
+    "TcpRequest",
+    "TcpResponse",
     "TearWrites",
     "TimedOut",
     "Timing",
@@ -362,11 +370,13 @@ __all__ = [
     "read_transactions",
     "realise",
     "realise_schedule",
+    "receive",
     "recorded",
     "recovers",
     "replay",
     "replay_in_time",
     "run_programs",
+    "run_script",
     "runs",
     "satellite_network",
     "show",

@@ -121,6 +121,11 @@ class Host:
         self._site.check_receiver(to, message, where)
         self._sends.append((to, frozen, None))
 
+    def _request(self, to: str, message: Any, operation: Operation | None) -> None:
+        """For programs: send a message that may ask for an operation."""
+        self._site.check_receiver(to, message, self._where)
+        self._sends.append((to, freeze(message), operation))
+
     def _forge(self, source: str, to: str, message: Any) -> None:
         """For Byzantine nodes: send a message under the name of another node."""
         where = self._use("send")
@@ -138,7 +143,7 @@ class Host:
         where = self._use("reply")
         if self._sender is None:
             raise ProtocolError(f"{where}: no message is being handled; use host.send(name, ...)")
-        if self._site.receivers[self._sender] is None:
+        if self._site.receivers[self._sender] is None or self._operation is not None:
             self.respond(message)
         else:
             self.send(self._sender, message)
@@ -166,7 +171,7 @@ class Host:
         if target is None:
             return
         frozen = freeze(Response(target.number, value), f"{where}: the answer")
-        self._sends.append((target.client, frozen, None))
+        self._sends.append((process_of(target), frozen, None))
 
     def _respond_to(self, to: Operation | None, where: str) -> Operation | None:
         """The operation to answer, whose client is known; None where nobody awaits an answer."""
@@ -178,7 +183,7 @@ class Host:
                 f"{where}: no client operation is being handled; keep host.operation while one is, "
                 "and pass it as to="
             )
-        if self._site.receivers.get(target.client, self._site) is not None:
+        if not self._site.is_client(target.client):
             raise ProtocolError(f"{where}: there is no client {target.client!r} in this world")
         return target
 
@@ -186,9 +191,7 @@ class Host:
     def is_posted(self) -> bool:
         """True where the message being handled is one-way, from a client script."""
         sender = self._sender
-        return (
-            self._operation is None and sender is not None and self._site.receivers[sender] is None
-        )
+        return self._operation is None and sender is not None and self._site.is_client(sender)
 
     def invoke(self, operation: Any) -> None:
         """Record in the History that this node, as a client, has asked for `operation`."""
@@ -375,6 +378,12 @@ class Host:
         if self._closed:
             raise ProtocolError(f"{where}: a host is of no use after its handler has returned")
         return where
+
+
+def process_of(operation: Operation) -> str:
+    """Where an answer goes: to a script, or to the program whose task has asked."""
+    client = operation.client
+    return client.partition("~")[0] if "~" in client else client
 
 
 _NUMBERS = (int, float)

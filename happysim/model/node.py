@@ -21,6 +21,8 @@ if TYPE_CHECKING:
     from happysim.model.host import Host
 
 _F = TypeVar("_F", bound=Callable[..., Any])
+# How programs become nodes: for a search, for a run in time, or all as one whatever is beside them.
+SEARCHED, IN_TIME, ONE_NODE = "searched", "in time", "one node"
 _TAKEN = {
     "name": "every node has this field already; drop it",
     "timers": "a world shows a node's set timers under this name; give the field some other name",
@@ -123,6 +125,8 @@ class Handlers:
     messages: dict[type, str]
     timers: dict[str, str]
     actions: dict[str, Callable[[Any], bool] | None]
+    # A program takes messages as a node does, and calls as a script does.
+    is_program: ClassVar[bool] = False
 
     @property
     def receives(self) -> dict[type, str]:
@@ -151,6 +155,9 @@ class Node:
     happysim_family: ClassVar[type]
     # Of a base class that declares the fields of another: the name that traces know them by.
     happysim_fields_of: ClassVar[str] = ""
+    # Fields that no text shows: the names of a program's states differ between versions of Python.
+    happysim_hidden: ClassVar[frozenset[str]] = frozenset()
+    happysim_is_program: ClassVar[bool] = False
     # Of a program, the timer by which it goes on: see `happysim.trace.programs_again`.
     happysim_goes_on: ClassVar[str] = ""
     # Of a node that runs several programs: their names, each with how its fields begin.
@@ -196,6 +203,10 @@ class Node:
     @classmethod
     def happysim_gap(cls) -> str:
         """Which choices of such nodes were too many to try, so that nothing holds; or nothing."""
+        return ""
+
+    def happysim_stuck(self) -> str:
+        """Of a program: what is wrong if nothing happens any more."""
         return ""
 
     def on_start(self, host: Host) -> None:

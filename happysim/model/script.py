@@ -23,6 +23,7 @@ from typing import Any
 
 from happysim.content.errors import ProtocolError
 from happysim.content.freeze import Frozen, freeze, thaw
+from happysim.model.awaited import Awaited
 from happysim.model.latency import NS_PER_S
 
 _CLOSINGS_MAX = 16
@@ -31,7 +32,7 @@ ScriptFunction = Callable[..., Generator["Request | Post | Sleep", Any, Any]]
 
 
 @dataclass(frozen=True)
-class Request:
+class Request(Awaited):
     """Send `message` to the node named `to`, and await its answer: for `timeout_ns` at most."""
 
     to: str
@@ -40,7 +41,7 @@ class Request:
 
 
 @dataclass(frozen=True)
-class Post:
+class Post(Awaited):
     """Send `message` to the node named `to`, and await nothing."""
 
     to: str
@@ -48,7 +49,7 @@ class Post:
 
 
 @dataclass(frozen=True)
-class Sleep:
+class Sleep(Awaited):
     """Wait for a time between `low_ns` and `high_ns`."""
 
     low_ns: int

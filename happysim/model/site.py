@@ -37,6 +37,13 @@ class Site:
         made.assumed = self.assumed
         return made
 
+    def is_client(self, name: str) -> bool:
+        """True for a client script, a program, and a task of that, as `shop~2`."""
+        handlers = self.receivers.get(name, self)
+        if handlers is self:
+            handlers = self.receivers.get(str(name).partition("~")[0]) or self
+        return handlers is None or getattr(handlers, "is_program", False)
+
     def wrapped(self, to: object, sent: Any, where: str) -> Any:
         """What travels for an object: itself, unless only `@on.foreign` of `to` takes it."""
         handlers = self.receivers.get(to) if isinstance(to, str) else None

@@ -26,6 +26,7 @@ _IDLE = (
     "sleep()",
     "wait()",
     "ProgramLoop.sock_accept()",
+    "receive()",
 )
 
 
@@ -62,6 +63,9 @@ class Local:
     ports: frozenset[tuple[bool, Port]] = frozenset()
     disk: Disk = ()
     calls: tuple[str, ...] = ()
+    # The numbers of its open calls to nodes, and whether it takes other messages.
+    awaits: tuple[int, ...] = ()
+    reads: bool = False
     tasks: tuple[str, ...] = ()
     cancellable: tuple[tuple[str, int], ...] = ()
     # What is wrong if nothing happens any more; a server may wait for ever.
@@ -109,6 +113,8 @@ class Content:
             walk.all((network.gives_ports, network.late_ports, sorted(around.calls), around.seeded))
             walk.all((around.folder and around.folder.descriptors(), around.identified))
             walk.tell([network.bound[key] for key in sorted(network.bound, key=repr)])
+            if loop.mail is not None:
+                walk.tell(loop.mail)
             numbering = self._tell_connections(walk) if network.ends else {}
             keys = self._tell_pending(walk) if self.keys else []
             walk.tell(loop._ready)
@@ -179,6 +185,8 @@ class Content:
         for task in () if local.is_busy else running.failed:
             name = type(task._exception).__name__
             loop.note(f"program {running.start.name} raised {name} where nobody awaited it")
+        if loop.mail is not None:
+            local.awaits, local.reads = tuple(loop.mail.open), loop.mail.is_read
         local.ports = frozenset(loop.network.bound)
         tasks = [task for task in loop.tasks if is_shown(task)]
         local.tasks += tuple(sorted(map(task_text, tasks)))
@@ -203,8 +211,9 @@ def stuck(running: Running) -> Exception | None:
     start, loop = running.start, running.loop
     if (failed := running.unawaited()) is not None:
         return failed
-    is_server = len(start.names) > 1 and loop.network.bound
-    if start.is_app or start.daemon or (is_server and waits_for(running.main) in _IDLE):
+    listens = loop.network.bound or (loop.mail and loop.mail.is_read)
+    is_server = (start.names[1:] or start.others) and listens and waits_for(running.main) in _IDLE
+    if start.daemon or ((start.is_app or is_server) and not (loop.mail and loop.mail.open)):
         return None
     waits = [(own_frame(task), waits_for(task)) for task in loop.tasks if is_shown(task)]
     texts = {
@@ -212,6 +221,7 @@ def stuck(running: Running) -> Exception | None:
         for at, what in waits
         if at and what
     }
-    error = Stuck(place(own_frame(running.main)), ", ".join(sorted(texts)))
+    frame = own_frame(running.main) or next((at for at, _ in waits), None)
+    error = Stuck(place(frame), ", ".join(sorted(texts)))
     vars(error)["happysim_where"] = f"program {start.name}"
     return error

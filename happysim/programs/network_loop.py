@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from happysim.programs import tls
 from happysim.programs.loop import Loop, settle
+from happysim.programs.mail import Mail
 from happysim.programs.sockets import HERE, Network, Socket, error_of
 from happysim.programs.start import Start
 from happysim.programs.wires import Datagrams, Listener, Wire
@@ -21,9 +22,16 @@ from happysim.programs.wires import Datagrams, Listener, Wire
 class ProgramLoop(Loop):
     """The loop of one program."""
 
+    mail: Mail | None = None
+
     def __init__(self, start: Start) -> None:
         super().__init__(start)
         self.network = Network(self)
+
+    def open_mail(self) -> Mail:
+        """Its way to nodes and scripts, which most programs never take."""
+        self.mail = self.mail or Mail(self)
+        return self.mail
 
     # -- transports ------------------------------------------------------------------------------
 

@@ -1,4 +1,7 @@
-"""The node that runs the programs of a world. They share one time, so they are one node."""
+"""The node that runs the programs of a search. They share one time, so they are one node.
+
+Beside nodes or scripts, and in virtual time, each is a node of its own: see `members`.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,8 @@ from typing import Any, ClassVar
 from happysim.content.errors import ScenarioError
 from happysim.model.choice import Faults
 from happysim.model.host import Host
-from happysim.model.node import Node, durable, on
+from happysim.model.node import IN_TIME, ONE_NODE, Node, durable, on
+from happysim.programs.members import joint, timed
 from happysim.programs.start import Remarks, Start
 from happysim.programs.system import BEGINS, System
 from happysim.programs.view import ProgramView
@@ -45,6 +49,7 @@ class Program(Node):
     """
 
     happysim_goes_on: ClassVar[str] = "next"
+    happysim_is_program: ClassVar[bool] = True
     happysim_start: ClassVar[Start]
     _system: ClassVar[System]
 
@@ -106,14 +111,16 @@ class Program(Node):
 
     @classmethod
     def happysim_join(
-        cls, processes: tuple[Any, ...], faults: Faults, allows: frozenset[str]
+        cls, processes: tuple[Any, ...], faults: Faults, allows: frozenset[str], form: str
     ) -> tuple[tuple[Any, ...], Faults]:
-        """The processes of a world with one node for its programs, and the faults left to it."""
+        """The processes of a world with nodes for its programs, and the faults left to it."""
         given = [each for each in processes if isinstance(each, Program)]
         others = [each for each in processes if not isinstance(each, Program)]
         nodes = [each.name for each in others if isinstance(each, Node)]
         names = tuple(each.name for each in given)
         _check_names(names, [getattr(each, "name", "") for each in others], faults)
+        if form == IN_TIME or (others and form != ONE_NODE):
+            return _as_members(processes, faults, allows, form), faults
         # A program that is alone and has no disk is a node like any other, and crashes as one.
         is_node = len(given) == 1 and not given[0].happysim_start.folder
         inner = Faults(drops=faults.drops, duplicates=faults.duplicates) if is_node else faults
@@ -132,6 +139,22 @@ class Program(Node):
         return tuple(others), outer
 
 
+def _as_members(
+    processes: tuple[Any, ...], faults: Faults, allows: frozenset[str], form: str
+) -> tuple[Any, ...]:
+    by_name = {getattr(each, "name", ""): each for each in processes}
+    names = tuple(name for name, each in by_name.items() if isinstance(each, Program))
+    world: dict[str, Any] = {"names": names, "faults": faults, "allows": allows}
+    world["others"] = tuple(name for name in by_name if name not in names)
+    world["scripts"] = tuple(name for name, each in by_name.items() if not isinstance(each, Node))
+    world["remarks"] = Remarks()
+    starts = [replace(by_name[name].happysim_start, **world) for name in names]
+    system, made = (timed if form == IN_TIME else joint)(starts)
+    _close_runs(of_all=False)
+    _SYSTEMS[system] = weakref.ref(type(made[0]))
+    return tuple(made.pop(0) if isinstance(each, Program) else each for each in processes)
+
+
 def _check_names(names: Sequence[str], others: Sequence[str], faults: Faults) -> None:
     known = [*names, *others]
     for name in names:
@@ -148,7 +171,7 @@ def _check_names(names: Sequence[str], others: Sequence[str], faults: Faults) ->
 
 
 def _of_nodes(faults: Faults, nodes: Sequence[str]) -> Faults:
-    """The same budgets, for the nodes beside the programs."""
+    """The same budgets, for the nodes beside the programs: so earlier traces have them."""
     sides = [tuple(name for name in side if name in nodes) for side in faults.splits]
     faults = replace(faults, splits=tuple(filter(None, sides)))
     if sides and not faults.splits:
@@ -171,6 +194,9 @@ def _node(starts: Sequence[Start], is_node: bool) -> Program:
     if any(each.folder for each in starts):
         fields["disks"] = durable(())
     held = {"_system": system, "happysim_members": members, "__module__": __name__}
+    held["happysim_hidden"] = frozenset(
+        {"state", "disks", *(f"{field}_state" for field in members.values())}
+    )
     kind: Any = type(
         "Program", (Program,), {**held, **fields, "__annotations__": dict.fromkeys(fields, Any)}
     )

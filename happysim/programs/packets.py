@@ -15,6 +15,8 @@ CONNECT, ACCEPT, REFUSE, DATA, DATAGRAM = "connect", "accept", "refuse", "data",
 EOF, CLOSE, RESET = "eof", "close", "reset"
 # A sender whose window is full asks to be told when all is read, and is told.
 FULL, ROOM = "full", "room"
+# A message from or to a node or a script; see `mail`.
+LETTER = "letter"
 
 # Asks the world in the middle of a step: the name of a method of `Change`, and its arguments.
 Ask = Callable[..., Any]

@@ -81,6 +81,7 @@ def tell_parts() -> None:
             "sqlite3.Row": lambda row: (row.keys(), tuple(row)),
             "happysim.programs.databases.Connection": lambda connection: connection.parts(),
             "happysim.programs.databases.Cursor": lambda cursor: cursor.parts(),
+            "happysim.programs.mail.Mail": lambda mail: mail.parts(),
             "asyncio.exceptions.CancelledError": lambda error: _ADDRESS.sub("", str(error)),
             "anyio._backends._asyncio.CancelScope": _without("_cancel_reason"),
             "aiosqlite.core.Connection": _without("_name", "_stderr", "_invoke_excepthook"),

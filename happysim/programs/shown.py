@@ -52,6 +52,8 @@ def waits_for(task: asyncio.Task[Any]) -> str:
     frames, own = frames_of(task), own_frame(task)
     inner = frames[: frames.index(own)] if own in frames else frames
     names = [each.f_code.co_qualname for each in inner if not each.f_code.co_name.startswith("_")]
+    if not names and inner and inner[-1].f_code.co_qualname == "Awaited.__await__":
+        return "call()"
     return f"{names[-1]}()" if names else ""
 
 

@@ -98,6 +98,8 @@ class Network:
                 at.wake()
         elif at := self.ends.get(end):
             at.hear(kind, data)
+        elif kind == packets.LETTER:
+            self.loop.open_mail().take(packet)  # type: ignore[attr-defined]
 
     def _meet(self, end: End) -> None:
         listener = self.bound.get((False, end.port)) or self.bound.get((False, ANY_PORT))

@@ -44,6 +44,9 @@ class Start:
     faults: Faults = field(default_factory=Faults)
     allows: frozenset[str] = frozenset()
     remarks: Remarks = field(default_factory=Remarks)
+    # Its nodes and scripts, and its scripts alone.
+    others: tuple[str, ...] = ()
+    scripts: tuple[str, ...] = ()
 
 
 def seconds(time_us: float) -> str:

@@ -68,17 +68,23 @@ class ProgramView:
     def _running(self) -> Running:
         """An app that is down, or starts, shows what it will hold once it has started."""
         local, states = self._local, self._states
-        for _ in range(_STARTUP_STEPS_MAX if states.start.is_app else 0):
-            happens: tuple[str, Any] = (GO_ON, None) if local.is_up else (BEGIN, local.disk)
-            if local.is_done or (local.is_up and is_serving(states.shown(local).loop)):
+        for local in starting(states, self._local) if states.start.is_app else ():
+            if local.is_up and is_serving(states.shown(local).loop):
                 break
-            if local.is_up and not local.is_busy and local.keys:
-                happens = (
-                    DUE,
-                    min(zip([each.least for each in local.pending], local.keys, strict=True))[1],
-                )
-            local = states.step(local, (*happens, None, None), no_choice).after
         return states.shown(local)
+
+
+def starting(states: States, local: Local) -> Iterator[Local]:
+    """The states that a program goes through by itself, from one on."""
+    for _ in range(_STARTUP_STEPS_MAX):
+        yield local
+        happens: tuple[str, Any] = (GO_ON, None) if local.is_up else (BEGIN, local.disk)
+        if local.is_done or (local.is_up and not local.is_busy):
+            if not local.keys:
+                return
+            times = [each.least for each in local.pending]
+            happens = DUE, min(zip(times, local.keys, strict=True))[1]
+        local = states.step(local, (*happens, None, None), no_choice).after
 
 
 def _seen(running: Running, function: Callable[..., Any], *args: Any) -> Any:

@@ -77,7 +77,7 @@ def _processes(given: tuple[Any, ...]) -> dict[str, NodeProcess]:
         )
     found = {str(each.name): each for each in listed if isinstance(each, NodeProcess)}
     for name, each in found.items():
-        if each.kind.happysim_goes_on:
+        if each.kind.happysim_is_program:
             raise SpawnError(f"spawn: {name} is a program, and runs as it is, by asyncio.run")
     return found
 

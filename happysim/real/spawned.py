@@ -8,8 +8,10 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from happysim.content.errors import HappysimError
+from happysim.model.awaited import SPAWNED
 from happysim.model.script import Script, ScriptFunction, call
 from happysim.model.site import Site
+from happysim.real.awaiting import Awaiting
 from happysim.real.errors import SpawnError
 from happysim.real.links import Wiring
 from happysim.real.real_client import RealClient
@@ -58,9 +60,12 @@ class Spawned:
         except BaseException:
             await self._stop()
             raise
+        self._awaiting = Awaiting(self)
+        SPAWNED.setdefault(asyncio.get_running_loop(), []).append(self._awaiting)
         return self
 
     async def __aexit__(self, *_: object) -> None:
+        SPAWNED[asyncio.get_running_loop()].remove(self._awaiting)
         await self._stop()
         self._raise()
 

@@ -88,6 +88,11 @@ class Bfs:
 
     def _report(self, search: Exhaustive, saved: Checkpoint | None) -> Report:
         plan, warnings = search.plan(), list[str]()
+        if search.tables.joint and (self.disk or self.checkpoint or self.executor):
+            raise ScenarioError(
+                "programs beside nodes are searched in the memory of one process; leave disk=, "
+                "checkpoint= and executor= out"
+            )
         if self.disk is not None:
             plan = _with_disk(plan, self.disk, self.spill_mib)
             if kernel().name != "native":

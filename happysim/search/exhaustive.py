@@ -13,6 +13,7 @@ from typing import Any, Literal, get_args
 from happysim.content.collector import rare_collection
 from happysim.content.errors import ScenarioError
 from happysim.content.watch import ended_by_the_watch
+from happysim.kernel import reference
 from happysim.kernel.contract import OUTSIDE, Exploration, Numbers, Plan
 from happysim.kernel.memory import machine_mib
 from happysim.kernel.switch import kernel_for
@@ -79,7 +80,7 @@ class Exhaustive(JudgedSearch):
     ) -> None:
         super().__init__(scenario, properties, bounds)
         self.progress, self.memory, self.checkpointed = progress, memory, checkpointed
-        self.reduced = self.reduced_model() if reduce else None
+        self.reduced = self.reduced_model() if reduce and not self.tables.joint else None
         # One reduction at a time.
         is_folded = bounds.symmetry and self.reduced is None
         self.symmetry = self.tables.symmetry if is_folded else None
@@ -247,7 +248,7 @@ class Exhaustive(JudgedSearch):
 
     def kernel_for(self, plan: Plan) -> Any:
         """What visits the worlds."""
-        return kernel_for(plan)
+        return reference if self.tables.joint else kernel_for(plan)
 
     def shown(self, numbers: Numbers) -> Numbers:
         """What a kernel is shown of a world."""
@@ -314,7 +315,8 @@ class Exhaustive(JudgedSearch):
     def way_round(self) -> Sequence[Choice]:
         """The steps of a run that repeats them for ever, if one is soon found."""
         # A search up to symmetry has seen some local states on one of several processes only.
-        places = None if self.symmetry else places_round(self.tables, self.history)
+        is_local = not (self.symmetry or self.tables.joint)
+        places = places_round(self.tables, self.history) if is_local else None
         if places == []:
             return ()
         model: Any = self.tables if self.reduced is None else self.reduced

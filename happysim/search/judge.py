@@ -17,6 +17,7 @@ from happysim.search.judgements import Journaled, tuples
 from happysim.spec.invariance import Invariant
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.remember import OF_STATES, Remembered
+from happysim.worlds.program_forms import stuck_in
 from happysim.worlds.rows import Move, Numbering
 from happysim.worlds.tables import Tables
 from happysim.worlds.world import IgnoredNotUsedUp, World
@@ -76,6 +77,9 @@ class PropertyJudge:
         if self._within is not None:
             self._remembered.append(self._within)
         self.judges_steps, self.judges_quiescence = bool(self._of_steps), bool(self._of_ends)
+        self.judges_quiescence |= bool(tables.joint)
+        # A kernel does not see that a step of one program changes the local states of the others.
+        self._local = 0 if tables.joint else LOCAL
         self.judges_bounds = within is not None
         self.quiescent_worlds = 0
         # Where nothing is left to happen, and a client awaits an answer.
@@ -140,7 +144,7 @@ class PropertyJudge:
         """See `Judge.world`."""
         world = self.world_of(numbers)
         self._read.clear()
-        bits = LOCAL
+        bits = self._local
         if self._within is not None:
             outside, local, reads = self._within(world)
             if not local:
@@ -148,7 +152,7 @@ class PropertyJudge:
                 self._check_reads("the bound `within`", ())
             self._read.append(reads)
             if outside is not None:
-                return OUTSIDE | (LOCAL if local else 0)
+                return OUTSIDE | (self._local if local else 0)
             bits &= local
         return self._ask(self._of_worlds, index, world) & (bits | DONE | FOUND)
 
@@ -161,6 +165,10 @@ class PropertyJudge:
     def quiescent(self, index: int, numbers: Numbers) -> int:
         """See `Judge.quiescent`."""
         world = self.world_of(numbers)
+        prop = self.raised_property
+        if self.tables.joint and prop and prop not in self.findings and (why := stuck_in(world)):
+            self.findings[prop] = Finding(index, why)
+            return FOUND | self._done() | self.quiescent(index, numbers)
         if not world.is_quiescent:
             self.waiting_worlds += 1
             return 0
@@ -269,7 +277,7 @@ class PropertyJudge:
         *worlds: World,
         after: Numbers | None = None,
     ) -> int:
-        bits = LOCAL
+        bits = self._local
         found = []
         for prop, remembered in properties:
             wrong, local, reads = remembered(*worlds)

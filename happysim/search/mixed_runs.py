@@ -60,6 +60,8 @@ class MixedRuns:
         has_timers = any(each.kind.happysim_handlers.timers for each in nodes)
         # A run in time would soon leave any bound.
         self._wants_time = has_timers and search.bounds.within is None
+        # A run of programs in time is no run of their search.
+        self._wants_time &= not search.tables.has_programs
 
     @property
     def runs(self) -> int:

@@ -95,7 +95,7 @@ class RandomRuns:
                 note(start, choices_at(worlds[start], places))
 
         native = getattr(kernel(), "Walks", None)
-        if native is None or self.native_picker is None:
+        if native is None or self.native_picker is None or judge.tables.joint:
             return PlainWalks(search, note, self.seed)
         walks: Walks = native(
             judge.tables,

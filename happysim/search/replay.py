@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from happysim.kernel.contract import Exploration
@@ -15,6 +16,9 @@ from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Unknown, Verdict
+
+# A step of a program in a simulation, where it is another node than in a search.
+_IN_TIME = re.compile(r"fire \S+ next .* reading -?\d+")
 
 
 @dataclass(frozen=True)
@@ -32,6 +36,14 @@ class Replay:
         progress: Callable[[Any], None] | None = None,
     ) -> Report:
         """See `Policy`."""
+        tables = next(iter(scenario.worlds.values())).tables
+        if tables.in_form is not None and any(map(_IN_TIME.fullmatch, self.schedule)):
+            loose = scenario.loosened()
+            given = {replace(each, scenario=loose): each for each in properties}
+            report = self.explore(loose, list(given), bounds, progress)
+            return replace(
+                report, verdicts={given.get(p, p): v for p, v in report.verdicts.items()}
+            )
         search = JudgedSearch(scenario, properties, bounds)
         start = next(iter(search.starts)) if self.start is None else self.start
         world = first_world(scenario, start)

@@ -9,6 +9,7 @@ from typing import Any
 from happysim.model.choice import Choice, Kind
 from happysim.search.monitor_copy import NoCopyError, copy_of
 from happysim.spec.property import Property, PropertyError, Sort, noted
+from happysim.worlds.program_forms import stuck_in
 from happysim.worlds.world import World
 
 # A copy of what a monitor remembers takes as long as a few choices.
@@ -61,6 +62,11 @@ class _LastJudge(RunJudge):
         return self.prop.judge(world)
 
 
+class _StuckJudge(RunJudge):
+    def last(self, world: World) -> str | None:
+        return stuck_in(world)
+
+
 class _MonitorJudge(RunJudge):
     def __init__(self, prop: Property) -> None:
         self.prop, self.watch = prop, prop.function()
@@ -106,8 +112,10 @@ class ResumableMonitor(RunJudge):
 
 def judge_of(prop: Property | None) -> RunJudge:
     """Who judges a property along one run; without a property, nobody has anything to say."""
-    if prop is None or prop.sort is Sort.NO_RAISE:
+    if prop is None:
         return RunJudge()
+    if prop.sort is Sort.NO_RAISE:
+        return _StuckJudge()
     if prop.sort is Sort.MONITOR:
         return _MonitorJudge(prop)
     if prop.sort is Sort.STEP_ALWAYS:

@@ -131,10 +131,7 @@ class PlainWalks:
             enabled = [
                 each for each in world.enabled() if number % 2 == 1 or not is_ignored(each[2])
             ]
-            moving = any(
-                slot >= 0 and not (choice.is_fault or is_ignored(move))
-                for choice, slot, move in enabled
-            )
+            moving = any(isinstance(move, Move) and not move.cost for _, _, move in enabled)
             if not moving and self.judge.judges_quiescence:
                 self.conclude(self.judge.quiescent(0, world.numbers))
             if self.stopped or taken == policy.steps:

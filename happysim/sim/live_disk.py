@@ -211,6 +211,8 @@ class LiveDisk:
         made = self._process.disk.made
         budgets = (budget,) if budget else AT_RESTART
         found = restarts(self._names, self._synced, self._now, made, budgets)
+        if self._process.kind.happysim_is_program:  # Its other fields are the engine's.
+            found = (each for each in found if each.address.partition("[")[0] in ("", "file"))
         return [each for each in found if address in ("", each.address)]
 
     def may(self, budget: str, address: str, atlas: Any) -> list[DiskFault]:

@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 from happysim.content.describe import describe
 from happysim.content.errors import DiskFull
 from happysim.content.prng import Random
-from happysim.model.host import FULL, Host, check_immutable, listed, seconds_pair
+from happysim.model.host import FULL, Host, check_immutable, listed, process_of, seconds_pair
 from happysim.model.message import freeze_message
 from happysim.model.script import Operation, Response
 from happysim.model.timer import named
@@ -190,6 +190,10 @@ class LiveHost(Host):
         check = self._known[kind]
         return message if check is None else check(message)
 
+    def _request(self, to: str, message: Any, operation: Operation | None) -> None:
+        self._site.check_receiver(to, message, self._where)
+        self._routes[to].send(message, operation, self._agenda.now + self.spent + self.lag)
+
     def _forge(self, source: str, to: str, message: Any) -> None:
         """For Byzantine nodes: it travels as if the other node had sent it."""
         message = self._inspect(message)
@@ -207,7 +211,7 @@ class LiveHost(Host):
         sender = self._sender
         if sender is None or not self.is_open:
             super().reply(message)
-        elif self._routes[sender].kinds is None:
+        elif self._operation is not None or self._routes[sender].kinds is None:
             self.respond(message)
         else:
             self.send(sender, message)
@@ -222,7 +226,9 @@ class LiveHost(Host):
         if target is None:
             return
         answer = Response(target.number, stable(value))
-        self._routes[target.client].send(answer, None, self._agenda.now + self.spent + self.lag)
+        self._routes[process_of(target)].send(
+            answer, None, self._agenda.now + self.spent + self.lag
+        )
 
     def invoke(self, operation: Any) -> None:
         """Record in the History that this node, as a client, has asked for `operation`."""

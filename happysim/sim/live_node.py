@@ -174,7 +174,7 @@ class LiveNode:
             try:
                 said = handler(host, source, message)
             except (Exception, SystemExit) as error:
-                live._raise(error, live.kind.happysim_handlers.messages.get(kind, ""))
+                live._raise(error, live.kind.happysim_handlers.receives.get(kind, ""))
                 said = None
             host.is_open = False
             live.calls = calls = live.calls + 1
@@ -191,7 +191,9 @@ class LiveNode:
             live._follow(_DELIVER, source, message, operation)
 
     def _handler_of_unknown(self, message: type) -> Callable[[Any, str, Any], Any]:
-        """One that only a later class knows is unknown to this one."""
+        """One that only a later class knows is unknown to this one. A program takes any."""
+        if name := self.kind.happysim_handlers.receives.get(message):
+            return self.handlers.setdefault(message, getattr(self.node, name))
         if self.process.faults.ignores_unknown:
             return lambda host, sender, message: None
         self.host.forget()  # what the last handler drew is no part of this step

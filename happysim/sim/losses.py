@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from happysim.content.errors import NoClock
+from happysim.content.errors import HandlerRaised, NoClock
 from happysim.model.choice import Choice, Kind
 from happysim.worlds.lookup import find
 from happysim.worlds.tables import Tables
@@ -24,7 +24,10 @@ def losses(world: World, schedule: Iterable[Choice], at: int) -> Iterator[Choice
     for choice in schedule:
         found = None if choice.kind.is_timed else find(world, choice)
         if found is not None:
-            world = world.take(*found)
+            try:
+                world = world.take(*found)
+            except HandlerRaised:
+                return
     tables = world.tables
     for slot, name in enumerate(tables.names):
         state, inbox = tables.cells[slot].values[world.cells[slot]]

@@ -33,6 +33,7 @@ from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken, Course, Holds, Unknown, Verdict
+from happysim.worlds.program_forms import is_stuck
 from happysim.worlds.world import World
 
 Plans = tuple[At | Randomly, ...]
@@ -396,7 +397,7 @@ class _Runs:
         drawn = f": {knobs.description}" if knobs.description else ""
         notes = (f"run {number}, seed {knobs.seed}{drawn}",)
         schedule = simulation.schedule
-        if prop.sort is Sort.QUIESCENT:
+        if prop.sort is Sort.QUIESCENT or is_stuck(reason):
             lost = losses(of.scenario.worlds[start], schedule, simulation.now)
             schedule = (*schedule, *lost)
         course = course_of(simulation, prop, world, knobs)

@@ -36,6 +36,7 @@ from happysim.sim.simulation import Simulation
 from happysim.sim.timed_text import Seconds, Span, clocks_of, pairs_of, span_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario, scenario_of
+from happysim.worlds.program_forms import in_form
 from happysim.worlds.world import World
 
 # How many choices an error lists.
@@ -72,7 +73,7 @@ def replay_in_time(
     Raises `ScheduleError` for a choice without a time, or one that cannot happen then: which, why
     not, and what could have. Raises `ScenarioError` for names and numbers that make no sense.
     """
-    _, world = start_of(scenario_of(scenario), 0)
+    world = in_form(start_of(scenario_of(scenario), 0)[1])
     spans = {name: span_of(name, each) for name, each in (timers or {}).items()}
     choices = tuple(schedule)
     clocks = clocks_of(world, choices, rates or {}, offsets or {})

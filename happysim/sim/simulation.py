@@ -16,6 +16,7 @@ Source of the idea: FoundationDB's simulation (Zhou et al. 2021) and Jefferson 1
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any, ClassVar
 
 from happysim.content.collector import rare_collection
@@ -40,6 +41,7 @@ from happysim.sim.step_checker import StepChecker
 from happysim.sim.summary import Summary
 from happysim.spec.property import Property, Sort, check_property
 from happysim.step.local_step import NEW
+from happysim.worlds.program_forms import in_form
 from happysim.worlds.texts import message_text
 from happysim.worlds.world import World
 
@@ -83,7 +85,7 @@ class Simulation(Controls):
             raise ScenarioError(f"properties={properties!r}: give a list, properties=[...]")
         for prop in properties:
             check_property(prop)
-        faults = plans_of(faults)
+        faults, world = _of_each_program(plans_of(faults), world), in_form(world)
         check_timeouts(world)
         agenda, delivery = Agenda(), world.tables.network.kind
         # Around all steps of a run at once: around each handler it would take time.
@@ -252,6 +254,10 @@ class Simulation(Controls):
 
     def finish(self) -> Simulation:
         """Judge what is judged at the end of a run, and everything else once more."""
+        if self.first_world.tables.has_programs and self.broken is None and self.cluster.rests:
+            for live in self.nodes:
+                live.raised = live.node.happysim_stuck() or None
+            self._note_end()
         if self._checker is not None and self.broken is None:
             self._checker.last()
             self._note_end()
@@ -313,6 +319,21 @@ class FullyRecorded(Simulation):
                 text = message_text(freeze(message), shown)
                 found.append(Choice(Kind.DELIVER, route.target.name, route.source, text, at=at))
         return tuple(found)
+
+
+def _of_each_program(plans: Sequence[Any], world: World) -> list[Any]:
+    """A fault of the node `programs` befalls each of them."""
+    timed = in_form(world)
+    if timed is world or "programs" in timed.tables.names:
+        return list(plans)
+    names = [each.name for each in timed.nodes() if each.happysim_is_program]
+    found = []
+    for plan in plans:
+        if getattr(plan.fault, "node", "") == "programs":
+            found += [replace(plan, fault=replace(plan.fault, node=name)) for name in names]
+        else:
+            found.append(plan)
+    return found
 
 
 def _duration(seconds: object, what: str) -> int:

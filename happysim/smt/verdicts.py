@@ -10,6 +10,7 @@ import time
 from collections.abc import Sequence
 from typing import Protocol
 
+from happysim.content.errors import ScenarioError
 from happysim.smt.errors import NotCoveredError, TooLargeError
 from happysim.smt.solver import SolverMissingError, load_z3, z3_error
 from happysim.spec.assumed import ignored_of_links
@@ -65,6 +66,8 @@ def report_of(
     """A verdict for each property; `last` is judged, too, where one holds and none is `Unknown`."""
     began = time.perf_counter()
     tables = next(iter(scenario.worlds.values())).tables
+    if tables.joint:
+        raise ScenarioError(f"{name} proves nothing of programs beside nodes; write by=bfs()")
     note_outside(tables)
     known = tables.misses
     verdicts: dict[Property, Verdict] = {}

@@ -12,6 +12,8 @@ from typing import Any, TypeVar
 
 from happysim.content.errors import HappysimError, ScenarioError
 from happysim.content.outside import Reach, Surroundings, surrounded, watch
+from happysim.model.node import IN_TIME
+from happysim.worlds.program_forms import in_form
 from happysim.worlds.renumber import loosened, renumber, with_faults
 from happysim.worlds.world import World
 
@@ -89,6 +91,8 @@ class Scenario:
     # What handlers and properties do wrong ends a search with an error of ours. With a dict here it
     # is a counterexample instead, and its reason a key: that of the error.
     errors: dict[str, HappysimError] | None = field(default=None, compare=False, repr=False)
+    # How its programs become nodes, where a trace of an earlier version says so.
+    form: str = field(default="", repr=False)
 
     def loosened(self) -> Scenario:
         """The same scenario with an unlimited budget of each fault, as a simulation has it."""
@@ -164,6 +168,8 @@ class Scenario:
                 )
         if not worlds:
             raise ScenarioError(f"{self} returned no world at all; return at least one")
+        if self.loose or self.form:
+            worlds = {name: in_form(each, self.form or IN_TIME) for name, each in worlds.items()}
         first = next(iter(worlds.values()))
         name, times = Counter(map(str, worlds)).most_common(1)[0]
         if times > 1:

@@ -66,7 +66,7 @@ def captions(
         if shown is not None and number not in shown:
             continue
         if step := program_step(choice, before, after):
-            is_apart = choice.node not in columns
+            is_apart = step.drawn.node in columns or choice.node not in columns
             time = "" if choice.at is None else f"{choice.at / NS:.6f} "
             whose = (
                 "" if is_apart or step.drawn.node in (choice.node, "") else f"{step.drawn.node}: "

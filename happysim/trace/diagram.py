@@ -160,6 +160,7 @@ class _Picture:
         if {each.node for each in run.schedule if each.kind is not Kind.FIRE} - {*names, ""}:
             names = first.tables.names
         programs = set(names) - set(first.tables.names)
+        programs |= {first.tables.names[slot] for slot in first.tables.joint}
         present = {name for choice in run.schedule for name in _about(choice)} | programs
         self.columns = tuple(name for name in names if name in present) or names
         self.absent = tuple(name for name in names if name not in self.columns)

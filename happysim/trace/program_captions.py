@@ -14,6 +14,8 @@ from happysim.worlds.world import World
 PACES = ("to its end", "turn by turn")
 _PACKET = re.compile(r"(?:(drop|duplicate) )?(\S+) -> (\S+): (.*)")
 _FAULT = re.compile(r"(crash|restart) (\S+)|(partition|heal)\b.*")
+# Of what programs send each other in time.
+_BOOKKEEPING = re.compile(r"(, taken=\d+, end=.*)?, boots=\(\d+, \d+\)\)$")
 
 
 class ProgramStep(NamedTuple):
@@ -45,15 +47,25 @@ def picks_of(choice: Choice, options: tuple[str, ...]) -> tuple[Any, ...]:
 
 def program_step(choice: Choice, before: World, after: World | None) -> ProgramStep | None:
     """None where the choice is no step of programs."""
-    if choice.kind is not Kind.FIRE or not any(
-        each.name == choice.node and each.happysim_goes_on for each in before.nodes()
+    nodes = {each.name: each for each in before.nodes() if each.happysim_is_program}
+    node = nodes.get(choice.node)
+    is_between = choice.kind in (Kind.PARTITION, Kind.HEAL) and before.tables.joint
+    if not is_between and (
+        node is None or (choice.kind is not Kind.FIRE and node.happysim_members)
     ):
         return None
-    node = before[choice.node]
-    event, *picks = picks_of(choice, node.options)
-    names, drawn = list(node.happysim_members) or [node.name], choice
-    if node.happysim_members:
-        drawn, event = _drawn(event, names)
+    names = [name for each in nodes.values() for name in each.happysim_members or [each.name]]
+    drawn, picks = choice, picks_of(choice, ())
+    if node is None or choice.kind is not Kind.FIRE:
+        word = "" if choice.kind is Kind.DELIVER else choice.kind.value
+        event = f"{word} {_BOOKKEEPING.sub(')', choice.what)}".strip()
+    elif node.happysim_goes_on:
+        event, *rest = picks_of(choice, node.options)
+        picks = tuple(rest)
+        if node.happysim_members or names[1:]:
+            drawn, event = _drawn(event, names)
+    else:
+        event = ast.literal_eval(choice.what.removeprefix("next "))
     if draws := [str(each) for each in picks if each not in PACES]:
         event += f", choosing {', '.join(draws)}"
     notes = []

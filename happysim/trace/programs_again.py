@@ -9,12 +9,15 @@ from __future__ import annotations
 
 import ast
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any
 
 from happysim.content.errors import HandlerRaised
 from happysim.model.choice import Choice, Kind
+from happysim.model.node import ONE_NODE
+from happysim.spec.property import Property
 from happysim.step.process import NodeProcess
 from happysim.trace.format import Trace
 from happysim.trace.program_captions import PACES, picks_of
@@ -24,6 +27,7 @@ _WORLDS_MAX = 5_000
 # What does not say what happened: the number among equals, and, in older traces, when it came.
 _ASIDE = re.compile(r"(, [^ ]+ s later)?( \(\d+\))?$")
 _FAULT = re.compile(r"(crash|partition|drop|duplicate) .*|.*, cut|.* is cancelled.*")
+_OF_ONE_NODE = re.compile(r"fire (\S+) next( choosing .*)?")
 # The picks of a step of programs, or the choice of another process.
 _Wish = tuple[Any, ...] | Choice
 
@@ -34,10 +38,22 @@ def programs_of(world: World) -> dict[str, str]:
     return {each.name: each.kind.happysim_goes_on for each in nodes if each.kind.happysim_goes_on}
 
 
+def as_saved(prop: Property, trace: Trace) -> Property:
+    """The property over programs that are one node, where a trace has them so.
+
+    Earlier versions had that in time too, and beside nodes.
+    """
+    steps = filter(None, (_OF_ONE_NODE.fullmatch(each.choice) for each in trace.steps))
+    is_timed = any("next 'it begins'" in each.choice for each in trace.steps)
+    if not is_timed and any(trace.loose or each[1] == "programs" for each in steps):
+        return replace(prop, scenario=replace(prop.scenario, form=ONE_NODE), case_of=prop)
+    return prop
+
+
 def as_wished(world: World, trace: Trace) -> Iterator[tuple[Choice, ...]]:
     """Runs in which all that a trace chose happens in its order, or a program raises on the way."""
-    (name,) = programs_of(world)
-    wishes = list(_wishes(trace, name))
+    names = programs_of(world)
+    wishes = list(_wishes(trace, names))
     events = [each[0] if isinstance(each, tuple) else None for each in wishes]
     waiting: list[tuple[World, int, tuple[Choice, ...]]] = [(world, 0, ())]
     seen = set[Any]()
@@ -48,8 +64,8 @@ def as_wished(world: World, trace: Trace) -> Iterator[tuple[Choice, ...]]:
         seen.add((world.numbers, done))
         ways = []
         for choice in world.choices():
-            is_own = choice.kind is Kind.FIRE and choice.node == name
-            what: Any = _plain(picks_of(choice, world[name].options)) if is_own else choice
+            is_own = choice.kind is Kind.FIRE and choice.node in names
+            what: Any = _plain(picks_of(choice, world[choice.node].options)) if is_own else choice
             if wishes[done : done + 1] == [what]:
                 ways.append((1, choice))
             elif is_own and what[0] not in events[done:] and not _FAULT.fullmatch(what[0]):
@@ -69,22 +85,23 @@ def as_wished(world: World, trace: Trace) -> Iterator[tuple[Choice, ...]]:
                     yield (*taken, choice)
 
 
-def _wishes(trace: Trace, name: str) -> Iterator[_Wish]:
-    options: tuple[str, ...] = ("it begins",)
+def _wishes(trace: Trace, names: Collection[str]) -> Iterator[_Wish]:
+    options: dict[str, tuple[str, ...]] = dict.fromkeys(names, ("it begins",))
     for step in trace.steps:
         choice = Choice.parse(step.choice)
-        if choice is not None and (choice.kind is not Kind.FIRE or choice.node != name):
+        if choice is not None and (choice.kind is not Kind.FIRE or choice.node not in names):
             yield choice
         elif choice is not None:
             # A line that somebody has spoilt wishes for nothing.
             with suppress(ValueError, SyntaxError, IndexError):
-                picks = _plain(picks_of(choice, options))
+                picks = _plain(picks_of(choice, options[choice.node]))
                 if not picks[0].endswith("it goes on"):
                     yield picks
-        if text := dict(step.changed).get(f"{name}.options"):
-            options = ()
-            with suppress(ValueError, SyntaxError, TypeError):
-                options = tuple(ast.literal_eval(text))
+        for name in names:
+            if text := dict(step.changed).get(f"{name}.options"):
+                options[name] = ()
+                with suppress(ValueError, SyntaxError, TypeError):
+                    options[name] = tuple(ast.literal_eval(text))
 
 
 def _plain(picks: tuple[Any, ...]) -> tuple[Any, ...]:

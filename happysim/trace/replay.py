@@ -20,7 +20,7 @@ from happysim.trace.format import Step, Trace, TraceError
 from happysim.trace.more_looks import with_more_looks
 from happysim.trace.never_taken import cut_off, impossible, is_recorded, misplaced, misspelt
 from happysim.trace.new_fields import is_as_recorded, new_fields
-from happysim.trace.programs_again import as_wished, programs_of
+from happysim.trace.programs_again import as_saved, as_wished, programs_of
 from happysim.trace.resolve import resolve, start_of
 from happysim.trace.stale_names import stale_name
 from happysim.trace.still_in_time import judged_in_time
@@ -79,7 +79,7 @@ def replay(trace: Trace, root: Path) -> Replayed:
     and where a choice that is missing names what the code does not have any more. A run that leads
     to an error of a handler, or of the property, is broken by that error.
     """
-    prop = resolve(trace, root)
+    prop = as_saved(resolve(trace, root), trace)
     try:
         return _with_other_tasks(_replay(trace, prop))
     except NoClock:

@@ -22,6 +22,7 @@ from happysim.sim.losses import losses
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken
 from happysim.trace.again import Again, again_like, course_of, trips_of
+from happysim.worlds.program_forms import is_stuck
 
 _T = TypeVar("_T")
 # So many choices are made again at the most, in all candidates together.
@@ -83,7 +84,7 @@ class _Shrinker:
         ends = ends_of(in_force(schedule), self.course.ends)
         if self.course.calm is None:
             ends = (*ends, *best.coming)
-        if self.broken.of.sort is Sort.QUIESCENT:
+        if self.broken.of.sort is Sort.QUIESCENT or is_stuck(self.broken.reason):
             schedule = (*schedule, *losses(self.world, schedule, best.now))
         return replace(
             self.broken,

@@ -13,12 +13,13 @@ from happysim.content.names import Name, keep_names
 from happysim.content.outside import KINDS
 from happysim.model.choice import Faults
 from happysim.model.network import Delivery, duplicating, ordered, unordered
-from happysim.model.node import Node
+from happysim.model.node import ONE_NODE, SEARCHED, Node
 from happysim.model.script import Script
 from happysim.model.site import Site
 from happysim.model.topology import Network
 from happysim.step.process import NodeProcess, Process, freeze_fields
 from happysim.step.script_process import ScriptProcess
+from happysim.worlds.joint import JointProcess, JointTables
 from happysim.worlds.tables import Tables
 
 _NO_FAULTS = Faults()
@@ -33,6 +34,7 @@ def tables_of(
     network: Network | Delivery | None,
     symmetric: Iterable[str | Iterable[str]],
     allows: str | Iterable[str] = (),
+    form: str = SEARCHED,
 ) -> Tables:
     """The tables of the worlds that `World.of` describes; see there.
 
@@ -51,14 +53,17 @@ def tables_of(
             f"World.of(network={network!r}): write network=unordered(), ordered() or "
             "duplicating(), or a Network of links"
         )
-    # The programs of a world become one node.
+    names = [getattr(each, "name", "") for each in processes]
     if joins := [join for each in processes if (join := getattr(each, "happysim_join", None))]:
-        processes, faults = joins[0](processes, faults, _allowed(allows))
+        processes, faults = joins[0](processes, faults, _allowed(allows), form)
     sets = _symmetric_sets(symmetric, processes)
+    if joins and form != ONE_NODE:
+        sets = ()  # No name can be exchanged inside a program.
     made = _processes_of(processes, faults, sets, _allowed(allows))
     if topology is None:
         topology = Network(delivery=delivery)
-    return Tables(made, delivery, faults, topology.kept_for(each.name for each in made), sets)
+    kind = JointTables if any(isinstance(each, JointProcess) for each in made) else Tables
+    return kind(made, delivery, faults, topology.kept_for(names), sets)
 
 
 def _processes_of(
@@ -106,7 +111,8 @@ def _processes_of(
             made.append(ScriptProcess(_with_names(each, swapped), site))
         else:
             values = keep_names(freeze_fields(each, each.name, "World.of"), swapped)
-            made.append(NodeProcess(name, type(each), values, site, faults))
+            process = JointProcess if hasattr(each, "happysim_step") else NodeProcess
+            made.append(process(name, type(each), values, site, faults))
     return made
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from happysim.content.errors import NoClock
@@ -32,6 +33,13 @@ def find(world: World, choice: Choice | str) -> tuple[Choice, int, Move | int] |
     if wanted is None:
         return None
     text, tables = str(wanted), world.tables
+    for slot in tables.joint:
+        if wanted.node in (tables.names[slot], ""):
+            for move in chain(*tables.moves(slot, world.cells[slot])):
+                if str(move.choice) == text and tables.can_take(world.ledger, move, slot):
+                    return move.choice, slot, move
+            if wanted.node:
+                return None
     if wanted.kind in (Kind.PARTITION, Kind.HEAL):
         faults = tables.fault_budgets.network_faults(world.ledger)
         return next(((each, -1, after) for after, each in faults if str(each) == text), None)
@@ -55,7 +63,7 @@ def not_enabled(choice: Choice | str, world: World) -> str:
             "check(prop, by=replay(run.schedule)) follows a run and passes over it"
         )
     slot = -1 if wanted is None or wanted.reading else world.tables.slot_of.get(wanted.node, -1)
-    if wanted is not None and slot >= 0:
+    if wanted is not None and slot >= 0 and slot not in world.tables.joint:
         tuple(_steps(world.tables, slot, world.cells[slot], wanted))
     try:
         enabled = "".join(f"\n    {each}" for each in world.choices()) or "\n    (nothing)"

@@ -73,7 +73,9 @@ def with_faults(tables: Tables, faults: Faults) -> Tables:
         replace(each, faults=faults) if isinstance(each, NodeProcess) else replace(each)
         for each in tables.processes
     ]
-    return Tables(processes, tables.network, faults, tables.topology, tables.symmetric)
+    made = type(tables)(processes, tables.network, faults, tables.topology, tables.symmetric)
+    made.in_form = tables.in_form
+    return made
 
 
 def _shape(tables: Tables) -> list[Any]:

@@ -16,7 +16,7 @@ depend on them: every order is by content.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any
 
@@ -163,6 +163,10 @@ class Tables:
         self._slots_of: dict[type[Node], tuple[int, ...]] = {}
         self.letter_lines = [_LetterLines(self.envelopes, self.names, name) for name in self.names]
         self._state_texts: list[dict[int, tuple[tuple[str, str], ...]]] = [{} for _ in slots]
+        self.has_programs = any(kind and kind.happysim_is_program for kind in self.fixed_kinds)
+        # Those that move together, by slot (`joint.py`), and the first world with them in a form.
+        self.joint: dict[int, Any] = {}
+        self.in_form: Callable[[str], Any] | None = None
         self.symmetric = symmetric
         self.symmetry = Symmetry(self, symmetric) if symmetric else None
         self.symmetry_check = None if self.symmetry is None else SymmetryCheck(self, self.symmetry)

@@ -20,6 +20,8 @@ def message_text(message: Frozen, operation: Operation | None) -> str:
         number, value = response_parts(message)
         return f"answer {describe(value)} to call {number}"
     call = "" if operation is None else f" as call {operation.number}"
+    if operation is not None and "~" in operation.client:
+        call += f" of {operation.client}"
     return describe(message) + call
 
 
@@ -33,6 +35,8 @@ def state_texts(
     assert isinstance(process, NodeProcess)
     process = process.at(value)
     names, durable = process.kind.happysim_fields, process.kind.happysim_durable
+    if hidden := process.kind.happysim_hidden:
+        without = {*without, *hidden}
     fields = zip(names, value.fields, strict=True)
     texts = [(name, describe(frozen)) for name, frozen in fields if name not in without]
     if optional := process.kind.happysim_optional:

@@ -23,6 +23,7 @@ Two worlds with the same content are equal, whatever led to them.
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
+from functools import cache, partial
 from typing import Any, Protocol
 from weakref import ref
 
@@ -98,7 +99,14 @@ class World:
         which a verdict then notes; so do "chance", "files", "network", "processes", "threads" and
         "state", for what they keep outside their fields.
         """
-        tables = tables_of(processes, faults, network, symmetric, allows)
+        make = partial(tables_of, processes, faults, network, symmetric, allows)
+        tables = make()
+        if tables.has_programs:
+            tables.in_form = cache(lambda form: cls._first(make(form)))
+        return cls._first(tables)
+
+    @classmethod
+    def _first(cls, tables: Tables) -> World:
         cells = tuple(
             tables.cells[slot].number(Cell(tables.states[slot].number(each.initial()), ()))
             for slot, each in enumerate(tables.processes)

@@ -145,5 +145,5 @@ def new_graph() -> Graph:
 
 def explorer_of(space: Space, graph: Graph) -> PlainExplorer | NativeExplorer:
     """The fastest explorer that there is for a space."""
-    is_native = space.is_of_worlds and not isinstance(graph, Graph)
+    is_native = space.is_of_worlds and not (isinstance(graph, Graph) or space.tables.joint)
     return (NativeExplorer if is_native else PlainExplorer)(space, graph)

@@ -21,7 +21,7 @@ from happysim.search.liveness.renewals import Renewals
 from happysim.spec.fairness import Fairness
 from happysim.spec.property import Property, PropertyError
 from happysim.step.process import NodeProcess
-from happysim.worlds.rows import FAIL, Move
+from happysim.worlds.rows import FAIL, IGNORED, Move
 from happysim.worlds.tables import Tables
 
 _FLAGS = {"weakly_fair": OWED, "strongly_fair": OWED | STRONG, "unfair": 0}
@@ -71,6 +71,8 @@ class Labels:
     def of(self, choice: Choice, move: Move | int | None = None, is_optional: bool = False) -> int:
         """The label of an enabled choice."""
         fails = isinstance(move, Move) and move.cost == FAIL
+        if choice.kind is Kind.FIRE and isinstance(move, Move) and move.cost > IGNORED:
+            is_optional = True  # a fault inside a program
         key = str(choice), fails, is_optional
         known = self._of_choices.get(key)
         if known is None:

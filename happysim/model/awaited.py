@@ -1,0 +1,50 @@
+"""Requests in a coroutine: `await call(node, message)`, in a `program` or beside `spawn`."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Generator
+from typing import Any, TypeVar
+from weakref import WeakKeyDictionary
+
+from happysim.content.errors import ProtocolError
+
+_T = TypeVar("_T")
+# By real event loop: what makes requests there, the innermost `spawn` last.
+SPAWNED: WeakKeyDictionary[Any, list[Any]] = WeakKeyDictionary()
+
+
+class Awaited:
+    """What a script yields, a coroutine may await."""
+
+    def __await__(self) -> Generator[Any, Any, Any]:
+        asyncio = sys.modules.get("asyncio")
+        loop: Any = asyncio and asyncio._get_running_loop()
+        if hasattr(loop, "open_mail"):
+            made = loop.open_mail().request(self)
+        elif loop and SPAWNED.get(loop):
+            made = SPAWNED[loop][-1].request(self)
+        else:
+            raise ProtocolError(
+                f"{self} is awaited where there are no nodes; await it in a program() of a World, "
+                "or within `async with spawn(...)`"
+            )
+        return (yield from made.__await__())
+
+
+async def run_script(script: Generator[Any, Any, _T]) -> _T:
+    """`yield from` for a coroutine: `grant = await run_script(lock.acquiring())`.
+
+    Raises `ProtocolError` for what is no generator of requests.
+    """
+    if not isinstance(script, Generator):
+        raise ProtocolError(f"run_script({script!r}): give it a generator: run_script(function())")
+    answer = None
+    while True:
+        try:
+            request = script.send(answer)
+        except StopIteration as ended:
+            return ended.value  # type: ignore[no-any-return]
+        if not isinstance(request, Awaited):
+            raise ProtocolError(f"run_script: {request!r} was yielded; yield call(node, message)")
+        answer = await request

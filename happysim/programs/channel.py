@@ -1,0 +1,82 @@
+"""Packets of streams between two programs in time, over links that lose, copy and reorder.
+
+As TCP does, it numbers them and sends them again until they are acknowledged. `boots` are the lives
+of sender and receiver that a message is meant for: who hears of a later one has lost its peer.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any
+
+from happysim.programs.packets import CONNECT, End, Packet
+
+# The first wait for an acknowledgement, as on Linux, and the longest.
+RESEND_NS, RESEND_MAX_NS = 200_000_000, 3_200_000_000
+
+
+@dataclass(frozen=True)
+class Segment:
+    """A packet on a link. A datagram has the `number` 0."""
+
+    kind: str
+    data: bytes
+    number: int
+    taken: int
+    end: tuple[Any, ...]
+    host: str
+    boots: tuple[int, int]
+
+    @property
+    def packet(self) -> Packet:
+        return Packet(self.kind, End(*self.end), self.data, self.host)
+
+
+@dataclass(frozen=True)
+class Acknowledged:
+    """So many segments have arrived. Each segment says so too."""
+
+    taken: int
+    boots: tuple[int, int]
+
+
+@dataclass
+class Channel:
+    """One program's side."""
+
+    boots: tuple[int, int]
+    sent: int = 0
+    taken: int = 0
+    unacknowledged: list[Segment] = field(default_factory=list)
+    early: dict[int, Segment] = field(default_factory=dict)
+    resend_ns: int = RESEND_NS
+
+    def segment(self, packet: Packet, is_reliable: bool) -> Segment:
+        """What is to be sent for a packet."""
+        self.sent += is_reliable
+        kind, end, data, host = packet
+        made = Segment(
+            kind, data, self.sent * is_reliable, self.taken, tuple(end), host, self.boots
+        )
+        self.unacknowledged += [made] * is_reliable
+        return made
+
+    def take(self, segment: Segment) -> list[Packet]:
+        """The packets whose turn it is, now that a segment has arrived."""
+        if segment.number > self.taken:
+            self.early[segment.number] = segment
+        found = []
+        while self.taken + 1 in self.early:
+            self.taken += 1
+            found.append(self.early.pop(self.taken).packet)
+        return found
+
+    def acknowledge(self, number: int) -> None:
+        while self.unacknowledged and self.unacknowledged[0].number <= number:
+            del self.unacknowledged[0]
+            self.resend_ns = RESEND_NS
+
+    def unopened(self) -> list[Packet]:
+        """The packets of connections that the peer is not known to have heard of."""
+        ends = [each.end for each in self.unacknowledged if each.kind == CONNECT]
+        return [each.packet for each in self.unacknowledged if each.end in ends]

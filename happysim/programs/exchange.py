@@ -1,0 +1,103 @@
+"""A connection that brings one request of a script or a node to a server, and takes its answer."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Callable
+from typing import Any
+
+from happysim.model.service_messages import HttpRequest, HttpResponse, TcpRequest, TcpResponse
+from happysim.programs.asgi import parser
+from happysim.programs.packets import ANY_PORT, CLOSE
+from happysim.programs.sockets import Network, Socket
+
+
+class Exchange(Socket):
+    """The server's end. Its client hangs up once it has its answer."""
+
+    def __init__(
+        self,
+        network: Network,
+        sender: str,
+        request: HttpRequest | TcpRequest,
+        respond: Callable[[Any], None],
+    ) -> None:
+        super().__init__(network)
+        self.request, self.written = request, b""
+        self.unanswered = [respond]
+        self.is_connected = True
+        self.buffer = request.data if isinstance(request, TcpRequest) else self._http(request)
+        self.peer = f"198.51.100.{network.loop.start.others.index(sender) + 1}", 32768
+        if listener := self._listener():
+            listener.queue.append(self)
+            listener.wake()
+        else:
+            network.loop.note(f"program {network.name} refused a request: nothing listened")
+            self.close()
+
+    def _listener(self) -> Socket | None:
+        ports = {each.port: each for each in self.network.bound.values() if each.is_listening}
+        if self.request.port:
+            return ports.get(self.request.port) or ports.get(ANY_PORT)
+        if len(ports) > 1:
+            self.network.loop.refuse(
+                f"listens at the ports {', '.join(map(str, ports))}",
+                f"say which one is meant, {type(self.request).__name__}(..., port=...)",
+            )
+        return next(iter(ports.values()), None)
+
+    def _http(self, request: HttpRequest) -> bytes:
+        body = request.body.encode()
+        usual = {"host": self.network.name, "content-length": len(body)}
+        usual |= {"content-type": "application/json"} if body else {}
+        given = {each.partition(":")[0].lower() for each in request.headers}
+        lines = [f"{request.method} {request.path} HTTP/1.1", *request.headers]
+        lines += [f"{name}: {value}" for name, value in usual.items() if name not in given]
+        return "\r\n".join([*lines, "", ""]).encode() + body
+
+    def put(self, data: bytes) -> None:
+        self.written += data * bool(self.unanswered)
+        self._answer(is_all=False)
+
+    def shutdown(self, how: int) -> None:
+        self._answer(is_all=how != socket.SHUT_RD)
+
+    def close(self) -> None:
+        if not self.is_closed and self.network.loop.is_entered:
+            self.is_closed, self.on_read = True, None
+            self._answer(is_all=True)
+
+    def _answer(self, is_all: bool) -> None:
+        request, answer = self.request, None
+        if not self.unanswered:
+            return
+        if isinstance(request, HttpRequest):
+            answer = _response(request, self.written, is_all)
+        elif request.until and request.until in self.written:
+            answer = TcpResponse(self.written.partition(request.until)[0] + request.until)
+        elif is_all:
+            answer = TcpResponse(self.written)
+        if answer is not None:
+            self.unanswered.pop()(answer)
+            self.hear(CLOSE)
+
+    def getsockname(self) -> Any:
+        return self.network.address_of(self.network.name), self.request.port or 80
+
+
+def _response(request: HttpRequest, data: bytes, is_all: bool) -> Any:
+    """None until all of it is there."""
+    h11 = parser()
+    http = h11.Connection(h11.CLIENT)
+    http.send(h11.Request(method=request.method, target="/", headers=[("host", "")]))
+    for part in [data] * bool(data) + [b""] * is_all:
+        http.receive_data(part)
+    status, body = 0, b""
+    try:
+        for event in iter(http.next_event, h11.NEED_DATA):
+            if isinstance(event, h11.EndOfMessage):
+                return HttpResponse(status, body.decode(errors="replace"))
+            status, body = getattr(event, "status_code", status), body + getattr(event, "data", b"")
+    except h11.RemoteProtocolError:
+        return HttpResponse(0)
+    return None

@@ -1,0 +1,173 @@
+"""Programs beside nodes and scripts, in a search: each is a node, and all are at one moment.
+
+Among themselves they keep time as they do alone. Nodes and scripts know none, so what they send
+may arrive at any moment. `happysim.worlds.joint` is the other half of this.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Sequence
+from typing import Any, ClassVar
+
+from happysim.model.host import Host
+from happysim.model.host_ping import HostPing, HostPong
+from happysim.model.node import on
+from happysim.model.script import Response
+from happysim.programs import zone
+from happysim.programs.change import Change
+from happysim.programs.local import Local
+from happysim.programs.mail import letter, send_letter
+from happysim.programs.member import Member, check_alive
+from happysim.programs.moment import NOW, Moment, owner
+from happysim.programs.packets import LETTER, Packet
+from happysim.programs.system import BEGINS, ENDS, System
+
+_UNTIMED = (
+    "nodes and scripts took any time, so a timeout may ring while a program waits for one; "
+    "who waits for others in vain was looked for only where all came to rest"
+)
+# The world counts these.
+_UNCOUNTED = ("partitions", "heals")
+
+
+class _JointChange(Change):
+    host: Any
+
+    def deliver(self, packet: Packet) -> None:
+        self._add(packet, 0, math.inf)
+        self.happen(len(self.timed) - 1)
+
+    def end(self) -> None:
+        """A daemon goes on where scripts may need it."""
+        self.is_over = not self._start.scripts
+
+    def _send(self, packet: Packet) -> None:
+        if packet.kind != LETTER:
+            super()._send(packet)
+        else:
+            send_letter(self.host._of(packet.end.client), packet)
+
+    def _at_once(self, name: str, may_overlap: bool) -> tuple[bool | None, bool | None]:
+        may_ring, may_arrive = super()._at_once(name, may_overlap)
+        local = self.programs[name]
+        is_open = bool(local.awaits or local.reads or local.ports)
+        return may_ring, may_arrive if may_arrive is None else may_arrive or is_open
+
+
+class JointSystem(System):
+    """Whether nothing can happen any more, and which partitions there are, the world says."""
+
+    def _options(self, moment: Moment) -> list[Any]:
+        for each in moment.programs:
+            check_alive(each)
+        of_world = Change.partition, Change.heal
+        found = super()._options(moment)
+        return [each for each in found if each[0] != ENDS and each[1] not in of_world]
+
+    def _check_rest(self, moment: Moment) -> None:
+        for name, each in zip(self.states, moment.programs, strict=True):
+            if each.is_up and each.stuck is None and not self._start(name).is_app:
+                self.remarks.fixed.add(
+                    f"program {name} was taken for a server, which may wait for ever"
+                )
+
+    def assumptions(self) -> list[str]:
+        return [*(each for each in super().assumptions() if "befell" not in each), _UNTIMED]
+
+
+class JointProgram(Member):
+    """`state` names the moment of all programs; it is empty until they begin."""
+
+    happysim_goes_on: ClassVar[str] = "next"
+    happysim_hidden: ClassVar[frozenset[str]] = frozenset({"own", "state"})
+    _system: ClassVar[JointSystem]
+    _place: ClassVar[int]
+
+    options: tuple[str, ...] = ()
+    state: str = ""
+
+    @classmethod
+    def _moment(cls, state: str) -> Moment:
+        system = cls._system
+        return system.known[state].moment if state else Moment(system.first, (NOW,), zone.NOW)
+
+    @classmethod
+    def _options(cls, state: str) -> dict[str, tuple[Any, ...]]:
+        """What may happen to this program."""
+        if not state:
+            return {} if cls._place else {BEGINS: (BEGINS, Change.begin, False)}
+        timed, name = cls._moment(state).timed, cls._states.start.name
+        return {
+            text: each
+            for text, each in cls._system.known[state].options.items()
+            if name == (each[2] if isinstance(each[2], str) else owner(timed[each[2]]))
+        }
+
+    @classmethod
+    def happysim_at(cls, state: str) -> tuple[dict[str, Any], set[str]]:
+        """Its fields at a moment; the kinds of choices that it has, and "down" and "waiting"."""
+        moment, options = cls._moment(state), cls._options(state)
+        local: Local = moment.programs[cls._place]
+        name = cls._states.start.name
+        rests = bool(state) and not any(each.is_busy for each in moment.programs)
+        has_room = moment.burst.overlaps < cls._states.start.overlaps and not local.has_rung
+        is_down = bool(state) and not local.is_up and not local.is_done
+        flags = {
+            "crash": options.pop(f"crash {name}", None),
+            "restart": options.pop(f"restart {name}", None),
+            "fire": options,
+            "deliver": (rests and not is_down) or (local.is_busy and has_room),
+            "partition": rests and not cls._place and not moment.side,
+            "heal": rests and not cls._place and moment.side,
+            "down": is_down,
+            "waiting": (local.awaits or moment.held) and not moment.is_over,
+        }
+        fields = {"tasks": local.tasks, "own": local.name, "options": (*options,), "state": state}
+        return fields, {flag for flag, holds in flags.items() if holds}
+
+    @classmethod
+    def happysim_step(cls, host: Host, state: str, kind: str, what: Any, paid: list[str]) -> str:
+        """The moment after a choice. Its faults are added to `paid`, also where it raises."""
+        moment, name = cls._moment(state), cls._states.start.name
+        change = _JointChange(cls._system.states, moment, host.choose)
+        change.host, change.is_over = host, moment.is_over
+        try:
+            if kind == "fire":
+                options = cls._options(state)
+                _, method, *arguments = options[host.choose(cls.happysim_at(state)[0]["options"])]
+                method(change, *arguments)
+            elif kind != "deliver":
+                getattr(change, kind)(*{"partition": [what], "heal": []}.get(kind, [name]))
+            elif cls._heeds(host, moment, what):
+                change.deliver(letter(host._sender or "", name, what, host.operation))
+            else:
+                return state
+        finally:
+            paid += (Counter(change.spent) - Counter(moment.spent)).elements()
+        change.spent = [each for each in change.spent if each not in _UNCOUNTED]
+        for record in change.records:
+            host._record_for(*record)
+        return cls._system._reached(change).name
+
+    @classmethod
+    def _heeds(cls, host: Host, moment: Moment, message: Any) -> bool:
+        local = moment.programs[cls._place]
+        if type(message) is HostPing:
+            host.reply(HostPong(message.sequence, message.origin))
+            return False
+        is_late = type(message) is Response and message.number not in local.awaits
+        return local.is_up and not moment.is_over and not is_late
+
+    @on.timer("next")
+    def go_on(self, host: Host) -> None:
+        """Only declares the timer: the engine calls `happysim_step`."""
+
+    @classmethod
+    def happysim_held_fixed(cls) -> Sequence[str]:
+        return () if cls._place else cls._system.assumptions()
+
+    @classmethod
+    def happysim_gap(cls) -> str:
+        return "" if cls._place else "; ".join(sorted(cls._system.remarks.gaps))

@@ -1,0 +1,178 @@
+"""Messages between a program and the nodes and scripts of its world.
+
+To a node each task is a client of its own, `shop`, `shop~2` and so on: the protocols keep a session
+for each client, which has one call open at a time. A message leaves and arrives as a packet of the
+kind `LETTER`; the port and number of its end are the client and number of its call.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import dataclass, field
+from typing import Any
+
+from happysim.content.errors import ProtocolError
+from happysim.content.freeze import freeze, thaw
+from happysim.model.host import Host, check_immutable
+from happysim.model.latency import NS_PER_S
+from happysim.model.message import freeze_message
+from happysim.model.script import Operation, Post, Request, Response, Sleep, TimedOut
+from happysim.model.service_messages import HttpRequest, TcpRequest
+from happysim.programs.exchange import Exchange
+from happysim.programs.loop import Pending, settle
+from happysim.programs.packets import LETTER, End, Packet
+
+# Calls after a restart have other numbers: answers to earlier ones may still come.
+_CALLS_A_BOOT = 1_000_000
+
+
+def letter(sender: str, to: str, message: Any, operation: Operation | None) -> Packet:
+    """The packet that carries a message."""
+    client, number = (operation.client, operation.number) if operation else ("", 0)
+    content: Any = freeze(message)
+    return Packet(LETTER, End(str(sender), str(to), client, number, serves=True), content)
+
+
+def _opened(packet: Packet) -> tuple[Any, Operation | None]:
+    end = packet.end
+    return thaw(packet.data), Operation(str(end.port), end.number) if end.number else None
+
+
+def send_letter(host: Host, packet: Packet) -> None:
+    """Hand what a program has sent to the network of its world."""
+    message, operation = _opened(packet)
+    if type(message) is Response:
+        host.respond(message.value, Operation(packet.end.server, message.number))
+    else:
+        host._request(packet.end.server, message, operation)
+
+
+@dataclass(frozen=True)
+class Received:
+    """A `message` of a node or a script, as `receive` returns it."""
+
+    sender: str
+    message: Any
+    _operation: Operation | None = field(repr=False)
+    _mail: Mail = field(repr=False, compare=False)
+
+    def reply(self, value: Any) -> None:
+        """Answer the call of a script; to a node, send a message. A script's post gets nothing."""
+        if self._operation is not None:
+            check_immutable(value, f"program {self._mail.name}: the answer")
+            self._mail.send(self.sender, Response(self._operation.number, value))
+        elif self.sender not in self._mail.loop.start.scripts:
+            self._mail.send(self.sender, value)
+
+
+async def receive() -> Received:
+    """The next message that a node or a script has sent to this program.
+
+    Raises `ProtocolError` outside of a `program`.
+    """
+    loop: Any = asyncio.get_running_loop()
+    if not hasattr(loop, "open_mail"):
+        raise ProtocolError("receive() is awaited outside of a program() of a World")
+    mail: Mail = loop.open_mail()
+    mail.is_read = True
+    return await mail.received.get()
+
+
+class Mail:
+    """The calls of one program that are open, by number, and the messages that it has not read."""
+
+    def __init__(self, loop: Any) -> None:
+        self.loop, self.name = loop, loop.start.name
+        self.open: dict[int, asyncio.Future[Any]] = {}
+        self.received = asyncio.Queue[Received]()
+        self.is_read = False
+        self.exchanges: list[Exchange] = []
+        self.calls = self.clients = 0
+        # What an answer has just sent by itself, as `grant.release()`: it may yet be awaited.
+        self.posted: tuple[Any, Operation] | None = None
+
+    def parts(self) -> list[Any]:
+        """Its content."""
+        self.exchanges = [each for each in self.exchanges if not each.is_closed]
+        held = self.open, self.received._queue, self.received._getters, self.exchanges  # type: ignore[attr-defined]
+        return [*held, self.is_read, self.calls, self.clients, self.posted]
+
+    async def request(self, asked: Request | Post | Sleep) -> Any:
+        """Do what a script would yield, and return what it would be sent."""
+        loop = self.loop
+        if isinstance(asked, Post):
+            return self.send(asked.to, asked.message)
+        future = loop.create_future()
+        if isinstance(asked, Sleep):
+            sleep = Pending("a sleep is over", asked.low_ns // 1000, asked.high_ns // 1000, True)
+            loop.expect(sleep, asyncio.Handle(settle, (future,), loop))
+            return await future
+        if self.posted is None or self.posted[0] is not asked:
+            self.post(asked, self._client())
+        assert self.posted is not None
+        operation, self.posted = self.posted[1], None
+        self.open[operation.number] = future
+        seconds = float("inf") if asked.timeout_ns is None else asked.timeout_ns / NS_PER_S
+        timer = loop.call_later(seconds, settle, future, TimedOut())
+        try:
+            answer = await future
+        finally:
+            timer.cancel()
+            del self.open[operation.number]
+        bind = getattr(type(answer), "__bind__", None)
+        return answer if bind is None else bind(answer, _Outbox(self, operation.client))
+
+    def _client(self) -> str:
+        task: Any = asyncio.current_task()
+        if not hasattr(task, "happysim_client"):
+            self.clients += 1
+            number = self.loop.ask("boots") * _CALLS_A_BOOT + self.clients
+            task.happysim_client = self.name + f"~{number}" * (number > 1)
+        return str(task.happysim_client)
+
+    def post(self, asked: Request | Post, client: str) -> None:
+        """Send a call of a client."""
+        self.calls += 1
+        self.posted = asked, Operation(client, self.loop.ask("boots") * _CALLS_A_BOOT + self.calls)
+        self.send(asked.to, asked.message, self.posted[1])
+
+    def send(self, to: str, message: Any, operation: Operation | None = None) -> None:
+        start = self.loop.start
+        if to not in start.others:
+            nodes = ", ".join(each for each in start.others if each not in start.scripts)
+            self.loop.refuse(
+                f"sends a message to {to!r}",
+                f"the nodes of its world are {nodes or 'none'}; sockets lead to programs",
+            )
+        try:
+            freeze_message(message, to)
+        except ProtocolError as error:
+            self.loop.refuse("sends what is no message", f"to {error}")
+        self.loop.network.sent.append(letter(self.name, to, message, operation))
+
+    def take(self, packet: Packet) -> None:
+        """A message has arrived."""
+        message, operation = _opened(packet)
+        received = Received(packet.end.client, message, operation, self)
+        self.posted = None
+        if type(message) is Response:
+            if message.number in self.open:
+                settle(self.open[message.number], message.value)
+        elif isinstance(message, HttpRequest | TcpRequest):
+            network = self.loop.network
+            self.exchanges.append(Exchange(network, received.sender, message, received.reply))
+        else:
+            if self.loop.start.is_app and operation is not None and not self.is_read:
+                self.loop.note(f"app {self.name} was called with what is no HttpRequest")
+            self.received.put_nowait(received)
+
+
+@dataclass
+class _Outbox:
+    """See `Script`. What is appended is sent in the name of the client that was answered."""
+
+    mail: Mail
+    client: str
+
+    def append(self, asked: Request | Post) -> None:
+        self.mail.post(asked, self.client)

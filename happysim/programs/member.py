@@ -1,0 +1,73 @@
+"""A program that is a node of its own: among nodes in a search (`joint`), or in time (`timed`)."""
+
+from __future__ import annotations
+
+from typing import Any, ClassVar
+
+from happysim.model.node import Handlers, Node
+from happysim.programs.local import Local
+from happysim.programs.states import States
+from happysim.programs.view import ProgramView
+
+
+class _AnyMessage(dict[type, str]):
+    def __contains__(self, kind: object) -> bool:
+        return True
+
+    def get(self, kind: type, default: Any = None) -> Any:
+        return super().get(kind, "take")
+
+
+class _OfProgram(Handlers):
+    is_program = True
+
+    @property
+    def receives(self) -> dict[type, str]:
+        return _AnyMessage(super().receives)
+
+
+def _shown(name: str) -> property:
+    return property(lambda self: getattr(ProgramView(self._states, self.happysim_local()), name))
+
+
+class Member(Node):
+    """It takes every message. `own` names its state."""
+
+    happysim_is_program: ClassVar[bool] = True
+    _states: ClassVar[States]
+
+    tasks: tuple[str, ...] = ()
+    own: str = ""
+
+    app, arguments, globals = map(_shown, ("app", "arguments", "globals"))
+    read, result, is_done, files = map(_shown, ("read", "result", "is_done", "files"))
+
+    def happysim_local(self) -> Local:
+        """Its state."""
+        return self._states.known[self.own]
+
+    def happysim_stuck(self) -> str:
+        """What is wrong with it if nothing happens any more."""
+        error = self.happysim_local().stuck
+        if error is None:
+            return ""
+        at = vars(error)["happysim_place"]
+        return f"program {self.name} raised {type(error).__name__}: {error} ({at})"
+
+    @classmethod
+    def happysim_where(cls, handler: str, name: str) -> str:
+        return f"program {name}"
+
+    @classmethod
+    def of(cls, states: States, **held: Any) -> Any:
+        """The class of one program."""
+        kind: Any = type("Program", (cls,), {"_states": states, "__module__": __name__, **held})
+        kind.happysim_handlers = _OfProgram(**vars(kind.happysim_handlers))
+        kind.happysim_family = kind
+        return kind
+
+
+def check_alive(local: Local) -> None:
+    """Raise `Stuck` for a program that nothing from outside can wake."""
+    if local.stuck is not None and not (local.ends or local.ports or local.awaits or local.reads):
+        raise local.stuck.with_traceback(None)

@@ -1,0 +1,42 @@
+"""Makes a node of each program: for a search beside nodes and scripts, or for a run in time."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import cache, partial
+
+from happysim.programs.joint import JointProgram, JointSystem
+from happysim.programs.member import Member
+from happysim.programs.packets import Port
+from happysim.programs.start import Start
+from happysim.programs.system import System
+from happysim.programs.timed import TimedProgram
+from happysim.programs.view import starting
+
+
+def joint(starts: Sequence[Start]) -> tuple[System, list[Member]]:
+    """The nodes of a search, and what keeps their states."""
+    system = JointSystem(starts, renumbers=True)
+    return system, [
+        JointProgram.of(states, _system=system, _place=place)(name)
+        for place, (name, states) in enumerate(system.states.items())
+    ]
+
+
+def timed(starts: Sequence[Start]) -> tuple[System, list[Member]]:
+    """The nodes of a simulation, and what keeps their states."""
+    system = System(starts)
+    ports = cache(partial(_first_ports, system))
+    return system, [
+        TimedProgram.of(states, _first_ports=ports)(name, disk=first.disk)
+        for (name, states), first in zip(system.states.items(), system.first, strict=True)
+    ]
+
+
+def _first_ports(system: System) -> dict[tuple[bool, Port], str]:
+    """Where the loopback leads before any program has heard of another."""
+    found: dict[tuple[bool, Port], str] = {}
+    for (name, states), first in zip(system.states.items(), system.first, strict=True):
+        ports = next((each.ports for each in starting(states, first) if each.ports), ())
+        found = dict.fromkeys(ports, name) | found
+    return found

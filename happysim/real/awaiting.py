@@ -1,0 +1,71 @@
+"""`await call(node, message)` beside nodes that really run: each task is a client of its own."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from happysim.model.latency import NS_PER_S
+from happysim.model.script import Post, Request, Sleep
+from happysim.real.real_client import RealClient
+from happysim.real.real_host import CHANCE
+
+if TYPE_CHECKING:
+    from happysim.real.spawned import Spawned
+
+# How long the connections of a task outlast it, so that what it has posted leaves.
+_LINGER_SECONDS = 1.0
+
+
+class Awaiting:
+    """Makes the requests of coroutines, as the mail of a program does in a world."""
+
+    def __init__(self, spawned: Spawned) -> None:
+        self._spawned = spawned
+        self._clients: dict[Any, RealClient] = {}
+        # What answers have put into their outboxes: it is posted, unless it is awaited at once.
+        self.posted: list[tuple[Any, RealClient]] = []
+
+    async def request(self, asked: Request | Post | Sleep) -> Any:
+        """What a script would be sent for it."""
+        self.posted = [each for each in self.posted if each[0] is not asked]
+        self.flush()
+        if isinstance(asked, Sleep):
+            return await asyncio.sleep(CHANCE.uniform(asked.low_ns, asked.high_ns) / NS_PER_S)
+        client = self._client()
+        if isinstance(asked, Post):
+            await client._dialled()
+            return client._send(asked)
+        answer = await self._spawned._unless_failed(client.call(asked))
+        bind = getattr(type(answer), "__bind__", None)
+        return answer if bind is None else bind(answer, _Outbox(self, client))
+
+    def flush(self) -> None:
+        while self.posted:
+            asked, client = self.posted.pop(0)
+            client._send(asked)
+
+    def _client(self) -> RealClient:
+        task: Any = asyncio.current_task()
+        if task not in self._clients:
+            self._clients[task] = self._spawned._client(f"client-{CHANCE.getrandbits(64):016x}")
+            later = task.get_loop().call_later
+            task.add_done_callback(lambda _: later(_LINGER_SECONDS, self._close, task))
+        return self._clients[task]
+
+    def _close(self, task: Any) -> None:
+        client = self._clients.pop(task)
+        self._spawned._clients.pop(client._site.name, None)
+        for link in client.links.values():
+            link.task.cancel()
+
+
+@dataclass
+class _Outbox:
+    awaiting: Awaiting
+    client: RealClient
+
+    def append(self, asked: Request | Post) -> None:
+        self.awaiting.posted.append((asked, self.client))
+        asyncio.get_running_loop().call_soon(self.awaiting.flush)
