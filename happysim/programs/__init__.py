@@ -5,10 +5,12 @@ Time and the network between programs are plain data.
 
 - One program: `loop` moves only where it is told what has happened; `sockets`, `wires` and
   `network_loop` are its network, `files` and `databases` its disk, `surroundings` its clocks and
-  chance, `stand_ins` what libraries find, `isolation` its globals. `running` puts these together.
+  chance, `libraries` what libraries find, `isolation` its globals. `running` puts these together.
 - Its states: `content` says what makes two of them one, `states` remembers the steps between them.
 - All programs of a world: `zone` says what may happen next, `system` lets it happen, and `node` is
   the node that does so. `once` makes a single run, without states.
+- Each as a node of its own (`members`): `joint` in a search beside nodes, `timed` and `channel` in
+  a simulation. `mail` and `exchange` carry the messages of nodes and scripts.
 """
 
 from happysim.programs.program import Program, program

@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import Any, ClassVar
 
 from happysim.content.errors import ScenarioError
-from happysim.model.choice import Faults
+from happysim.model.choice import BUDGETS, Faults
 from happysim.model.host import Host
 from happysim.model.node import IN_TIME, ONE_NODE, Node, durable, on
 from happysim.programs.members import joint, timed
@@ -93,6 +93,16 @@ class Program(Node):
         return ProgramView(
             states, system.known[self.state].moment.programs[0] if self.state else first
         )
+
+    def happysim_faults(self) -> tuple[dict[str, float], str | None]:
+        """What is left of the budgets that the programs keep, and the partition between them."""
+        system = self._system
+        moment = system.known[self.state].moment if self.state else None
+        spent, side = (moment.spent, moment.side) if moment else ((), ())
+        budgets = zip(BUDGETS, system.faults.budgets, strict=True)
+        left = {name: budget - spent.count(name) for name, budget in budgets if budget}
+        far = [name for name in system.states if name not in side]
+        return left, " ".join([*side, "|", *far]) if side else None
 
     app, arguments, globals = map(_of_the_only, ("app", "arguments", "globals"))
     read, result, is_done, files = map(_of_the_only, ("read", "result", "is_done", "files"))

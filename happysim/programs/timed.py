@@ -49,13 +49,13 @@ class TimedProgram(Member):
     chance: int = 0
     dialled: int = 0
     polls: int = 0
-    boot: int = durable(-1)
-    ended: str = durable("")
-    spent: str = durable("")
-    lanes: str = durable("")
-    disk: Disk = durable(())
+    boot: int = durable(default=-1)
+    ended: str = durable(default="")
+    spent: str = durable(default="")
+    lanes: str = durable(default="")
+    disk: Disk = durable(default=())
     # The records that `Rot` may befall: by name, True for a file that is whole.
-    file: dict[str, bool] = durable({})
+    file: dict[str, bool] = durable(default={})
 
     def happysim_local(self) -> Local:
         return self._states.known.get(self.ended or self.own) or self._states.down(self.disk)
@@ -139,7 +139,7 @@ class _Turn:
             host.set_timer("next", self._text(kind, what), seconds=max(0, at - self.now) / NS_PER_S)
 
     def _is_timer(self, entry: tuple[Any, ...]) -> bool:
-        return entry[2] == DUE and self.local.pending[entry[3]].is_timer
+        return bool(entry[2] == DUE and self.local.pending[entry[3]].is_timer)
 
     def _text(self, kind: str, what: Any) -> str:
         if kind == DUE:

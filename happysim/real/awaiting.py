@@ -4,24 +4,28 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
 from happysim.model.latency import NS_PER_S
 from happysim.model.script import Post, Request, Sleep
 from happysim.real.real_client import RealClient
 from happysim.real.real_host import CHANCE
 
-if TYPE_CHECKING:
-    from happysim.real.spawned import Spawned
-
 # How long the connections of a task outlast it, so that what it has posted leaves.
 _LINGER_SECONDS = 1.0
+
+
+class _Nodes(Protocol):
+    _clients: dict[str, RealClient]
+
+    def _client(self, name: str) -> RealClient: ...
+    async def _unless_failed(self, work: Any) -> Any: ...
 
 
 class Awaiting:
     """Makes the requests of coroutines, as the mail of a program does in a world."""
 
-    def __init__(self, spawned: Spawned) -> None:
+    def __init__(self, spawned: _Nodes) -> None:
         self._spawned = spawned
         self._clients: dict[Any, RealClient] = {}
         # What answers have put into their outboxes: it is posted, unless it is awaited at once.

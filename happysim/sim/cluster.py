@@ -194,15 +194,15 @@ class Cluster:
 
         What a fault holds up is left to happen: at a node that stands still, or on a clogged link.
         """
-        return not any(each.waiting for each in self.processes.values()) and self._is_idle
+        return not any(each.waiting for each in self.processes.values()) and self._has_nothing_left
 
     @property
     def rests(self) -> bool:
         """True where all nodes are up and nothing is left to happen, whoever waits."""
-        return all(each.is_up for each in self.nodes) and self._is_idle
+        return all(each.is_up for each in self.nodes) and self._has_nothing_left
 
     @property
-    def _is_idle(self) -> bool:
+    def _has_nothing_left(self) -> bool:
         waits = any(each.waiting for each in self.nodes)
         waits = waits or any(
             each.is_up and (each.timers.deadlines or each.enabled()) for each in self.nodes

@@ -91,6 +91,10 @@ class ScriptedCluster(Cluster):
         waits = any(each.waiting for each in clients)
         return not waits and all(map(self._is_idle, self.choices(held_up=True)))
 
+    @property
+    def rests(self) -> bool:
+        return self.is_quiescent and all(each.is_up for each in self.nodes)
+
     def _is_idle(self, choice: Choice) -> bool:
         """True for a delivery that would change nothing, where that is no step."""
         if choice.kind is not Kind.DELIVER or self.delivery == "ordered":

@@ -164,7 +164,7 @@ class _Picture:
         present = {name for choice in run.schedule for name in _about(choice)} | programs
         self.columns = tuple(name for name in names if name in present) or names
         self.absent = tuple(name for name in names if name not in self.columns)
-        self.nodes = {node.name for node in first.nodes()} | programs
+        self.nodes = {node.name for node in first.own_nodes()} | programs
         self.captions = tuple(captions(run, self.columns, glyphs.becomes, glyphs.dots, shown))
         self.lengths = sorted(each.lengths for each in self.captions)
         self.last = len(run.schedule)

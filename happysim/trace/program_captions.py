@@ -28,13 +28,13 @@ class ProgramStep(NamedTuple):
 
 def columns_of(world: World) -> tuple[str, ...]:
     """The names of all processes, with the programs of a node in its place."""
-    members = {node.name: node.happysim_members for node in world.nodes()}
+    members = {node.name: node.happysim_members for node in world.own_nodes()}
     return tuple(each for name in world.tables.names for each in members.get(name) or (name,))
 
 
 def down_programs(world: World) -> set[str]:
     """Those of several programs that have crashed."""
-    begun = [node for node in world.nodes() if node.happysim_members and node.state]
+    begun = [node for node in world.own_nodes() if node.happysim_members and node.state]
     views = [world[name] for node in begun for name in node.happysim_members]
     return {each.name for each in views if not each.is_up and not each.is_done}
 
@@ -47,7 +47,7 @@ def picks_of(choice: Choice, options: tuple[str, ...]) -> tuple[Any, ...]:
 
 def program_step(choice: Choice, before: World, after: World | None) -> ProgramStep | None:
     """None where the choice is no step of programs."""
-    nodes = {each.name: each for each in before.nodes() if each.happysim_is_program}
+    nodes = {each.name: each for each in before.own_nodes() if each.happysim_is_program}
     node = nodes.get(choice.node)
     is_between = choice.kind in (Kind.PARTITION, Kind.HEAL) and before.tables.joint
     if not is_between and (

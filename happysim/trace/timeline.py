@@ -169,7 +169,7 @@ def _is_down(world: World, name: str) -> bool:
 
 
 def _leads(world: World, name: str) -> bool:
-    for node in world.nodes():
+    for node in world.own_nodes():
         if node.name == name and node.is_up:
             if hasattr(node, "is_leader"):
                 return bool(node.is_leader)

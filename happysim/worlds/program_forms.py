@@ -35,7 +35,7 @@ def is_stuck(reason: str) -> bool:
 
 def stuck_in(world: World) -> str | None:
     """What is wrong where a program waits and nothing can happen, not even the end of a fault."""
-    nodes = world.nodes() if world.tables.has_programs else ()
+    nodes = world.own_nodes() if world.tables.has_programs else ()
     wrong: str | None = next(filter(None, (each.happysim_stuck() for each in nodes)), None)
     if wrong is None:
         return None

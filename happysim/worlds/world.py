@@ -225,7 +225,7 @@ class World:
         """The node of that name, to read. Raises `ScenarioError` for an unknown name."""
         slot = self.tables.slot_of.get(name)
         if slot is None:
-            members = {each: node for node in self.nodes() for each in node.happysim_members}
+            members = {each: node for node in self.own_nodes() for each in node.happysim_members}
             if name in members:
                 member: NodeView = members[name].happysim_member(name)
                 return member
@@ -237,6 +237,17 @@ class World:
 
     def nodes(self, kind: type[Node] = Node) -> tuple[NodeView, ...]:
         """The nodes that run a class now, or a subclass of it, in the order of the world."""
+        fixed = self.tables.slots_of(kind)
+        if fixed is not None and not self.tables.has_programs:
+            return tuple(views_of(self, fixed))
+        return tuple(
+            each
+            for node in self.own_nodes(kind)
+            for each in [self[name] for name in node.happysim_members] or [node]
+        )
+
+    def own_nodes(self, kind: type[Node] = Node) -> tuple[NodeView, ...]:
+        """For the engine: the same, with the node that runs several programs in their place."""
         fixed = self.tables.slots_of(kind)
         if fixed is not None:
             return tuple(views_of(self, fixed))
@@ -271,13 +282,23 @@ class World:
     def faults_left(self) -> dict[str, float]:
         """The budget left of each kind of fault."""
         ledger: Ledger = self._read(("ledger",))
-        return dict(zip(BUDGETS, ledger.budgets, strict=True))
+        left = dict(zip(BUDGETS, ledger.budgets, strict=True))
+        return left | self._of_programs()[0]
 
     @property
     def partition(self) -> str | None:
         """The partition in force, as `n1 | n2 n3`, or None."""
         ledger: Ledger = self._read(("ledger",))
-        return self.tables.fault_budgets.cut_text(ledger.cut) if ledger.cut else None
+        return (
+            self.tables.fault_budgets.cut_text(ledger.cut) if ledger.cut else self._of_programs()[1]
+        )
+
+    def _of_programs(self) -> tuple[dict[str, float], str | None]:
+        """Programs with nothing beside them keep their own budgets and partition."""
+        kind, *others = self.tables.fixed_kinds
+        if others or not hasattr(kind, "happysim_faults"):
+            return {}, None
+        return self.own_nodes()[0].happysim_faults()  # type: ignore[no-any-return]
 
     @property
     def is_quiescent(self) -> bool:

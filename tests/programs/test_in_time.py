@@ -137,6 +137,7 @@ def nothing_is_forgotten(world):
     return world["ann"].result != 0
 
 
+@pytest.mark.slow
 def test_a_swarm_finds_what_needs_the_crash_of_one_and_shrinks_it() -> None:
     by = swarm(1, until=10, workers=1, menu=(("crashes", Crash()),))
     verdict = shrink(check(nothing_is_forgotten, by=by))

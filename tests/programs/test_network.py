@@ -94,7 +94,7 @@ def test_a_trace_has_the_same_bytes_under_other_hash_seeds() -> None:
     seeds = [{**os.environ, "PYTHONHASHSEED": seed} for seed in "12"]
     one, other = (subprocess.check_output([sys.executable, "-c", code], env=env) for env in seeds)
     assert one == other
-    assert b"store_state" in one
+    assert b"store_tasks" in one
 
 
 async def all_in_one():
@@ -191,6 +191,13 @@ def test_nothing_is_lost_or_late_without_a_budget(faults, error) -> None:
     programs = program("store", Store()), program("ann", asks_in_time)
     assert_holds(verdict_on(*programs))
     assert error in show(verdict_on(*programs, faults=faults), width=200)
+
+
+def test_a_property_sees_each_program_and_the_faults_between_them() -> None:
+    world = World.of(program("a", Store()), program("b", Store()), faults=Faults(partitions=2))
+    cut = world.after("fire programs next", "fire programs next choosing 'partition b | a'")
+    assert [each.name for each in cut.nodes()] == ["a", "b"]
+    assert (cut.partition, cut.faults_left["partitions"]) == ("b | a", 1)
 
 
 class Idle(Node):
