@@ -37,8 +37,8 @@ impl Context {
     /// What was judged of a world, as far as it is remembered.
     #[inline(always)]
     pub fn recall<const W: usize>(&self, key: &Key<W>) -> Verdict {
-        let number = |at| self.layout.place(&self.tables, key, at);
-        self.worlds_judged.recall(&self.parts, number).unwrap_or(Verdict::Unknown)
+        let recalled = self.worlds_judged.recall(&self.parts, #[inline(always)] |at| self.layout.place(&self.tables, key, at));
+        recalled.unwrap_or(Verdict::Unknown)
     }
 
     /// True where a step is remembered to be fine.

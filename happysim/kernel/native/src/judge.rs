@@ -44,28 +44,33 @@ pub struct Asking<'a, 'py> {
     pub exports: &'a mut Exports,
 }
 
-/// The parts that the judge has read so far. A part of the world after a step has a place too:
-/// that of the world, plus the number of places of a world.
-#[derive(Default)]
-pub struct Parts {
-    places: Vec<u32>,
-    marks: Vec<Vec<u32>>,
+struct Part {
+    number: u32,
+    /// Of a part of the world after a step: that of the world, plus the number of places of a world.
+    place: usize,
+    /// By what stands at the place.
+    marks: Vec<u32>,
 }
 
-impl Parts {
+impl Part {
     #[inline(always)]
-    fn mark(&self, part: u32, number: u32) -> Result<u32, MarkMiss> {
-        match self.marks[part as usize].get(number as usize) {
+    fn mark(&self, number: u32) -> Result<u32, MarkMiss> {
+        match self.marks.get(number as usize) {
             Some(&mark) if mark != UNMARKED => Ok(mark),
-            _ => Err(MarkMiss { part, number }),
+            _ => Err(MarkMiss { part: self.number, number }),
         }
     }
+}
 
+/// The parts that the judge has read so far.
+#[derive(Default)]
+pub struct Parts(Vec<Part>);
+
+impl Parts {
     /// What steps of a model with so many processes cannot change.
     fn quiet(&self, slots: usize) -> Quiet {
         let mut quiet = Quiet { states: 0, never: slots > 127, inboxes: false };
-        for &place in &self.places {
-            let place = place as usize;
+        for &Part { place, .. } in &self.0 {
             if place >= slots + 2 {
                 quiet.states |= 1 << (place - slots - 2).min(127);
             }
@@ -77,7 +82,7 @@ impl Parts {
     /// Asks the judge what a part holds.
     fn fill(&mut self, on: &mut Asking<'_, '_>, miss: MarkMiss) -> PyResult<()> {
         let Asking { judge, tables, exports } = on;
-        let place = self.places[miss.part as usize] as usize % (2 * tables.slots + 2);
+        let place = self.0[miss.part as usize].place % (2 * tables.slots + 2);
         let mut mark = miss.number;
         // A ledger and a history are read as a whole, and their numbers tell them apart.
         if !(tables.slots..tables.slots + 2).contains(&place) {
@@ -87,7 +92,7 @@ impl Parts {
             let name = intern!(judge.py(), "mark");
             mark = judge.call_method1(name, (miss.part, mark))?.extract()?;
         }
-        let marks = &mut self.marks[miss.part as usize];
+        let marks = &mut self.0[miss.part as usize].marks;
         let at = miss.number as usize;
         if at >= marks.len() {
             marks.resize((at + 1).max(marks.len() * 2), UNMARKED);
@@ -103,13 +108,12 @@ impl Parts {
         if reads.is_none() {
             return Ok(None);
         }
-        let mut parts = Vec::new();
+        let mut parts = Vec::with_capacity(reads.len()?);
         for each in reads.cast::<PyTuple>()?.iter() {
             let part: u32 = each.extract()?;
-            while self.places.len() <= part as usize {
-                let place = judge.call_method1(intern!(py, "place"), (self.places.len(),))?;
-                self.places.push(place.extract()?);
-                self.marks.push(Vec::new());
+            while self.0.len() <= part as usize {
+                let place = judge.call_method1(intern!(py, "place"), (self.0.len(),))?;
+                self.0.push(Part { number: self.0.len() as u32, place: place.extract()?, marks: Vec::new() });
             }
             parts.push(part);
         }
@@ -140,22 +144,22 @@ impl Quiet {
     }
 }
 
-#[derive(Clone, Copy)]
-enum Node {
-    Open,
-    /// A branching at a part; `near` is where its branches for small marks lie in `Memo::near`.
-    Read { part: u32, near: u32 },
-    Leaf(Verdict),
+/// What a branch leads to: the number of a branching, or one of these.
+const OPEN: u32 = u32::MAX;
+const FINE: u32 = u32::MAX - 1;
+const IS_OUTSIDE: u32 = u32::MAX - 2;
+
+/// A read of a part, and its branches for small marks: half a line of the processor's cache.
+#[repr(align(32))]
+struct Branching {
+    part: u32,
+    near: [u32; 7],
 }
 
-/// Branches for marks below this lie side by side, in one line of the processor's cache.
-const NEAR: u32 = 16;
-/// The root is nobody's branch.
-const NO_BRANCH: u32 = 0;
-
 pub struct Memo {
-    nodes: Vec<Node>,
-    near: Vec<u32>,
+    root: u32,
+    branchings: Vec<Branching>,
+    /// The other branches, by branching and mark.
     far: Flat,
     /// Some answer depended on more than the tree holds.
     pub partial: bool,
@@ -163,7 +167,7 @@ pub struct Memo {
 
 impl Memo {
     pub fn new() -> Self {
-        Memo { nodes: vec![Node::Open], near: Vec::new(), far: Flat::new(), partial: false }
+        Memo { root: OPEN, branchings: Vec::new(), far: Flat::new(), partial: false }
     }
 
     /// Which steps need no look at the tree.
@@ -172,31 +176,32 @@ impl Memo {
     }
 
     #[inline(always)]
-    fn branch(&self, at: u32, near: u32, mark: u32) -> u32 {
-        if mark < NEAR {
-            self.near[(near + mark) as usize]
-        } else {
-            self.far.get(pair(at, mark)).unwrap_or(NO_BRANCH)
+    fn branch(&self, at: u32, mark: u32) -> u32 {
+        match self.branchings[at as usize].near.get(mark as usize) {
+            Some(&below) => below,
+            None => self.far.get(pair(at, mark)).unwrap_or(OPEN),
         }
     }
 
     /// What is remembered; `number` gives what stands at a place.
     #[inline(always)]
     pub fn recall(&self, parts: &Parts, number: impl Fn(usize) -> u32) -> Result<Verdict, MarkMiss> {
-        let mut at = 0;
-        loop {
-            match self.nodes[at as usize] {
-                Node::Leaf(verdict) => return Ok(verdict),
-                Node::Open => return Ok(Verdict::Unknown),
-                Node::Read { part, near } => {
-                    let mark = parts.mark(part, number(parts.places[part as usize] as usize))?;
-                    at = self.branch(at, near, mark);
-                    if at == NO_BRANCH {
-                        return Ok(Verdict::Unknown);
-                    }
+        let mut at = self.root;
+        while let Some(&Branching { part: first, .. }) = self.branchings.get(at as usize) {
+            // Parts are mostly read in the order of their numbers. On that guess the processor finds the
+            // next marks while it waits for a branching.
+            for part in &parts.0[first as usize..] {
+                at = self.branch(at, part.mark(number(part.place))?);
+                if self.branchings.get(at as usize).is_none_or(|below| below.part != part.number + 1) {
+                    break;
                 }
             }
         }
+        Ok(match at {
+            FINE => Verdict::Fine,
+            IS_OUTSIDE => Verdict::Outside,
+            _ => Verdict::Unknown,
+        })
     }
 
     /// As `recall`, asking the judge for the marks that it takes.
@@ -241,38 +246,31 @@ impl Memo {
         verdict: Verdict,
         number: impl Fn(usize) -> u32,
     ) -> Result<(), MarkMiss> {
-        let mut passed: Vec<u32> = Vec::new();
-        let mut at = 0u32;
+        let mut passed = Vec::with_capacity(reads.len());
+        let (mut at, mut above) = (self.root, None);
         loop {
-            let (part, near) = match self.nodes[at as usize] {
-                Node::Leaf(_) => return Ok(()),
-                Node::Read { part, near } => (part, near),
-                Node::Open => match reads.iter().find(|part| !passed.contains(part)) {
-                    None => {
-                        self.nodes[at as usize] = Node::Leaf(verdict);
-                        return Ok(());
-                    }
-                    Some(&part) => {
-                        let near = self.near.len() as u32;
-                        self.near.resize(self.near.len() + NEAR as usize, NO_BRANCH);
-                        self.nodes[at as usize] = Node::Read { part, near };
-                        (part, near)
-                    }
-                },
-            };
-            passed.push(part);
-            let mark = parts.mark(part, number(parts.places[part as usize] as usize))?;
-            let mut below = self.branch(at, near, mark);
-            if below == NO_BRANCH {
-                below = self.nodes.len() as u32;
-                self.nodes.push(Node::Open);
-                if mark < NEAR {
-                    self.near[(near + mark) as usize] = below;
-                } else {
-                    self.far.insert(pair(at, mark), below);
+            if at == OPEN {
+                at = if verdict == Verdict::Fine { FINE } else { IS_OUTSIDE };
+                if let Some(&part) = reads.iter().find(|part| !passed.contains(*part)) {
+                    at = self.branchings.len() as u32;
+                    self.branchings.push(Branching { part, near: [OPEN; 7] });
                 }
+                self.attach(above, at);
             }
-            at = below;
+            let Some(branching) = self.branchings.get(at as usize) else { return Ok(()) };
+            passed.push(branching.part);
+            let part = &parts.0[branching.part as usize];
+            let mark = part.mark(number(part.place))?;
+            (at, above) = (self.branch(at, mark), Some((at, mark)));
+        }
+    }
+
+    /// Lets the branch for a mark of a branching, or else the root, lead somewhere.
+    fn attach(&mut self, above: Option<(u32, u32)>, below: u32) {
+        let Some((at, mark)) = above else { return self.root = below };
+        match self.branchings[at as usize].near.get_mut(mark as usize) {
+            Some(branch) => *branch = below,
+            None => self.far.insert(pair(at, mark), below),
         }
     }
 }

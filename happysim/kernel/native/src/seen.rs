@@ -147,7 +147,9 @@ const PARTS_BITS: u32 = 6;
 pub const PARTS_MAX: usize = 1 << PARTS_BITS;
 const LINE: usize = 64;
 /// How many entries before its turn the place of one is fetched.
-const AHEAD: usize = 16;
+pub const AHEAD: usize = 16;
+/// Lines side by side that are looked through: a neighbour is fetched much sooner than a line at random.
+const NEIGHBOURS: usize = 3;
 
 /// Some parts for each thread. No more than that, since only a large part lies in large pages.
 pub fn parts_for(threads: usize) -> usize {
@@ -212,12 +214,13 @@ impl<const W: usize, E: Entry<W>> Part<W, E> {
         (at & !(Self::A_LINE - 1), at & (Self::A_LINE - 1))
     }
 
-    /// The place of an entry, or the empty one where it belongs: in the line that its hash names,
-    /// or where that is full in another, and so on. Lines at random keep the way short in a table
-    /// that is nearly full, where neighbours would be full together.
+    /// The place of an entry, or the empty one where it belongs: in the line that its hash names or the
+    /// next few, or where these are full in others, and so on. Lines at random keep the way short in a
+    /// table that is nearly full, where neighbours are full together.
     #[inline(always)]
     pub fn find(&self, entry: &E, mut hash: u64) -> Result<usize, usize> {
         let (mut line, mut at) = self.home(hash);
+        let mut neighbours = NEIGHBOURS;
         loop {
             for _ in 0..Self::A_LINE {
                 // SAFETY: a line begins inside, and all lines are whole.
@@ -230,15 +233,18 @@ impl<const W: usize, E: Entry<W>> Part<W, E> {
                 }
                 at = (at + 1) & (Self::A_LINE - 1);
             }
-            hash = fold(hash ^ 0x9e37_79b9_7f4a_7c15, 0xd6e8_feb8_6659_fd93);
-            (line, at) = self.home(hash);
+            (line, neighbours) = (line + Self::A_LINE, neighbours - 1);
+            if neighbours == 0 || line == self.entries.len() {
+                hash = fold(hash ^ 0x9e37_79b9_7f4a_7c15, 0xd6e8_feb8_6659_fd93);
+                ((line, at), neighbours) = (self.home(hash), NEIGHBOURS);
+            }
         }
     }
 
     /// Adds an entry that is not there, at the place that `find` gave.
     #[inline(always)]
     pub fn insert_at(&mut self, mut at: usize, entry: E, hash: u64) -> Result<(), OutOfMemory> {
-        if self.filled == self.room {
+        if self.is_full() {
             self.reserve(1)?;
             at = self.find(&entry, hash).unwrap_or_else(|at| at);
         }
@@ -256,8 +262,21 @@ impl<const W: usize, E: Entry<W>> Part<W, E> {
         }
     }
 
+    /// True where one more entry makes it grow.
     #[inline(always)]
-    fn prefetch(&self, hash: u64) {
+    pub fn is_full(&self) -> bool {
+        self.filled == self.room
+    }
+
+    /// Takes out the entry that came last, and since the part last grew: the way to no other leads over it.
+    pub fn remove_newest(&mut self, entry: &E) {
+        let at = self.find(entry, entry.its_hash()).expect("it was added");
+        self.entries[at] = E::EMPTY;
+        self.filled -= 1;
+    }
+
+    #[inline(always)]
+    pub fn prefetch(&self, hash: u64) {
         prefetch(self.entries.as_ptr().wrapping_add(self.home(hash).0));
     }
 

@@ -32,8 +32,8 @@ pub struct Near<const W: usize, E> {
 
 pub struct Store<const W: usize, E> {
     pub seen: Seen<W, E>,
-    /// During a round: the worlds that are new in it, and not in `seen` yet.
-    pub claims: Claims<E>,
+    /// During a round: the worlds that are new in it. Of these `seen` says nothing certain.
+    pub claims: Claims<W, E>,
     pub queue: Queue<W>,
     pub stack: Vec<Waiting<W>>,
     pub near: Option<Near<W, E>>,

@@ -19,7 +19,7 @@ pub struct View<'a, const W: usize, E> {
     pub judges_bounds: bool,
 }
 
-/// A step to a world that was not met before the round.
+/// A step to a world that may be new.
 struct Candidate<const W: usize, E> {
     key: Key<W>,
     entry: E,
@@ -38,8 +38,8 @@ struct Candidate<const W: usize, E> {
 pub struct Request<E> {
     pub entry: E,
     pub from: u32,
-    /// An earlier step leads to the same world.
-    pub lost: AtomicBool,
+    /// It is the first step that leads to its world.
+    pub won: AtomicBool,
 }
 
 /// New worlds in their order, as the search keeps them.
@@ -96,7 +96,7 @@ impl<const W: usize, E: Entry<W>> Chunk<W, E> {
         self.news.members.clear();
         self.steps_before.clear();
         self.steps_before.push(0);
-        let inputs = view.context.inputs(Some(view.seen), view.context.quiet());
+        let inputs = view.context.inputs(view.judges_bounds.then_some(view.seen), view.context.quiet());
         let mut arranging = view.orbits.map(|orbits| (orbits.arranger.clone(), Vec::new()));
         let (mut batch, mut at, mut steps) = (Batch::new(), 0, 0);
         batch.successors.try_reserve(SUCCESSORS_A_BATCH)?;
@@ -146,8 +146,9 @@ impl<const W: usize, E: Entry<W>> Chunk<W, E> {
                 members = Some(arranger.canonical(&mut &orbits.known, numbers).ok()?);
                 (entry, hash) = context.entry(numbers);
             }
-            if seen.find(&entry, hash).is_err() {
-                // Without bounds this waits for phase C, where it is done once for each new world.
+            // Without bounds the look at the table waits for phase B, and that at what was judged for C,
+            // where it is done once for each new world.
+            if !view.judges_bounds || seen.find(&entry, hash).is_err() {
                 if view.judges_bounds && !fine {
                     match context.recall(&key) {
                         Verdict::Fine => fine = true,
@@ -177,7 +178,7 @@ impl<const W: usize, E: Entry<W>> Chunk<W, E> {
         self.candidates.iter().for_each(|candidate| next[candidate.part as usize + 1] += 1);
         (0..PARTS_MAX).for_each(|part| next[part + 1] += next[part]);
         self.part_starts = next;
-        let request = |entry, from| Request { entry, from, lost: AtomicBool::new(false) };
+        let request = |entry, from| Request { entry, from, won: AtomicBool::new(false) };
         self.requests.clear();
         self.requests.try_reserve(self.candidates.len())?;
         self.requests.resize_with(self.candidates.len(), || request(E::EMPTY, 0));
@@ -193,7 +194,7 @@ impl<const W: usize, E: Entry<W>> Chunk<W, E> {
     /// judge must see. `index` is that of the first world of the round.
     pub fn write_news(&mut self, context: &Context, index: u32, deferred: &mut [bool]) -> Result<(), OutOfMemory> {
         let Chunk { first, candidates, requests, news, .. } = self;
-        let has_won = |candidate: &Candidate<W, E>| !requests[candidate.request as usize].lost.load(Relaxed);
+        let has_won = |candidate: &Candidate<W, E>| requests[candidate.request as usize].won.load(Relaxed);
         let mut each = candidates.iter();
         news.members.retain(|_| each.next().is_some_and(has_won));
         candidates.retain(has_won);

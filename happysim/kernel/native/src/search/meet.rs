@@ -59,20 +59,22 @@ impl Search {
         depth: u32,
     ) -> Result<bool, Stop> {
         let (entry, hash) = self.entry(context, next, at);
-        let Err(free) = store.seen.find(&entry, hash) else {
+        let found = store.seen.find(&entry, hash);
+        let claimed = if store.claims.is_in_round() { store.claims.is_new(&entry, hash, parent) } else { None };
+        if !claimed.unwrap_or(found.is_err()) {
             if self.cut {
                 self.meet_again(store, next, parent, depth)?;
             }
-            return Ok(true);
-        };
-        if !store.claims.take(&entry, hash, parent) {
             return Ok(true);
         }
         if !self.admits(context, next)? {
             return Ok(false);
         }
         self.reserve(store)?;
-        store.seen.insert_at(free, entry, hash)?;
+        match found {
+            Err(free) if !store.claims.is_in_round() => store.seen.insert_at(free, entry, hash)?,
+            _ => store.claims.meet(entry, hash)?,
+        }
         self.number(store, next, parent, depth)?;
         if let Some(orbits) = &mut self.orbits {
             orbits.count(at);

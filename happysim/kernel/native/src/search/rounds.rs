@@ -1,22 +1,24 @@
 //! Breadth first on several threads. Worlds that wait are taken in *rounds*, and a round in chunks:
 //!
-//! - A. Each chunk looks its steps up, and sorts those to worlds not met before by part of the table.
-//! - B. Each part goes through these in the order of the contract: the first *claims* the world.
+//! - A. Each chunk looks its steps up, and sorts them by part of the table.
+//! - B. Each part goes through these in the order of the contract: the first step to a world that
+//!   is not in the table *claims* it.
 //! - C. Each chunk writes down the worlds that it has claimed, with their parents and steps.
 //! - The thread that runs Python appends what the chunks wrote, in order.
-//! - D. Each part enters the worlds that were appended into the table.
+//! - D. Each part keeps in the table the worlds that were appended, and no others.
 //!
 //! Within a phase no thread writes what another reads. A world about which Python must be asked, or
 //! the tables added to, is *deferred*: when its turn to be appended comes, the loop of one thread expands
 //! it, and may take a claim away from a later world (`claims.rs`). So whatever the number of threads,
 //! every index, path and report of progress is the same, and so is every question: no handler runs
-//! before its turn. As nothing is in the table before D, a search can end at any world.
+//! before its turn. As D takes back what was only claimed, a search can end at any world.
 
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::chunk::{Chunk, View};
 use super::*;
 use crate::claims::Claims;
+use crate::seen::AHEAD;
 
 /// Fewer worlds of one depth are not worth a round, unless a number of threads is asked for.
 pub const WORLDS_MIN: usize = 2048;
@@ -58,15 +60,19 @@ impl<const W: usize, E: Entry<W>> Rounds<W, E> {
     fn claim(&mut self, store: &mut Store<W, E>) -> Result<(), OutOfMemory> {
         let pieces = store.claims.parts.iter_mut().zip(&mut store.seen.parts).enumerate();
         self.pool.each(pieces, |(part, (claims, table))| {
-            claims.begin(self.chunks.iter().map(|chunk| chunk.requests(part).len()).sum())?;
+            claims.reserve(self.chunks.iter().map(|chunk| chunk.requests(part).len()).sum())?;
+            let mut ahead = self.chunks.iter().flat_map(|chunk| chunk.requests(part)).skip(AHEAD);
             for chunk in &self.chunks {
                 for request in chunk.requests(part) {
-                    if !claims.claim(request.entry, request.entry.its_hash(), request.from) {
-                        request.lost.store(true, Relaxed);
+                    if let Some(later) = ahead.next() {
+                        table.prefetch(later.entry.its_hash());
+                    }
+                    if claims.claim(table, request.entry, request.from)? {
+                        request.won.store(true, Relaxed);
                     }
                 }
             }
-            table.reserve(claims.claims.len())
+            claims.make_index()
         })
     }
 
@@ -77,11 +83,9 @@ impl<const W: usize, E: Entry<W>> Rounds<W, E> {
     }
 
     /// Phase D. `deferred` ends with the last world that was expanded.
-    fn enter(&mut self, store: &mut Store<W, E>, deferred: &[bool]) -> Result<(), OutOfMemory> {
-        self.pool.each(store.claims.parts.iter().zip(&mut store.seen.parts), |(part, table)| {
-            let valid = part.claims.iter().filter(|(_, by)| deferred.get(*by as usize) == Some(&false));
-            table.extend(valid.map(|(entry, _)| *entry))
-        })
+    fn settle(&mut self, store: &mut Store<W, E>, deferred: &[bool]) -> Result<(), OutOfMemory> {
+        let pieces = store.claims.parts.iter_mut().zip(&mut store.seen.parts);
+        self.pool.each(pieces, |(claims, table)| claims.settle(table, deferred))
     }
 }
 
@@ -118,13 +122,12 @@ impl Search {
         let first = self.cursor;
         store.queue.copy(ready.min(WORLDS_A_ROUND), &mut rounds.keys);
         let mut deferred = rounds.look_up(&self.view(context, &store.seen))?;
-        rounds.claim(store)?;
-        rounds.write_news(context, first, &mut deferred)?;
+        let written = rounds.claim(store).and_then(|()| rounds.write_news(context, first, &mut deferred));
 
         (store.claims.first, store.claims.deferred) = (first, deferred);
-        let ended = self.append_round(rounds, context, store, batch);
+        let ended = written.map_err(Stop::from).and_then(|()| self.append_round(rounds, context, store, batch));
         let deferred = &std::mem::take(&mut store.claims.deferred)[..self.cursor - first];
-        if let Err(error) = rounds.enter(store, deferred) {
+        if let Err(error) = rounds.settle(store, deferred) {
             // Some worlds are missing in the table: an older checkpoint has more to say.
             self.plan.checkpointer = None;
             return ended.and(Err(error.into()));
