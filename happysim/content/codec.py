@@ -13,6 +13,7 @@ from collections.abc import Callable
 from types import MemberDescriptorType
 from typing import Any
 
+from happysim.content.names import Name
 from happysim.content.stable_set import StableFrozenSet, StableSet
 from happysim.kernel.switch import VARIABLE, native
 
@@ -24,6 +25,7 @@ _WORDS: dict[type, str] = {
     int: "atom",
     bool: "bool",
     float: "float",
+    Name: "name",
     deque: "deque",
     tuple: "tuple",
     list: "list",
@@ -94,4 +96,4 @@ def native_codec(shape: Callable[[type], str], describe: Callable[[Any], str]) -
             return "unknown", (), 0, False
         return "fields", names, len(held), mutable
 
-    return codec(plan, describe, StableSet, StableFrozenSet)
+    return codec(plan, describe, StableSet, StableFrozenSet, Name)

@@ -99,11 +99,10 @@ class StableFrozenSet(frozenset[Any]):
     _order: list[Any]
 
     def __iter__(self) -> Iterator[Any]:
-        try:
-            return iter(self._order)
-        except AttributeError:
-            self._order = in_order(frozenset.__iter__(self), _Ordering.text)
-            return iter(self._order)
+        order = getattr(self, "_order", None)
+        if order is None:
+            order = self._order = in_order(frozenset.__iter__(self), _Ordering.text)
+        return iter(order)
 
     def __reduce__(self) -> tuple[type, tuple[list[Any]]]:
         return StableFrozenSet, (list(self),)

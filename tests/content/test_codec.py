@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from happysim import FreezeError
+from happysim import FreezeError, Name
 from happysim.content import describe as texts
 from happysim.content import freeze as module
 from happysim.content.freeze import freeze, freeze_attributes, have_content, thaw, thaw_attributes
@@ -25,6 +25,7 @@ atoms = st.one_of(
     st.floats(allow_nan=False),
     st.text(max_size=3),
     st.binary(max_size=2),
+    st.sampled_from("abc").map(Name),
 )
 hashables = st.recursive(
     atoms | st.just(Colour.RED) | st.just(StableFrozenSet({"a", 'b"'})),
@@ -141,8 +142,33 @@ def test_it_does_the_common_kinds_by_itself() -> None:
         Slotted([1]),
         Pair(1, 2),
         0.5,
+        {Name("b"): 1, (Name("a"),): 2, "b ": 3, Name("a"): 4},
         deque([1]),
         Hooked([1]),
     ):
         assert module._CODEC.freeze(value) == in_python(freeze, value)
         assert module._CODEC.thaw(freeze(value)) == value
+
+
+@pytest.mark.parametrize(
+    "use",
+    [
+        freeze,
+        lambda value: thaw((type(value), None)),
+        lambda value: freeze_attributes({"a": value}, ("a",)),
+        lambda value: have_content({"a": value}, ("a",)),
+        lambda value: thaw_attributes({}, ("a",), ((type(value), None),)),
+    ],
+)
+def test_an_interrupt_in_a_hook_is_not_lost(use) -> None:
+    interrupts = [KeyboardInterrupt()]
+
+    class Slow:
+        def __freeze__(self, *_):
+            if interrupts:
+                raise interrupts.pop()
+
+        __thaw__ = classmethod(__freeze__)
+
+    with pytest.raises(KeyboardInterrupt):
+        use(Slow())

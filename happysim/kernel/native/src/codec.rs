@@ -7,7 +7,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use pyo3::exceptions::PyValueError;
+use pyo3::exceptions::{PyException, PyValueError};
 use pyo3::ffi;
 use pyo3::intern;
 use pyo3::prelude::*;
@@ -27,12 +27,16 @@ const FLOATS: usize = 127;
 /// Not known here.
 enum Pass {
     ToPython,
+    /// As by Ctrl-C, which would not come again.
+    Interrupted(Box<PyErr>),
 }
 
 impl From<PyErr> for Pass {
     /// Python goes the same way again, and raises what there is to raise.
-    fn from(_: PyErr) -> Self {
-        Pass::ToPython
+    #[cold]
+    fn from(error: PyErr) -> Self {
+        let comes_again = Python::attach(|py| error.is_instance_of::<PyException>(py));
+        if comes_again { Pass::ToPython } else { Pass::Interrupted(Box::new(error)) }
     }
 }
 
@@ -44,11 +48,26 @@ impl<'a, 'py> From<pyo3::CastError<'a, 'py>> for Pass {
 
 type Done<T> = Result<T, Pass>;
 
+/// `None` for what is left to Python.
+fn if_known<T>(done: Done<T>) -> PyResult<Option<T>> {
+    match done {
+        Ok(made) => Ok(Some(made)),
+        Err(Pass::ToPython) => Ok(None),
+        Err(Pass::Interrupted(error)) => Err(*error),
+    }
+}
+
+fn or_not_implemented<'py>(py: Python<'py>, done: Done<Bound<'py, PyAny>>) -> PyResult<Bound<'py, PyAny>> {
+    Ok(if_known(done)?.unwrap_or_else(|| py.NotImplemented().into_bound(py)))
+}
+
 /// How values of one class are frozen and thawed.
 enum Kind {
     Atom,
     Bool,
     Float,
+    /// See `names.py`.
+    Name,
     Tuple,
     List,
     Dict,
@@ -80,6 +99,7 @@ pub struct Codec {
     frozenset: Py<PyAny>,
     stable_set: Py<PyAny>,
     stable_frozenset: Py<PyAny>,
+    name: Py<PyAny>,
     each_of_set: Py<PyAny>,
     each_of_frozenset: Py<PyAny>,
 }
@@ -129,7 +149,7 @@ impl<'py> Parts<'py> {
 #[pymethods]
 impl Codec {
     /// `plan(kind)` says of a class what `Kind` holds; `describe` is `in_python` of `describe.py`, and
-    /// the two classes are those that sets are thawed as.
+    /// the classes are those that sets and names are thawed as.
     #[new]
     fn new(
         py: Python<'_>,
@@ -137,6 +157,7 @@ impl Codec {
         describe: Py<PyAny>,
         stable_set: Py<PyAny>,
         stable_frozenset: Py<PyAny>,
+        name: Py<PyAny>,
     ) -> PyResult<Self> {
         let builtins = py.import("builtins")?;
         let (set, frozenset) = (builtins.getattr("set")?, builtins.getattr("frozenset")?);
@@ -147,6 +168,7 @@ impl Codec {
             describe,
             stable_set,
             stable_frozenset,
+            name,
             each_of_set: set.getattr("__iter__")?.unbind(),
             each_of_frozenset: frozenset.getattr("__iter__")?.unbind(),
             set: set.unbind(),
@@ -160,20 +182,20 @@ impl Codec {
     }
 
     /// The content of a value; NotImplemented: ask Python.
-    fn freeze<'py>(&self, value: &Bound<'py, PyAny>) -> Bound<'py, PyAny> {
+    fn freeze<'py>(&self, value: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
         let made = self.frozen(value, &mut Entered::new(), DEPTH_MAX);
-        made.unwrap_or_else(|_| value.py().NotImplemented().into_bound(value.py()))
+        or_not_implemented(value.py(), made)
     }
 
     /// The content of an instance of a frozen dataclass without mutable parts; else NotImplemented.
-    fn freeze_plain<'py>(&self, value: &Bound<'py, PyAny>) -> Bound<'py, PyAny> {
+    fn freeze_plain<'py>(&self, value: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
         let made = (|| -> Done<_> {
             let (known, mut entered) = (self.known(&value.get_type())?, Entered::new());
             let Kind::Fields { mutable: false, .. } = known.kind else { return Err(Pass::ToPython) };
             let made = self.frozen(value, &mut entered, DEPTH_MAX)?;
             if entered.is_empty() { Ok(made) } else { Err(Pass::ToPython) }
         })();
-        made.unwrap_or_else(|_| value.py().NotImplemented().into_bound(value.py()))
+        or_not_implemented(value.py(), made)
     }
 
     /// The contents of those attributes, none of which may share a part with another.
@@ -181,7 +203,7 @@ impl Codec {
         &self,
         values: &Bound<'py, PyDict>,
         names: &Bound<'py, PyTuple>,
-    ) -> Bound<'py, PyAny> {
+    ) -> PyResult<Bound<'py, PyAny>> {
         let py = values.py();
         let made = (|| -> Done<_> {
             let (mut entered, mut fields) = (Entered::new(), Vec::with_capacity(names.len()));
@@ -191,32 +213,27 @@ impl Codec {
             }
             Ok(PyTuple::new(py, fields)?.into_any())
         })();
-        made.unwrap_or_else(|_| py.NotImplemented().into_bound(py))
+        or_not_implemented(py, made)
     }
 
     /// True where `freeze_fields` would not ask Python: all of it has content.
-    fn can_freeze_fields(&self, values: &Bound<'_, PyDict>, names: &Bound<'_, PyTuple>) -> bool {
+    fn can_freeze_fields(&self, values: &Bound<'_, PyDict>, names: &Bound<'_, PyTuple>) -> PyResult<bool> {
         let mut entered = Entered::new();
-        names.iter_borrowed().all(|name| match values.get_item(name) {
-            Ok(Some(value)) => self.check(&value, &mut entered, DEPTH_MAX).is_ok(),
-            _ => false,
-        })
+        let check = |name| self.check(&values.get_item(name)?.ok_or(Pass::ToPython)?, &mut entered, DEPTH_MAX);
+        Ok(if_known(names.iter_borrowed().try_for_each(check))?.is_some())
     }
 
     /// A fresh value with that content; NotImplemented: ask Python.
-    fn thaw<'py>(&self, frozen: &Bound<'py, PyAny>) -> Bound<'py, PyAny> {
+    fn thaw<'py>(&self, frozen: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
         let made = self.thawed(frozen, DEPTH_MAX);
-        made.unwrap_or_else(|_| frozen.py().NotImplemented().into_bound(frozen.py()))
+        or_not_implemented(frozen.py(), made)
     }
 
     /// The content of a value as text; NotImplemented: ask Python.
-    fn value_text<'py>(&self, value: &Bound<'py, PyAny>) -> Bound<'py, PyAny> {
+    fn value_text<'py>(&self, value: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
         let py = value.py();
         let frozen = self.frozen(value, &mut Entered::new(), DEPTH_MAX);
-        match frozen.and_then(|frozen| Ok(self.text(&frozen)?)) {
-            Ok(text) => PyString::new(py, &text).into_any(),
-            Err(_) => py.NotImplemented().into_bound(py),
-        }
+        or_not_implemented(py, frozen.and_then(|frozen| Ok(PyString::new(py, &self.text(&frozen)?).into_any())))
     }
 
     /// A frozen value as text, as `describe.py` has it.
@@ -235,7 +252,7 @@ impl Codec {
             return Err(PyValueError::new_err("there is a content for each field"));
         }
         for (name, frozen) in names.iter_borrowed().zip(fields.iter_borrowed()) {
-            let Ok(made) = self.thawed(&frozen, DEPTH_MAX) else { return Ok(false) };
+            let Some(made) = if_known(self.thawed(&frozen, DEPTH_MAX))? else { return Ok(false) };
             values.set_item(name, made)?;
         }
         Ok(true)
@@ -258,6 +275,7 @@ impl Codec {
             "atom" => Kind::Atom,
             "bool" => Kind::Bool,
             "float" => Kind::Float,
+            "name" => Kind::Name,
             "deque" => Kind::Deque,
             "hooked" => Kind::Hooked,
             "tuple" => Kind::Tuple,

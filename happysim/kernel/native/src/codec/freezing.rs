@@ -1,5 +1,7 @@
 //! Values to their content.
 
+use std::array::from_fn;
+
 use super::*;
 
 impl Codec {
@@ -38,6 +40,9 @@ impl Codec {
                     made.push(self.frozen(&key, entered, depth)?);
                     made.push(self.frozen(&item, entered, depth)?);
                 }
+                if made[1..].iter().step_by(2).any(|key| self.holds_name(key)) {
+                    self.put_in_order::<2>(&mut made[1..])?;
+                }
             }
             Kind::Set => {
                 enter(value, entered)?;
@@ -68,6 +73,7 @@ impl Codec {
                 return Ok(parts.tuple);
             }
             Kind::Enum => made.extend([class.into_any(), value.getattr(intern!(py, "name"))?]),
+            Kind::Name => return Ok(PyTuple::new(py, [class.into_any(), value.str()?.into_any()])?.into_any()),
             Kind::Float => return self.frozen_float(value),
             Kind::Deque => {
                 enter(value, entered)?;
@@ -126,7 +132,7 @@ impl Codec {
         let (py, class) = (value.py(), value.get_type());
         let known = self.known(&class)?;
         match &known.kind {
-            Kind::Atom | Kind::Bool | Kind::Float => {}
+            Kind::Atom | Kind::Bool | Kind::Float | Kind::Name => {}
             Kind::Tuple | Kind::NamedTuple => {
                 // SAFETY: the class is `tuple` or derives from it.
                 for item in unsafe { value.cast_unchecked::<PyTuple>() }.iter_borrowed() {
@@ -173,20 +179,36 @@ impl Codec {
         depth: u32,
         made: &mut Vec<Bound<'py, PyAny>>,
     ) -> Done<()> {
-        let mut found = Vec::new();
+        let first = made.len();
         for element in each.try_iter()? {
-            found.push(self.frozen(&element?, entered, depth)?);
+            made.push(self.frozen(&element?, entered, depth)?);
         }
-        if found.len() > 1 {
-            let mut texts = Vec::with_capacity(found.len());
-            for frozen in found {
-                texts.push((self.text(&frozen)?, frozen));
-            }
-            // Python compares text by code point, and so do the bytes of UTF-8.
-            texts.sort_by(|one, other| one.0.cmp(&other.0));
-            found = texts.into_iter().map(|(_, frozen)| frozen).collect();
+        Ok(self.put_in_order::<1>(&mut made[first..])?)
+    }
+
+    /// Sorts contents by their texts, `N` at a time: the elements of a set, the pairs of a dict.
+    fn put_in_order<const N: usize>(&self, contents: &mut [Bound<'_, PyAny>]) -> PyResult<()> {
+        if contents.len() <= N {
+            return Ok(());
         }
-        made.append(&mut found);
+        let (mut text, mut starts) = (String::with_capacity(256), Vec::with_capacity(contents.len() + 1));
+        starts.push(0);
+        for frozen in contents.iter() {
+            self.describe_into(frozen, DEPTH_MAX, &mut text)?;
+            starts.push(text.len());
+        }
+        let text_of = |at: usize| &text.as_bytes()[starts[at]..starts[at + 1]];
+        let keyed = |at: usize| (from_fn(|part| text_of(at + part)), from_fn(|part| contents[at + part].clone()));
+        let mut sorted: Vec<([_; N], [_; N])> = (0..contents.len()).step_by(N).map(keyed).collect();
+        // Python compares text by code point, and so do the bytes of UTF-8.
+        sorted.sort_by_key(|(texts, _)| *texts);
+        contents.iter_mut().zip(sorted.into_iter().flat_map(|(_, parts)| parts)).for_each(|(place, part)| *place = part);
         Ok(())
+    }
+
+    /// As `holds_name` of `names.py`.
+    fn holds_name(&self, frozen: &Bound<'_, PyAny>) -> bool {
+        let Ok(parts) = frozen.cast_exact::<PyTuple>() else { return frozen.is(&self.name) };
+        parts.iter_borrowed().any(|part| self.holds_name(&part))
     }
 }

@@ -13,7 +13,7 @@ impl Codec {
     }
 
     /// Adds a frozen value as text; what is not known here Python describes.
-    fn describe_into(&self, frozen: &Bound<'_, PyAny>, depth: u32, into: &mut String) -> PyResult<()> {
+    pub(super) fn describe_into(&self, frozen: &Bound<'_, PyAny>, depth: u32, into: &mut String) -> PyResult<()> {
         if class_of(frozen) != &raw mut ffi::PyTuple_Type as usize {
             return atom(frozen, into);
         }
@@ -22,7 +22,7 @@ impl Codec {
         let known = self.known(&parts.get_item(0)?)?;
         let count = parts.len() - 1;
         let (open, close) = match &known.kind {
-            Kind::Bool => return atom(&parts.get_item(1)?, into),
+            Kind::Bool | Kind::Name => return atom(&parts.get_item(1)?, into),
             _ if depth == 0 => return self.describe_in_python(frozen, into),
             Kind::List => ("[", "]"),
             Kind::Tuple if count == 1 => ("(", ",)"),

@@ -57,6 +57,7 @@ impl Codec {
                 }
                 made
             }
+            Kind::Name => class.call1((frozen.get_item(1)?,))?,
             Kind::Enum => class.get_item(frozen.get_item(1)?)?,
             Kind::Float => class.call_method1(intern!(py, "fromhex"), (frozen.get_item(1)?,))?,
             Kind::Deque => {
