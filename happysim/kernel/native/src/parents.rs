@@ -4,9 +4,12 @@
 //! first one. On a disk it is eight.
 
 use std::collections::HashMap;
+use std::convert::Infallible;
 use std::io;
+use std::mem::MaybeUninit;
 use std::path::Path;
 
+use crate::pool::Pool;
 use crate::search::Stop;
 use crate::seen::OutOfMemory;
 use crate::spool::Spool;
@@ -21,13 +24,33 @@ pub const BYTES: usize = 8;
 pub struct Parents {
     /// False where nothing of it is kept.
     pub kept: bool,
-    parents: Vec<u32>,
-    steps: Vec<u16>,
+    /// All are written, but between `extend` and `fill`.
+    parents: Vec<MaybeUninit<u32>>,
+    steps: Vec<MaybeUninit<u16>>,
     /// Steps that do not fit into 16 bits.
     wide: HashMap<u32, u32>,
     /// All of them, once they are on a disk.
     disk: Option<Spool>,
     pub count: usize,
+    gaps: usize,
+}
+
+/// What is yet to be written from an index on.
+pub struct Gap<'a> {
+    index: usize,
+    parents: &'a [u32],
+    steps: &'a [u16],
+}
+
+/// Takes so many places off the front of some, after those that are skipped.
+fn split<'a, T>(rest: &mut &'a mut [T], skipped: usize, count: usize) -> &'a mut [T] {
+    let (taken, left) = std::mem::take(rest)[skipped..].split_at_mut(count);
+    *rest = left;
+    taken
+}
+
+fn write<T: Copy>(places: &mut [MaybeUninit<T>], values: &[T]) {
+    places.iter_mut().zip(values).for_each(|(place, &value)| _ = place.write(value));
 }
 
 fn as_bytes(parent: u32, step: u32) -> [u8; BYTES] {
@@ -42,7 +65,7 @@ fn from_bytes(bytes: [u8; BYTES]) -> (u32, u32) {
 impl Parents {
     pub fn new(kept: bool) -> Self {
         let (parents, steps, wide) = (Vec::new(), Vec::new(), HashMap::new());
-        Parents { kept, parents, steps, wide, disk: None, count: 0 }
+        Parents { kept, parents, steps, wide, disk: None, count: 0, gaps: 0 }
     }
 
     /// Makes room for one more world.
@@ -70,8 +93,8 @@ impl Parents {
         if let Some(disk) = &mut self.disk {
             disk.push(&as_bytes(parent, step));
         } else if self.kept {
-            self.parents.push(parent);
-            self.steps.push(0);
+            self.parents.push(MaybeUninit::new(parent));
+            self.steps.push(MaybeUninit::uninit());
             self.note(index, step);
         }
         self.count += 1;
@@ -88,19 +111,40 @@ impl Parents {
         }
     }
 
-    /// Adds worlds for which there is `room`, and whose steps are below `WIDE`.
-    pub fn extend(&mut self, parents: &[u32], steps: &[u16]) {
+    /// Adds worlds for which there is `room`, and whose steps are below `WIDE`. In memory it leaves a gap
+    /// for them: the first touch of a page is slow, and better done by all threads.
+    pub fn extend<'a>(&mut self, parents: &'a [u32], steps: &'a [u16], gaps: &mut Vec<Gap<'a>>) {
+        assert_eq!(parents.len(), steps.len());
         if let Some(disk) = &mut self.disk {
             parents.iter().zip(steps).for_each(|(&parent, &step)| disk.push(&as_bytes(parent, step as u32)));
         } else if self.kept {
-            self.parents.extend_from_slice(parents);
-            self.steps.extend_from_slice(steps);
+            self.parents.resize_with(self.count + parents.len(), MaybeUninit::uninit);
+            self.steps.resize_with(self.count + parents.len(), MaybeUninit::uninit);
+            self.gaps += 1;
+            gaps.push(Gap { index: self.count, parents, steps });
         }
         self.count += parents.len();
     }
 
+    /// Writes what `extend` has left out.
+    pub fn fill(&mut self, gaps: Vec<Gap<'_>>, pool: &mut Pool) {
+        let (mut parents, mut steps, mut end) = (&mut self.parents[..], &mut self.steps[..], 0);
+        let pieces = gaps.iter().map(|gap| {
+            let (skipped, count) = (gap.index - end, gap.steps.len());
+            end = gap.index + count;
+            (split(&mut parents, skipped, count), split(&mut steps, skipped, count), gap)
+        });
+        let Ok(()) = pool.each(pieces, |(parents, steps, gap)| {
+            write(parents, gap.parents);
+            write(steps, gap.steps);
+            Ok::<(), Infallible>(())
+        });
+        self.gaps -= gaps.len();
+    }
+
+    #[inline(always)]
     fn note(&mut self, index: usize, step: u32) {
-        self.steps[index] = step.min(WIDE as u32) as u16;
+        self.steps[index].write(step.min(WIDE as u32) as u16);
         if step >= WIDE as u32 {
             self.wide.insert(index as u32, step);
         }
@@ -109,7 +153,7 @@ impl Parents {
     /// A world was met again, nearer to the start.
     pub fn replace(&mut self, index: usize, parent: u32, step: u32) {
         if self.kept {
-            self.parents[index] = parent;
+            self.parents[index].write(parent);
             self.note(index, step);
         }
     }
@@ -121,9 +165,11 @@ impl Parents {
             disk.get(index as u64, &mut bytes)?;
             return Ok(from_bytes(bytes));
         }
-        let step = self.steps[index as usize];
+        assert_eq!(self.gaps, 0, "ways are not followed during a round");
+        // SAFETY: there is no gap.
+        let (parent, step) = unsafe { (self.parents[index as usize].assume_init(), self.steps[index as usize].assume_init()) };
         let step = if step == WIDE { self.wide[&index] } else { step as u32 };
-        Ok((self.parents[index as usize], step))
+        Ok((parent, step))
     }
 
     /// The steps from a first world, the last one first; the first world's place comes last.

@@ -10,7 +10,8 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-const AWAKE: Duration = Duration::from_micros(300);
+/// Longer than it takes to append a round that needs no Python.
+const AWAKE: Duration = Duration::from_micros(800);
 
 /// Work that every thread does pieces of, until there is none left. It is given the thread's number.
 type Work<'a> = dyn Fn(usize) + Sync + 'a;

@@ -16,7 +16,7 @@ pub use rounds::WORLDS_MIN;
 use std::collections::HashSet;
 use std::io;
 use std::path::PathBuf;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use pyo3::exceptions::PyKeyboardInterrupt;
 use pyo3::intern;
@@ -39,7 +39,7 @@ use crate::parents::{Parents, NO_PARENT};
 
 /// Between two looks at the clock, the memory, signals and the progress callback.
 const WORLDS_A_TICK: u32 = 512;
-const TICKS_A_LOOK_AT_MEMORY: u32 = 8;
+const BETWEEN_LOOKS_AT_MEMORY: Duration = Duration::from_millis(5);
 /// Worlds whose steps are looked up together, so that the memory they need is on its way.
 const WORLDS_A_BATCH: usize = 32;
 const SUCCESSORS_A_BATCH: usize = 512;
@@ -135,7 +135,7 @@ pub struct Search {
     pub depth_limited: bool,
     pub stopped: Option<&'static str>,
     until_tick: u32,
-    ticks: u32,
+    memory_seen_at: Option<Instant>,
     started: Instant,
     saved_at: Instant,
     progress: Option<Py<PyAny>>,
@@ -183,7 +183,7 @@ impl Search {
             depth_limited: false,
             stopped: None,
             until_tick: WORLDS_A_TICK,
-            ticks: 0,
+            memory_seen_at: None,
             started: Instant::now(),
             saved_at: Instant::now(),
             progress,

@@ -277,7 +277,10 @@ impl<const W: usize, E: Entry<W>> Part<W, E> {
 
     #[inline(always)]
     pub fn prefetch(&self, hash: u64) {
-        prefetch(self.entries.as_ptr().wrapping_add(self.home(hash).0));
+        let line = self.entries.as_ptr().wrapping_add(self.home(hash).0);
+        prefetch(line);
+        // In the same page it costs little.
+        prefetch(line.cast::<u8>().wrapping_add(LINE));
     }
 
     /// Adds those that are not there, with the places of the next ones on their way.

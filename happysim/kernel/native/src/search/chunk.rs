@@ -20,6 +20,7 @@ pub struct View<'a, const W: usize, E> {
 }
 
 /// A step to a world that may be new.
+#[derive(Clone, Copy)]
 struct Candidate<const W: usize, E> {
     key: Key<W>,
     entry: E,
@@ -49,6 +50,8 @@ pub struct News<const W: usize> {
     pub asleep: Vec<SleepSet>,
     pub parents: Vec<u32>,
     pub steps: Vec<u16>,
+    /// For each world of the chunk, and for the end: how many come from the worlds before it.
+    pub before: Vec<u32>,
     /// With symmetry: for how many worlds each stands.
     pub members: Vec<u128>,
 }
@@ -197,12 +200,21 @@ impl<const W: usize, E: Entry<W>> Chunk<W, E> {
         let has_won = |candidate: &Candidate<W, E>| requests[candidate.request as usize].won.load(Relaxed);
         let mut each = candidates.iter();
         news.members.retain(|_| each.next().is_some_and(has_won));
-        candidates.retain(has_won);
+        // Without a branch: which have won is nothing that a processor could guess.
+        let mut kept = 0;
+        for at in 0..candidates.len() {
+            candidates[kept] = candidates[at];
+            kept += has_won(&candidates[at]) as usize;
+        }
+        candidates.truncate(kept);
+        refill(&mut news.before, std::iter::repeat_n(0, deferred.len() + 1))?;
         for candidate in candidates.iter() {
+            news.before[candidate.from as usize - *first + 1] += 1;
             if !candidate.fine && context.recall(&candidate.key) != Verdict::Fine {
                 deferred[candidate.from as usize - *first] = true;
             }
         }
+        (1..news.before.len()).for_each(|at| news.before[at] += news.before[at - 1]);
         refill(&mut news.keys, candidates.iter().map(|candidate| candidate.key))?;
         refill(&mut news.asleep, candidates.iter().map(|candidate| candidate.asleep))?;
         refill(&mut news.parents, candidates.iter().map(|candidate| index + candidate.from))?;

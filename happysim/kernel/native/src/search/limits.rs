@@ -75,9 +75,11 @@ impl Search {
             self.stopped = Some("seconds");
         }
         // Asking the system costs more than a look at the clock.
-        self.ticks += 1;
-        if self.ticks % TICKS_A_LOOK_AT_MEMORY == 1 && over(self.plan.memory_mib, &crate::memory::used_mib) {
-            self.stopped = Some("memory");
+        if self.memory_seen_at.is_none_or(|seen| seen.elapsed() >= BETWEEN_LOOKS_AT_MEMORY) {
+            self.memory_seen_at = Some(Instant::now());
+            if over(self.plan.memory_mib, &crate::memory::used_mib) {
+                self.stopped = Some("memory");
+            }
         }
         Python::attach(|py| {
             py.check_signals()?;

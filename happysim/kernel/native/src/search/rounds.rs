@@ -18,12 +18,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::chunk::{Chunk, View};
 use super::*;
 use crate::claims::Claims;
+use crate::parents::Gap;
 use crate::seen::AHEAD;
 
 /// Fewer worlds of one depth are not worth a round, unless a number of threads is asked for.
 pub const WORLDS_MIN: usize = 2048;
 const WORLDS_A_ROUND: usize = 1 << 15;
-const WORLDS_A_CHUNK: usize = 512;
+const WORLDS_A_CHUNK: usize = 1024;
 /// So that a thread which is done early finds more to do.
 const CHUNKS_A_THREAD: usize = 4;
 /// A round that defers most of its worlds is wasted: so many are left out after it.
@@ -125,7 +126,9 @@ impl Search {
         let written = rounds.claim(store).and_then(|()| rounds.write_news(context, first, &mut deferred));
 
         (store.claims.first, store.claims.deferred) = (first, deferred);
-        let ended = written.map_err(Stop::from).and_then(|()| self.append_round(rounds, context, store, batch));
+        let (chunks, mut gaps) = ((&rounds.chunks[..], rounds.worlds_a_chunk), Vec::new());
+        let ended = written.map_err(Stop::from).and_then(|()| self.append_round(chunks, context, store, batch, &mut gaps));
+        self.parents.fill(gaps, &mut rounds.pool);
         let deferred = &std::mem::take(&mut store.claims.deferred)[..self.cursor - first];
         if let Err(error) = rounds.settle(store, deferred) {
             // Some worlds are missing in the table: an older checkpoint has more to say.
@@ -139,14 +142,14 @@ impl Search {
     }
 
     /// Appends what the chunks wrote, and expands deferred worlds in between.
-    fn append_round<const W: usize, E: Entry<W>>(
+    fn append_round<'a, const W: usize, E: Entry<W>>(
         &mut self,
-        rounds: &Rounds<W, E>,
+        (chunks, size): (&'a [Chunk<W, E>], usize),
         context: &mut Context,
         store: &mut Store<W, E>,
         batch: &mut Batch<W>,
+        gaps: &mut Vec<Gap<'a>>,
     ) -> Result<Exit, Stop> {
-        let size = rounds.worlds_a_chunk;
         loop {
             let Claims { first, deferred, .. } = &store.claims;
             let at = self.cursor - first;
@@ -157,13 +160,14 @@ impl Search {
                     return Ok(Exit::Outgrown);
                 }
             } else {
-                let most = left.iter().take_while(|&&is| !is).count();
-                if !self.append(store, &rounds.chunks[at / size], at % size, most)? {
+                let blocks = left.chunks_exact(16).take_while(|block| **block == [false; 16]).count();
+                let most = 16 * blocks + left[16 * blocks..].iter().take_while(|&&is| !is).count();
+                if !self.append(store, &chunks[at / size], at % size, most, gaps)? {
                     store.claims.deferred[at] = true;
                     continue;
                 }
             }
-            let is_whole = self.cursor == store.claims.first + rounds.keys.len();
+            let is_whole = self.cursor == store.claims.first + store.claims.deferred.len();
             if is_whole || self.stopped.is_some() || self.is_checkpoint_due() {
                 return Ok(Exit::Finished);
             }
@@ -172,26 +176,26 @@ impl Search {
 
     /// Appends what some worlds lead to, from the place `at` of a chunk on. False where there is no
     /// room for that of even one: to make room, or to end for the lack of it, is for the other loop.
-    fn append<const W: usize, E: Entry<W>>(
+    fn append<'a, const W: usize, E: Entry<W>>(
         &mut self,
         store: &mut Store<W, E>,
-        Chunk { news, steps_before, .. }: &Chunk<W, E>,
+        Chunk { news, steps_before, .. }: &'a Chunk<W, E>,
         at: usize,
         most: usize,
+        gaps: &mut Vec<Gap<'a>>,
     ) -> Result<bool, Stop> {
-        let news_before = |index: usize| news.parents.partition_point(|&parent| (parent as usize) < index);
         let allowed = self.plan.worlds.and_then(|most| (most as usize).checked_sub(self.parents.count));
         let room = store.queue.room().min(self.parents.room()).min(allowed.unwrap_or(usize::MAX));
-        let start = news_before(self.cursor);
+        let start = news.before[at] as usize;
         let fitting = news.parents.get(start + room).map_or(most, |&parent| parent as usize - self.cursor);
         let count = most.min(fitting).min(self.until_tick as usize).min(store.queue.front().len() - 1);
         if count == 0 {
             return Ok(false);
         }
-        let end = news_before(self.cursor + count);
+        let end = news.before[at + count] as usize;
         store.queue.advance(count, &news.keys[start..end]);
         self.sleep_sets.advance(count, &news.asleep[start..end]);
-        self.parents.extend(&news.parents[start..end], &news.steps[start..end]);
+        self.parents.extend(&news.parents[start..end], &news.steps[start..end], gaps);
         if let Some(orbits) = &mut self.orbits {
             orbits.in_full += news.members[start..end].iter().sum::<u128>();
         }
