@@ -1,4 +1,4 @@
-"""Judging a history from one that is an event shorter, as a search meets them.
+"""Judging the many histories of a search by an automaton that is built on the way.
 
 A *frontier* is every way in which the completed calls of a history can have taken effect: the state
 that they leave, and which open calls took effect too, with what result. A history is linearizable
@@ -10,34 +10,34 @@ where its frontier is not empty. Frontiers grow event by event:
 
 So this is the search of Wing and Gong, "Testing and verifying concurrent objects", 1993, breadth
 first over events, as "just-in-time" linearization does it (Lowe, "Testing for linearizability",
-2017). A search judges many histories of which each is another with one more event, and there it
-saves all but the last event. It says yes or does not know; `linearizability` explains a no.
+2017). Many histories have the same frontier, and what an event makes of one is worked out once. It
+says yes or does not know; `linearizability` explains a no.
 """
 
 from __future__ import annotations
 
+from bisect import bisect
 from typing import Any
 
-from happysim.content.freeze import Frozen, freeze
+from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.spec.answers import Answers
 from happysim.spec.nondeterministic import NondeterministicObject
 from happysim.spec.objects import SequentialObject
-from happysim.worlds.history import Call, History
+from happysim.worlds.history import Call, History, Record, SharedRecord
 from happysim.worlds.rows import Numbering
 
 # Beyond these the search of `linearizability`, which follows one way at a time, is the better one.
 _CALLS_MAX = 24
-_WAYS_MAX = 64
-# Frontiers that are kept; then all are forgotten.
-_KEPT_MAX = 200_000
+_WAYS_MAX = 512
+# Histories, events and ways that are kept; then all are forgotten.
+_KEPT_MAX = 500_000
 
-# The state's content, and (client, content of the result) for each open call that took effect.
-Way = tuple[Frozen, frozenset[tuple[str, Frozen]]]
-_NOTHING: frozenset[tuple[str, Frozen]] = frozenset()
-
-
-# Stands for the frontier of a history that was not met before.
-_NEW: tuple[int, ...] = (-1,)
+# States, operations and results are numbered by content. A way is the result of each open call, or
+# `_NOT_YET`, and last the state.
+_Way = tuple[int, ...]
+_NOT_YET = -1
+# The number of the frontier that is empty, or too wide; nothing leads on from it.
+_NONE = 0
 
 
 class Frontiers:
@@ -45,107 +45,126 @@ class Frontiers:
 
     def __init__(self, object: SequentialObject) -> None:
         self.object = object
-        # A frontier is the numbers of its ways. None: it is not known.
-        self._known: dict[History, tuple[int, ...] | None] = {}
-
-    def _begin(self) -> dict[History, tuple[int, ...] | None]:
-        """Know nothing but the history in which nothing has happened."""
-        self._ways = Numbering()
-        # Of a state and an operation: the next state and the result, all as content.
-        self._answers: dict[tuple[Frozen, Frozen], tuple[Frozen, Frozen]] = {}
-        self._asked = Answers(self.object)
-        # What happens where a call returns: the call, and the open ones, as content.
-        self._returns = Numbering()
-        # Of a way, and the number of a return: the ways that go on from there.
-        self._following: dict[tuple[int, int], dict[int, None] | None] = {}
-        first = freeze(self.object.initial, "the state")
-        self._values: dict[Frozen, Any] = {first: self.object.initial}
-        has_choice = isinstance(self.object, NondeterministicObject)
-        self._known = {History(): None if has_choice else (self._ways.number((first, _NOTHING)),)}
-        return self._known
+        self._automaton: _Automaton | None = None
 
     def fit(self, history: History) -> bool:
         """True where the history is linearizable; False where it is not, or not worth it."""
-        known = self._known if 0 < len(self._known) <= _KEPT_MAX else self._begin()
-        ways = known.get(history, _NEW)
-        return bool(self._learn(history) if ways is _NEW else ways)
-
-    def _learn(self, history: History) -> tuple[int, ...] | None:
-        """Find the frontier of a history from that of the longest known one that it began with."""
-        known, longer, at = self._known, list[tuple[History, str]](), history
-        ways: tuple[int, ...] | None = _NEW
-        while ways is _NEW:
-            before = at.before or _without_last(at)
-            if before is None or len(longer) > 2 * _CALLS_MAX:
-                known[history] = None
-                return None
-            longer.append((at, before[1]))
-            at = before[0]
-            ways = known.get(at, _NEW)
-        for after, returned in reversed(longer):
-            if ways is not None and returned:
-                ways = self._extended(ways, after, returned)
-            known[after] = ways
-        return ways
-
-    def _extended(
-        self, ways: tuple[int, ...], after: History, returned: str
-    ) -> tuple[int, ...] | None:
-        """The frontier after the last call of a client has returned; None where it is too wide."""
-        call = after.of(returned)[-1]
-        others = [calls[-1] for _, calls in after.lanes if not calls[-1].done]
-        what: Any = returned, call.content[3:], *[each.content[::3] for each in others]  # type: ignore[index]
-        number, known = self._returns.number(what), self._following
-        found: dict[int, None] = {}
-        for way in ways:
-            key = way, number
-            if key not in known:
-                known[key] = self._return(self._ways.values[way], call, others)
-            following = known[key]
+        automaton = self._automaton
+        if automaton is None or automaton.kept > _KEPT_MAX:
+            automaton = self._automaton = _Automaton(self.object)
+        first, records = history.origin
+        at = automaton.of(first) if first.lanes else automaton.first
+        edges = automaton.edges
+        for shared in records:
+            following = edges[at].get(shared)
             if following is None:
-                return None
-            found.update(following)
-        return tuple(found) if len(found) <= _WAYS_MAX else None
+                following = edges[at][shared] = automaton.after(at, shared.record)
+            at = following
+        return at != _NONE
 
-    def _return(self, way: Way, call: Call, others: list[Call]) -> dict[int, None] | None:
-        """The ways that go on from `way` once `call` has returned; None where they are too many."""
-        client, wanted = call.client, call.content[4]  # type: ignore[index]
-        for taken in way[1]:
-            if taken[0] == client:
-                fits = taken[1] == wanted
-                return {self._ways.number((way[0], way[1] - {taken})): None} if fits else {}
-        visited, pending, found = {way}, [way], dict[int, None]()
+
+class _Automaton:
+    """Frontiers by number: the clients of the open calls, their operations, and the ways."""
+
+    def __init__(self, object: SequentialObject) -> None:
+        self.kept = 0
+        self.edges: dict[int, dict[SharedRecord, int]] = {_NONE: {}}
+        self._frontiers = Numbering(None)
+        self._contents = Numbering(freeze(object.initial, "the state"))
+        self._states: dict[int, Any] = {0: object.initial}
+        self._asked = Answers(object)
+        # Of a state and an operation: the next state and the result.
+        self._answers: dict[tuple[int, int], tuple[int, int]] = {}
+        self._returns: dict[tuple[object, ...], dict[int, frozenset[_Way]]] = {}
+        has_choice = isinstance(object, NondeterministicObject)
+        self.first = _NONE if has_choice else self._number((), (), frozenset({(0,)}))
+        self._known = {History(): self.first}
+
+    def of(self, history: History) -> int:
+        """The frontier of a history, from that of the longest known one that it began with."""
+        known, longer, shorter = self._known, list[tuple[History, Record]](), history
+        while (at := known.get(shorter)) is None:
+            before = _without_last(shorter)
+            if before is None or len(longer) > 2 * _CALLS_MAX:
+                self.kept += 1
+                return known.setdefault(history, _NONE)
+            longer.append((shorter, before[1]))
+            shorter = before[0]
+        for grown, record in reversed(longer):
+            at = known[grown] = self.after(at, record)
+        return at
+
+    def after(self, frontier: int, record: Record) -> int:
+        """The frontier after an event."""
+        self.kept += 1
+        if frontier == _NONE:
+            return _NONE
+        what, client, frozen = record
+        clients, operations, ways = self._frontiers.values[frontier]
+        if what == "abandon":
+            # Its call stays open, and is nobody's.
+            nameless = tuple([None if each == client else each for each in clients])
+            return self._number(nameless, operations, ways)
+        content = self._contents.number(frozen)
+        if what == "invoke":
+            # In order of operation, so that it makes little difference who was first.
+            at = bisect(operations, content)
+            self.kept += len(ways)
+            return self._number(
+                (*clients[:at], client, *clients[at:]),
+                (*operations[:at], content, *operations[at:]),
+                frozenset([(*way[:at], _NOT_YET, *way[at:]) for way in ways]),
+            )
+        at = clients.index(client)
+        by_result = self._returns.get((operations, ways, at))
+        if by_result is None:
+            by_result = self._returns[operations, ways, at] = self._return(operations, ways, at)
+        if content not in by_result:
+            return _NONE
+        others = clients[:at] + clients[at + 1 :], operations[:at] + operations[at + 1 :]
+        return self._number(*others, by_result[content])
+
+    def _number(self, *frontier: object) -> int:
+        number = self._frontiers.number(frontier)
+        self.edges.setdefault(number, {})
+        return number
+
+    def _return(
+        self, operations: tuple[int, ...], ways: frozenset[_Way], returning: int
+    ) -> dict[int, frozenset[_Way]]:
+        """The ways that go on once an open call returns, by its result; none where too many do."""
+        tried, pending, found = set(ways), sorted(ways), dict[int, set[_Way]]()
         while pending:
-            at = pending.pop()
-            following, result = self._answer(at[0], call)
-            if result == wanted:
-                found[self._ways.number((following, at[1]))] = None
-            for other in others:
-                if any(taken[0] == other.client for taken in at[1]):
-                    continue
-                following, result = self._answer(at[0], other)
-                to = following, at[1] | {(other.client, result)}
-                if to not in visited:
-                    visited.add(to)
-                    pending.append(to)
-            if len(visited) + len(found) > _WAYS_MAX:
-                return None
-        return found
+            way = pending.pop()
+            if way[returning] != _NOT_YET:
+                found.setdefault(way[returning], set()).add(way[:returning] + way[returning + 1 :])
+                continue
+            for at, operation in enumerate(operations):
+                if way[at] == _NOT_YET:
+                    question, changed = (way[-1], operation), list(way)
+                    changed[-1], changed[at] = self._answers.get(question) or self._ask(*question)
+                    following = tuple(changed)
+                    if following not in tried:
+                        tried.add(following)
+                        pending.append(following)
+            if len(tried) > _WAYS_MAX:
+                return {}
+        self.kept += len(tried)
+        return {result: frozenset(left) for result, left in found.items()}
 
-    def _answer(self, state: Frozen, call: Call) -> tuple[Frozen, Frozen]:
-        """What an operation does in a state: the next state and the result, as content."""
-        operation = call.content[3]  # type: ignore[index]
-        known = self._answers.get((state, operation))
-        if known is None:
-            made = self._asked.ask(self._values[state], state, call.operation)
-            self._values.setdefault(made.state_content, made.state)
-            known = made.state_content, made.result_content
-            self._answers[state, operation] = known
-        return known
+    def _ask(self, state: int, operation: int) -> tuple[int, int]:
+        """What an operation does in a state: the next state and the result."""
+        contents = self._contents
+        content: Frozen = contents.values[state]
+        made = self._asked.ask(self._states[state], content, thaw(contents.values[operation]))
+        following = contents.number(made.state_content)
+        self._states.setdefault(following, made.state)
+        answer = self._answers[state, operation] = following, contents.number(made.result_content)
+        return answer
 
 
-def _without_last(history: History) -> tuple[History, str] | None:
-    """What `History.before` is, for an event that can have been the last one; None: there is none.
+def _without_last(history: History) -> tuple[History, Record] | None:
+    """The history before an event that can have been the last, and that; None: there is none.
 
     That is a return which no invocation comes after, or the invocation of an open call that comes
     after every return.
@@ -157,14 +176,15 @@ def _without_last(history: History) -> tuple[History, str] | None:
             call = calls[-1]
             opened = Call(client, call.operation, call.after)
             shorter = (*lanes[:at], (client, (*calls[:-1], opened)), *lanes[at + 1 :])
-            return History(shorter), client
+            return History(shorter), ("complete", client, freeze(call.result))
     returns = sum(len(calls) if calls[-1].done else len(calls) - 1 for _, calls in lanes)
     for at, (client, calls) in enumerate(lanes):
         if calls[-1].done:
             continue
         if len(calls) - 1 + sum(last + 1 for _, last in calls[-1].after) == returns:
             kept = ((client, calls[:-1]),) if len(calls) > 1 else ()
-            return History((*lanes[:at], *kept, *lanes[at + 1 :])), ""
+            invoked = "invoke", client, freeze(calls[-1].operation)
+            return History((*lanes[:at], *kept, *lanes[at + 1 :])), invoked
     return None
 
 

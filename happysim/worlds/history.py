@@ -27,8 +27,6 @@ from happysim.worlds.events import (
 from happysim.worlds.timing import events_of
 
 _first = itemgetter(0)
-# The bits of a hash that Python leaves as they are.
-_HASH = (1 << 60) - 1
 
 
 class _Kept:
@@ -83,8 +81,17 @@ class Call(_Kept):
 
 
 Lane = tuple[str, tuple[Call, ...]]
-# Of an event: the call that it makes, and what it adds to the hash of a history.
-KnownCalls = dict[tuple[Any, ...], tuple[tuple[Call], int]]
+# An event: "invoke", "complete" or "abandon", the client, and the content of operation or result.
+Record = tuple[str, str, Frozen]
+
+
+class SharedRecord:
+    """A record that many histories of a search have. It is equal to itself alone: a cheap key."""
+
+    __slots__ = ("record",)
+
+    def __init__(self, record: Record) -> None:
+        self.record = record
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,8 +113,8 @@ class Span:
 class _Grown(_Kept):
     """What is kept of a history besides: how a search came to it, or the calls as recorded."""
 
-    __slots__ = ("_before", "_events")
-    _before: tuple[History, str]
+    __slots__ = ("_events", "_origin")
+    _origin: tuple[History, tuple[SharedRecord, ...]]
     _events: Events
 
 
@@ -124,8 +131,7 @@ class History(_Grown):
         try:
             return self._hash
         except AttributeError:
-            # A sum, so that `recorded` need not go through all calls for one more.
-            made = sum(hash(call) for _, calls in self.lanes for call in calls) & _HASH
+            made = hash(self.lanes)
             _set_hash(self, made)
             return made
 
@@ -205,33 +211,15 @@ class History(_Grown):
         call = Call(client, calls[-1].operation, calls[-1].after, True, result)
         return self._with(client, (*calls[:-1], call))
 
-    def recorded(self, what: str, client: str, frozen: Frozen, known: KnownCalls) -> History:
+    def recorded(self, what: str, client: str, frozen: Frozen, known: object = None) -> History:
         """For a search: the history after "invoke", "complete" or "abandon", with frozen content.
 
-        Calls are taken from `known`, and put there: many histories share them. What is made keeps
-        this history, as `before`, which a simulation of many calls has no memory for. Raises what
-        those methods raise.
+        Raises what those methods raise. `known` is not used; older programs pass it.
         """
         if what == "abandon":
             return self.abandon(client)
-        # As `of` and `_with`, with one look for the lane: a search does this for each history.
-        lanes, returns = self.lanes, what == "complete"
-        at = bisect_left(lanes, (client,))
-        calls = lanes[at][1] if at < len(lanes) and lanes[at][0] == client else ()
-        if returns is (not calls or calls[-1].done):
-            return (self.complete if returns else self.invoke)(client, thaw(frozen))
-        key = (calls[-1], frozen) if returns else (client, frozen, self._returned_to(client))
-        found = known.get(key)
-        if found is None:
-            step = self.complete if returns else self.invoke
-            call = step(client, thaw(frozen)).of(client)[-1]
-            found = known[key] = (call,), hash(call) - (hash(calls[-1]) if returns else 0)
-        changed = list(lanes)
-        changed[at : at + bool(calls)] = [(client, (calls[:-1] if returns else calls) + found[0])]
-        made = object.__new__(History)
-        _set_lanes(made, tuple(changed))
-        _set_hash(made, self.__hash__() + found[1] & _HASH)
-        _set_before(made, (self, client if returns else ""))
+        made = (self.complete if what == "complete" else self.invoke)(client, thaw(frozen))
+        _set_origin(made, (self, (SharedRecord((what, client, frozen)),)))
         return made
 
     @property
@@ -240,7 +228,26 @@ class History(_Grown):
 
         The client is empty where the event was an invocation.
         """
-        return getattr(self, "_before", None)
+        history, records = self.origin
+        what, client, _ = records[-1].record if records else ("abandon", "", None)
+        if what == "abandon":
+            return None
+        for shared in records[:-1]:
+            history = history.recorded(*shared.record)
+        return history, client if what == "complete" else ""
+
+    def grown(self, lanes: tuple[Lane, ...], records: tuple[SharedRecord, ...]) -> History:
+        """For a search: the history of those lanes, which these records make of this one."""
+        first, before = self.origin
+        made = object.__new__(History)
+        _set_lanes(made, lanes)
+        _set_origin(made, (first, before + records))
+        return made
+
+    @property
+    def origin(self) -> tuple[History, tuple[SharedRecord, ...]]:
+        """For a search: a history, perhaps this one, and the records that make this one of it."""
+        return getattr(self, "_origin", None) or (self, ())
 
     def abandon(self, client: str) -> History:
         """The history in which `client` has crashed or given up: its open call stays open for ever.
@@ -355,4 +362,4 @@ def _news(calls: tuple[Call, ...], index: int) -> str:
 _set_lanes = vars(History)["lanes"].__set__
 _set_hash: Callable[[History, int], None] = vars(_Kept)["_hash"].__set__
 _set_events: Callable[[History, Events], None] = vars(_Grown)["_events"].__set__
-_set_before: Callable[[History, tuple[History, str]], None] = vars(_Grown)["_before"].__set__
+_set_origin = vars(_Grown)["_origin"].__set__

@@ -41,7 +41,7 @@ from happysim.step.local_step import (
 from happysim.step.process import NodeProcess, Process
 from happysim.worlds.envelopes import Envelopes
 from happysim.worlds.fault_budgets import FaultBudgets
-from happysim.worlds.history import History, KnownCalls
+from happysim.worlds.history_table import HistoryTable
 from happysim.worlds.journal import DELIVER, OWN, RECORD, Entry
 from happysim.worlds.kernel_view import KernelView
 from happysim.worlds.rows import (
@@ -124,7 +124,7 @@ class Tables:
         self.pay = self.fault_budgets.pay
         self.blocked = self.fault_budgets.blocked
         self.ledger_moves = self.fault_budgets.moves
-        self.histories = Numbering(History())
+        self.histories = HistoryTable(self.record_batches)
         self.misses = 0
         # Whether some scenario has given out worlds with these tables.
         self.in_use = False
@@ -154,7 +154,6 @@ class Tables:
         # Of an envelope: what it does to its receiver, and the choice that lets it.
         self._arrivals: dict[int, tuple[Event, Choice]] = {}
         self._recorded: dict[tuple[int, int], int] = {}
-        self._calls: KnownCalls = {}
         # Of each node that never changes its class, that class.
         self.fixed_kinds = [
             each.kind if isinstance(each, NodeProcess) and not each.upgrades else None
@@ -544,10 +543,7 @@ class Tables:
         """The history after a batch of records."""
         known = self._recorded.get((history, batch))
         if known is None:
-            value: History = self.histories.values[history]
-            for what, client, frozen in self.record_batches.values[batch]:
-                value = value.recorded(what, client, frozen, self._calls)
-            known = self._recorded[history, batch] = self.histories.number(value)
+            known = self._recorded[history, batch] = self.histories.after(history, batch)
             self.journal.append((RECORD, history, batch, 0))
         return known
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from typing import Any
 
 import pytest
@@ -12,7 +13,9 @@ from happysim.content.freeze import freeze
 from happysim.spec.frontier import Frontiers
 from happysim.spec.linearizability import Outcome, linearize
 from happysim.spec.objects import Cas, CasRegister, Get, KeyValue, Put, Read, Register, Write
-from happysim.worlds.history import Call, History
+from happysim.worlds.history import History
+from happysim.worlds.history_table import HistoryTable
+from happysim.worlds.rows import Numbering
 
 _value = st.sampled_from([0, 1, True])
 _registers = st.builds(Read) | st.builds(Write, _value)
@@ -34,7 +37,8 @@ def is_linearizable(history: History, object: Any) -> bool:
 def test_every_history_on_the_way_is_judged_as_the_checker_does(object, operations, data) -> None:
     frontiers, history = Frontiers(object), History()
     # The same history as a search makes it, which tells what came before.
-    as_searched, grown, calls = Frontiers(object), History(), dict[tuple[Any, ...], Call]()
+    batches = Numbering()
+    as_searched, table, number = Frontiers(object), HistoryTable(batches), 0
     for client in data.draw(st.lists(st.sampled_from("abc"), max_size=12)):
         if client not in history.open:
             history = history.invoke(client, data.draw(operations))
@@ -49,8 +53,11 @@ def test_every_history_on_the_way_is_judged_as_the_checker_does(object, operatio
             right = [each for each in made if is_linearizable(each, object)]
             history = right[0] if right and data.draw(st.integers(0, 5)) else made[0]
             event = "complete", client, freeze(history.of(client)[-1].result)
-        grown = grown.recorded(*event, calls)
+        before = table.values[number], client if event[0] == "complete" else ""
+        number = table.after(number, batches.number((event,)))
+        grown = table.values[number]
         assert grown == history
+        assert grown.before == (None if event[0] == "abandon" else before)
         assert frontiers.fit(history) is is_linearizable(history, object)
         assert as_searched.fit(grown) is frontiers.fit(history)
     assert Frontiers(object).fit(history) is is_linearizable(history, object)
@@ -73,3 +80,28 @@ def test_more_ways_than_are_worth_following_are_left_to_the_checker() -> None:
 
     assert not Frontiers(Register(0)).fit(history)
     assert is_linearizable(history, Register(0))
+
+
+def test_histories_that_share_lanes_and_frontiers_are_told_apart_and_judged_rightly() -> None:
+    draw, batches, register = random.Random(1), Numbering(), Register(0)
+    table, frontiers = HistoryTable(batches), Frontiers(register)
+    numbers, verdicts = {History(): 0}, []
+    for _ in range(400):
+        history, number = History(), 0
+        for client in draw.choices("abc", k=10):
+            if draw.random() < 0.1:
+                what, value, history = "abandon", None, history.abandon(client)
+            elif client in history.open:
+                value = draw.randrange(2) if history.of(client)[-1].operation == Read() else None
+                what, history = "complete", history.complete(client, value)
+            else:
+                value = draw.choice([Read(), Write(0), Write(1)])
+                what, history = "invoke", history.invoke(client, value)
+            if draw.random() < 0.1:
+                table.number(history)  # as a search with symmetry meets some
+            number = table.after(number, batches.number(((what, client, freeze(value)),)))
+            assert table.values[number] == history
+            assert number == numbers.setdefault(history, len(numbers))
+        verdicts.append(is_linearizable(history, register))
+        assert frontiers.fit(table.values[number]) is verdicts[-1], history
+    assert 50 < sum(verdicts) < 350

@@ -1,0 +1,85 @@
+"""The numbers of histories.
+
+A search meets many histories, and few lanes: the calls of one client. So lanes are numbered too, a
+history is found by the numbers of its lanes, and what an event makes of a lane is worked out once.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+
+from happysim.worlds.history import History, Lane, Record, SharedRecord
+from happysim.worlds.rows import Numbering
+
+# The numbers of the lanes of a history, in order of client.
+_Key = tuple[int, ...]
+_NO_LANE = -1
+
+
+class HistoryTable:
+    """Histories in order of first sight; the first is empty. `batches` numbers records."""
+
+    def __init__(self, batches: Numbering) -> None:
+        self.values = [History()]
+        self._keys = Numbering(())
+        self._lanes = Numbering()
+        # By lane: its client; and that with how many of its calls have returned, if any has.
+        self._clients: dict[int, str] = {}
+        self._returned: dict[int, tuple[str, int] | None] = {}
+        self._batches = batches
+        self._records: dict[int, tuple[SharedRecord, ...]] = {}
+        # Of a record, a lane and, for an invocation, what it comes after: the next lane.
+        self._following: dict[tuple[object, ...], int] = {}
+
+    def number(self, history: History) -> int:
+        """The number of a history: the same for equal ones."""
+        number = self._keys.number(tuple(map(self._lane_number, history.lanes)))
+        if number >= len(self.values):
+            self._keep(number, history)
+        return number
+
+    def after(self, history: int, batch: int) -> int:
+        """The history after a batch of records. Raises what the methods of `History` raise."""
+        records = self._records.get(batch)
+        if records is None:
+            records = self._records[batch] = tuple(map(SharedRecord, self._batches.values[batch]))
+        key = self._keys.values[history]
+        for record in records:
+            key = self._key_after(key, record)
+        number = self._keys.number(key)
+        if number >= len(self.values):
+            self._keep(number, self.values[history].grown(self._lanes_of(key), records))
+        return number
+
+    def _keep(self, number: int, history: History) -> None:
+        # Ctrl-C may have come between the numbering of another key and this.
+        for key in self._keys.values[len(self.values) : number]:
+            self.values.append(History(self._lanes_of(key)))
+        self.values.append(history)
+
+    def _key_after(self, key: _Key, shared: SharedRecord) -> _Key:
+        what, client, _ = shared.record
+        if what == "abandon":
+            return tuple(map(self._lane_number, self._applied(key, shared.record).lanes))
+        at = bisect_left(key, client, key=self._clients.__getitem__)
+        has_lane = at < len(key) and self._clients[key[at]] == client
+        question: tuple[object, ...] = shared, key[at] if has_lane else _NO_LANE
+        if what == "invoke":
+            question += tuple(filter(None, map(self._returned.get, key)))
+        lane = self._following.get(question)
+        if lane is None:
+            lane = self._lane_number(self._applied(key, shared.record).lanes[at])
+            self._following[question] = lane
+        return (*key[:at], lane, *key[at + has_lane :])
+
+    def _applied(self, key: _Key, record: Record) -> History:
+        return History(self._lanes_of(key)).recorded(*record)
+
+    def _lanes_of(self, key: _Key) -> tuple[Lane, ...]:
+        return tuple(map(self._lanes.values.__getitem__, key))
+
+    def _lane_number(self, lane: Lane) -> int:
+        (client, calls), number = lane, self._lanes.number(lane)
+        count = len(calls) - (not calls[-1].done)
+        self._clients[number], self._returned[number] = client, (client, count) if count else None
+        return number
