@@ -140,8 +140,8 @@ class Host:
 
     def reply(self, message: Any) -> None:
         """Send a message to the sender of the one being handled; a client script is answered."""
-        where = self._use("reply")
-        if self._sender is None:
+        if self._sender is None or self._closed:
+            where = self._use("reply")
             raise ProtocolError(f"{where}: no message is being handled; use host.send(name, ...)")
         if self._site.receivers[self._sender] is None or self._operation is not None:
             self.respond(message)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Hashable, Iterable
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any, NoReturn
 
 from happysim.content.determinism import run_shifted
@@ -281,7 +282,7 @@ class NodeProcess:
     ) -> tuple[Outcome, list[list[Frozen]], tuple[int, ...]]:
         made = self._run_once(state, event, name, picks)
         if self._is_checked(name):
-            again = run_shifted(lambda: self._run_once(state, event, name, picks))
+            again = run_shifted(partial(self._run_once, state, event, name, picks))
             if again[0] != made[0]:
                 raise DeterminismError(self._difference(name, made[0], again[0]))
         return made
@@ -339,8 +340,7 @@ class NodeProcess:
         else:
             after = self.disk.written(state, fields, synced)
             after = after._replace(status=status, timers=set_timers)
-        timed = host._delays
-        delays = tuple([(timer, *timed[timer]) for timer in sorted(timed)]) if timed else ()
+        delays = _in_order(host._delays) if host._delays else ()
         content = after, tuple(host._sends), host._events, chosen, None, delays, host._forged
         outcome = _new(Outcome, content)
         return outcome, host._options, used
@@ -371,6 +371,10 @@ class NodeProcess:
         timers = (first.state, first.delays) != (second.state, second.delays)
         part = "its timers" if timers else "what it sent"
         return f"{where}: {part} differed in two equal runs; {ADVICE}"
+
+
+def _in_order(delays: dict[str, tuple[float, float]]) -> tuple[tuple[str, float, float], ...]:
+    return tuple([(timer, *delays[timer]) for timer in sorted(delays)])
 
 
 def _with_data(text: Any, timers: Iterable[str]) -> DataTimer:

@@ -42,7 +42,7 @@ class KernelView:
 
     def cell_number(self, slot: int, state: int, inbox: Inbox) -> int:
         """The number of the cell with that content."""
-        return self.tables.cells[slot].number(Cell(state, inbox))
+        return self.tables.cells[slot].number(tuple.__new__(Cell, (state, inbox)))
 
     def rank(self, envelope: int) -> tuple[int, str]:
         """Who sent a message, and its text: messages in an inbox are in this order."""
@@ -77,4 +77,4 @@ class KernelView:
     def own(self, slot: int, state: int) -> tuple[list[Effect], list[Effect], tuple[bool, ...]]:
         """The steps of a process by itself, the faults, and which of those break its links."""
         own, faults = self.tables.own_effects(slot, state)
-        return own, faults, tuple(effect.choice.kind is Kind.CRASH for effect in faults)
+        return own, faults, tuple([effect.choice.kind is Kind.CRASH for effect in faults])

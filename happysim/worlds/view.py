@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Callable, Iterable
 from functools import cache, lru_cache
 from types import FunctionType, MethodType
 from typing import TYPE_CHECKING, Any, NoReturn
-from weakref import ref
 
 from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, thaw
@@ -56,21 +54,33 @@ class NodeView:
     where they show a node of one name in one local state: of one world, or of two.
     """
 
-    __slots__ = ("__weakref__", "_slot", "_world")
+    # The world, the slot, and the contents of the fields. In one: attributes are slow here.
+    __slots__ = ("__weakref__", "_at")
 
     def __init__(self, world: World, slot: int) -> None:
-        _set_world(self, world)
-        _set_slot(self, slot)
+        _set_at(self, views_of(world, (slot,))[0]._at)
+
+    @property
+    def _world(self) -> World:
+        world: World = self._at[0]
+        return world
+
+    @property
+    def _slot(self) -> int:
+        slot: int = self._at[1]
+        return slot
 
     @property
     def name(self) -> str:
-        name: str = self._world.tables.names[self._slot]
+        world, slot, _ = self._at
+        name: str = world.tables.names[slot]
         return name
 
     @property
     def is_up(self) -> bool:
         """False while the node is crashed (or has not started)."""
-        up: bool = self._world._read(("status", self._slot)) == UP
+        world, slot, _ = self._at
+        up: bool = world._read(("status", slot)) == UP
         return up
 
     @property
@@ -82,12 +92,12 @@ class NodeView:
     @property
     def _kind(self) -> type[Node]:
         """The class that the node runs now."""
-        process = self._world.tables.processes[self._slot]
+        world, slot, _ = self._at
+        process = world.tables.processes[slot]
         assert isinstance(process, NodeProcess)
         if not process.upgrades:
             return process.kind
-        states = self._world.tables.states[self._slot].values
-        return process.at(states[self._world._read_state(self._slot)]).kind
+        return process.at(self._content()).kind
 
     def __getattr__(self, name: str) -> Any:
         kind = self._kind
@@ -129,25 +139,23 @@ class NodeView:
         return f"<{self.name}: {', '.join(f'{field}={text}' for field, text in texts)}>"
 
 
-# The slots of a view, which refuses assignments.
-_set_world: Callable[[NodeView, World], None] = NodeView._world.__set__  # type: ignore[attr-defined]
-_set_slot: Callable[[NodeView, int], None] = NodeView._slot.__set__  # type: ignore[attr-defined]
+# The slot of a view, which refuses assignments.
+_set_at: Callable[[NodeView, Any], None] = vars(NodeView)["_at"].__set__
 _new = object.__new__
 
 
 def views_of(world: World, slots: Iterable[int]) -> list[NodeView]:
-    """The views of some nodes: each is one object for as long as somebody holds it."""
-    views, kinds, found = world._views, world.tables.fixed_kinds, []
+    """The views of some nodes: in one world each is one object."""
+    views, tables, found = world._views, world.tables, []
     if views is None:
         views = world._views = {}
     for slot in slots:
-        view = views[slot]() if slot in views else None
-        if view is None:
-            view = _new(_view_class(kinds[slot]))  # type: ignore[arg-type]
-            _set_world(view, world)
-            _set_slot(view, slot)
-            views[slot] = ref(view)
-        found.append(view)
+        if slot not in views:
+            state = tables.cells[slot].values[world.cells[slot]].state
+            view = _new(_view_class(tables.fixed_kinds[slot]))  # type: ignore[arg-type]
+            _set_at(view, (world, slot, tables.states[slot].values[state].fields))
+            views[slot] = view
+        found.append(views[slot])
     return found
 
 
@@ -164,10 +172,8 @@ def _reader(index: int) -> Callable[[NodeView], Any]:
     """What reads a field of a view: as `World._read`, without its calls."""
 
     def read(view: NodeView) -> Any:
-        world, slot = view._world, view._slot
-        tables = world.tables
-        state = tables.cells[slot].values[world.cells[slot]].state
-        frozen = tables.states[slot].values[state].fields[index]
+        world, slot, fields = view._at
+        frozen = fields[index]
         if world._log is not None:
             world._log.append(("field", slot, index))
         return thaw(frozen) if type(frozen) is tuple else frozen
@@ -181,13 +187,15 @@ def of_class(view: Any, kind: type[Node], name: str) -> Any:
     Properties and methods run on the view, so that what they read is read of its world. Raises
     `AttributeError` where the class has nothing of that name.
     """
-    try:
-        found = inspect.getattr_static(kind, name)
-    except AttributeError:
+    for base in kind.__mro__:
+        if name in base.__dict__:
+            found = base.__dict__[name]
+            break
+    else:
         fields = ", ".join(kind.happysim_fields)
         raise AttributeError(
             f"{view.name} ({kind.__name__}) has no field {name!r}; its fields are {fields}"
-        ) from None
+        )
     if isinstance(found, property) and found.fget is not None:
         return found.fget(view)
     if isinstance(found, FunctionType):

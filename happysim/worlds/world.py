@@ -25,7 +25,6 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from functools import cache, partial
 from typing import Any, Protocol
-from weakref import ref
 
 from happysim.content.describe import digest
 from happysim.content.errors import HandlerRaised, NoClock, ScenarioError, ScheduleError
@@ -71,7 +70,7 @@ class World:
         self.ledger = ledger
         self.history_number = history_number
         self._log = reads
-        self._views: dict[int, ref[NodeView]] | None = None
+        self._views: dict[int, NodeView] | None = None
 
     @classmethod
     def of(
@@ -448,7 +447,8 @@ class World:
 
     def end_watch(self, log: Log) -> None:
         """For the engine: note in another log what is still read of this world."""
-        self._log = log
+        # Without its views it is no cycle, and goes at once.
+        self._log, self._views = log, None
 
     def _read_state(self, slot: int) -> int:
         """The number of a local state; noted as read."""
