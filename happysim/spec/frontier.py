@@ -75,7 +75,7 @@ class _Automaton:
         self._asked = Answers(object)
         # Of a state and an operation: the next state and the result.
         self._answers: dict[tuple[int, int], tuple[int, int]] = {}
-        self._returns: dict[tuple[object, ...], dict[int, frozenset[_Way]]] = {}
+        self._returns: dict[tuple[Any, ...], dict[int, frozenset[_Way]]] = {}
         has_choice = isinstance(object, NondeterministicObject)
         self.first = _NONE if has_choice else self._number((), (), frozenset({(0,)}))
         self._known = {History(): self.first}

@@ -211,7 +211,7 @@ class History(_Grown):
         call = Call(client, calls[-1].operation, calls[-1].after, True, result)
         return self._with(client, (*calls[:-1], call))
 
-    def recorded(self, what: str, client: str, frozen: Frozen, known: object = None) -> History:
+    def recorded(self, what: str, client: str, frozen: Frozen, known: object) -> History:
         """For a search: the history after "invoke", "complete" or "abandon", with frozen content.
 
         Raises what those methods raise. `known` is not used; older programs pass it.
@@ -233,7 +233,7 @@ class History(_Grown):
         if what == "abandon":
             return None
         for shared in records[:-1]:
-            history = history.recorded(*shared.record)
+            history = history.recorded(*shared.record, None)
         return history, client if what == "complete" else ""
 
     def grown(self, lanes: tuple[Lane, ...], records: tuple[SharedRecord, ...]) -> History:

@@ -73,7 +73,7 @@ class HistoryTable:
         return (*key[:at], lane, *key[at + has_lane :])
 
     def _applied(self, key: _Key, record: Record) -> History:
-        return History(self._lanes_of(key)).recorded(*record)
+        return History(self._lanes_of(key)).recorded(*record, None)
 
     def _lanes_of(self, key: _Key) -> tuple[Lane, ...]:
         return tuple(map(self._lanes.values.__getitem__, key))
