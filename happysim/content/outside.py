@@ -244,5 +244,5 @@ def _hear(event: str, args: tuple[Any, ...]) -> None:
             # Before whoever imports it takes functions out of it.
             importlib.import_module(args[0])
             watch()
-    elif here.surroundings is not None and event in EVENTS and not _is_harmless(event, args):
+    elif event in EVENTS and here.surroundings is not None and not _is_harmless(event, args):
         here.surroundings.permit(Reach(EVENTS[event], event))

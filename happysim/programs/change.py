@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping, Sequence
+from functools import lru_cache
 from itertools import count
+from operator import attrgetter
 from typing import Any
 
 from happysim.programs import packets, zone
@@ -14,7 +16,7 @@ from happysim.programs.moment import EPOCH, NOW, Burst, Due, Moment, Timed, comi
 from happysim.programs.packets import ANY_PORT, End, Packet, Port
 from happysim.programs.running import BEGIN, CANCEL, DUE, GO_ON, PACKET
 from happysim.programs.start import US_PER_S, seconds
-from happysim.programs.states import States
+from happysim.programs.states import States, Step
 
 Choose = Callable[[Sequence[Any]], Any]
 # Whether what an event sets off is left alone. So a run in which nothing overlaps is the shorter.
@@ -41,11 +43,11 @@ class Change:
 
     def moment(self) -> Moment:
         """What has come of it, in order of content."""
-        places = sorted(range(1, len(self.timed)), key=lambda at: _order(self.timed[at]))
+        places = sorted(range(1, len(self.timed)), key=[*map(_order, self.timed)].__getitem__)
         self._keep([0] if self.is_over else [0, *places])
         spent, held = tuple(sorted(self.spent)), tuple(sorted(self.held, key=_order))
         programs = tuple(self.programs.values())
-        burst = self.burst if self._is_busy else Burst()
+        burst = self.burst if self._is_busy else _AT_REST
         return Moment(
             programs, tuple(self.timed), self.zone, spent, self.side, held, self.is_over, burst
         )
@@ -143,16 +145,16 @@ class Change:
 
     @property
     def _is_busy(self) -> bool:
-        return any(each.is_busy for each in self.programs.values())
+        return any(map(_IS_BUSY, self.programs.values()))
 
     def _is_timer(self, what: Timed) -> bool:
         return type(what) is Due and self.programs[what.program].pending[what.place].is_timer
 
     def _pass_until(self, at: int) -> None:
         """That time is now."""
-        self.zone = zone.as_first(self.zone, at, coming(self.timed) + [0] * self._is_busy)
+        self.zone = zone.as_first(self.zone, at, tuple(coming(self.timed) + [0] * self._is_busy))
         self.timed[at] = NOW
-        self._keep([at, *(each for each in range(1, len(self.timed)) if each != at)])
+        self._keep([at, *range(1, at), *range(at + 1, len(self.timed))])
 
     def _befall(self, budget: str) -> None:
         """A fault comes at any time before whatever else would have been next."""
@@ -166,7 +168,10 @@ class Change:
 
     def _keep(self, places: list[int]) -> None:
         if places != list(range(len(self.timed))):
-            self.timed, self.zone = [self.timed[at] for at in places], zone.only(self.zone, places)
+            self.timed, self.zone = (
+                [self.timed[at] for at in places],
+                zone.only(self.zone, tuple(places)),
+            )
 
     # -- steps of programs -----------------------------------------------------------------------
 
@@ -196,25 +201,14 @@ class Change:
         may_overlap = self.burst.overlaps < states.start.overlaps
         may_ring, may_arrive = self._at_once(name, may_overlap)
         while True:
+            if kind == GO_ON and (may_ring or may_arrive):  # One turn, for either reason.
+                may_ring = may_arrive = True
             before, self._dialled = self.programs[name], []
             step = states.step(before, (kind, what, may_ring, may_arrive), self._answer)
             if step.error is not None:
                 raise step.error.with_traceback(None)
-            after = self.programs[name] = step.after
-            self.records += step.records
-            self._renumber(name, step.origins)
-            for packet in step.sent:
-                self._send(packet)
-            if step.numbering:
-                self._renumber_connections(name, step.numbering)
-            if after.is_done:
-                ends = [
-                    *before.ends,
-                    *(each.end.other for each in step.sent if each.kind in _OPENS),
-                ]
-                closed = {each.end.other for each in step.sent if each.kind == packets.CLOSE}
-                self._hang_up([end for end in ends if end not in closed], packets.CLOSE)
-            self._forget()
+            self._take_over(name, step)
+            after = step.after
             if not after.is_busy:
                 return
             if step.is_polling:  # One more may reach it, whatever the bound.
@@ -227,17 +221,39 @@ class Change:
                 return
             if may_ring or (may_arrive and not after.has_rung):
                 if self.burst.is_stepwise or self.choose((TO_ITS_END, STEPWISE)) == STEPWISE:
-                    self.burst = self.burst._replace(is_stepwise=True)
+                    self.burst = Burst(*self.burst[:2], True)
                     return
                 may_overlap = False
                 may_ring, may_arrive = self._at_once(name, may_overlap)
             kind, what = GO_ON, None
 
+    def _take_over(self, name: str, step: Step) -> None:
+        """All that a step has changed."""
+        before = self.programs[name]
+        after = self.programs[name] = step.after
+        self.records += step.records
+        if step.origins != before.keys:
+            self._renumber(name, step.origins)
+        for packet in step.sent:
+            self._send(packet)
+        if step.numbering:
+            self._renumber_connections(name, step.numbering)
+        if after.is_done:
+            ends = [
+                *before.ends,
+                *(each.end.other for each in step.sent if each.kind in _OPENS),
+            ]
+            closed = {each.end.other for each in step.sent if each.kind == packets.CLOSE}
+            self._hang_up([end for end in ends if end not in closed], packets.CLOSE)
+        self._forget()
+
     def _at_once(self, name: str, may_overlap: bool) -> tuple[bool | None, bool | None]:
         """Whether a timer of a program may ring at this very moment, and something arrive."""
         if self.burst.has_arrival and not may_overlap:
             return None, None
-        rings = [self._is_timer(self.timed[at]) for at in next_of(self.timed, self.zone, name)]
+        rings = [
+            self._is_timer(self.timed[at]) for at in next_of(tuple(self.timed), self.zone, name)
+        ]
         return any(rings), not all(rings) if may_overlap else None
 
     def _renumber(self, name: str, origins: tuple[int, ...]) -> None:
@@ -280,9 +296,10 @@ class Change:
     def _forget(self) -> None:
         """Leave out the packets that nobody will hear."""
         found = self._packets()
-        opening = {each.end for each in found if each.kind in (packets.CONNECT, packets.DATAGRAM)}
         deaf = {each.end for each in found if each.end not in self.programs[each.end.owner].ends}
-        if deaf := deaf - opening:
+        if deaf:
+            deaf -= {each.end for each in found if each.kind in (packets.CONNECT, packets.DATAGRAM)}
+        if deaf:
             self.held = [each for each in self.held if each.end not in deaf]
             self._keep(
                 [at for at, each in enumerate(self.timed) if getattr(each, "end", 0) not in deaf]
@@ -353,9 +370,11 @@ class Change:
         return unread + sum(len(each.data) for each in self._packets() if each.end == end) > room
 
 
+_IS_BUSY, _AT_REST = attrgetter("is_busy"), Burst()
 _OPENS = (packets.CONNECT, packets.ACCEPT)
 
 
+@lru_cache(maxsize=1 << 10)
 def _order(each: Timed) -> tuple[Any, ...]:
     """By content; the packets of one connection stay in their order."""
     if type(each) is not Packet:

@@ -7,7 +7,7 @@ import sys
 import traceback
 from collections.abc import Iterable, Iterator
 from functools import cache
-from types import FrameType
+from types import CoroutineType, FrameType
 from typing import Any
 
 # Whose code a frame runs: of Python or happysim, of an installed package, or of the author.
@@ -20,15 +20,16 @@ def package_of(frame: FrameType) -> str:
 
 
 @cache
-def _rank_of(module: str, file: str) -> int:
-    top = module.partition(".")[0]
-    if top in sys.stdlib_module_names or top == "happysim" or file == "<string>":
-        return _BASE
-    return _INSTALLED if "-packages" in file else _OWN
+def _is_base(module: str) -> bool:
+    top = str(module).partition(".")[0]
+    return top in sys.stdlib_module_names or top == "happysim"
 
 
 def _rank(frame: FrameType) -> int:
-    return _rank_of(str(frame.f_globals.get("__name__")), frame.f_code.co_filename)
+    if _is_base(frame.f_globals.get("__name__")):
+        return _BASE
+    file = frame.f_code.co_filename
+    return _BASE if file == "<string>" else _INSTALLED if "-packages" in file else _OWN
 
 
 def is_own(frame: FrameType) -> bool:
@@ -37,14 +38,23 @@ def is_own(frame: FrameType) -> bool:
 
 
 def _nearest(inner_first: Iterable[FrameType]) -> FrameType | None:
-    found = max(inner_first, key=_rank, default=None)
-    return found if found is not None and _rank(found) > _BASE else None
+    found = None
+    for frame in inner_first:
+        if not _is_base(frame.f_globals.get("__name__")):
+            if (rank := _rank(frame)) == _OWN:
+                return frame
+            if rank == _INSTALLED:
+                found = found or frame
+    return found
 
 
 def frames_of(task: asyncio.Task[Any]) -> list[FrameType]:
     """The frames of a task that waits, the innermost first; of one that runs, its outermost."""
     found = []
     awaited: Any = task.get_coro()
+    while type(awaited) is CoroutineType and (frame := awaited.cr_frame):
+        found.append(frame)
+        awaited = awaited.cr_await
     while awaited is not None:
         frame = getattr(awaited, "cr_frame", None) or getattr(awaited, "gi_frame", None)
         if frame is not None:

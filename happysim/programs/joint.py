@@ -88,6 +88,11 @@ class JointProgram(Member):
     options: tuple[str, ...] = ()
     state: str = ""
 
+    @property
+    def happysim_is_stepwise(self) -> bool:
+        """See `Program`."""
+        return self._moment(self.state).burst.is_stepwise
+
     @classmethod
     def _moment(cls, state: str) -> Moment:
         system = cls._system

@@ -15,7 +15,7 @@ from happysim.programs.frames import own_frame, place
 from happysim.programs.loop import Future, Pending, Task
 from happysim.programs.packets import End, Port
 from happysim.programs.running import Running
-from happysim.programs.shown import globals_text, is_shown, task_text, waits_for
+from happysim.programs.shown import globals_text, is_shown, task_texts, waits_for
 
 # How the main task of a server waits for nothing in particular; "" is a future, or `gather`.
 _IDLE = (
@@ -52,6 +52,7 @@ class Local:
     name: str
     moves_here: list[Move] = field(default_factory=list, repr=False)
     accidents: Any = None
+    may_pause: bool = True
     pending: tuple[Pending, ...] = ()
     keys: tuple[int, ...] = ()
     is_up: bool = False
@@ -170,12 +171,12 @@ class Content:
             "iter" in name and name.startswith(("dict", "odict", "set", "_deque")) for name in kinds
         )
 
-    def fill(self, local: Local) -> None:
-        """Note in a new state what the world has to know."""
+    def fill(self, local: Local, tasks: tuple[str, ...] | None) -> None:
+        """Note in a new state what the world has to know. Its `tasks` may be known."""
         running, loop = self.running, self.running.loop
         local.is_done, local.disk = running.is_done, self.disk
         local.calls = tuple(sorted(running.surroundings.calls))
-        local.tasks = tuple(globals_text(self.changes))
+        local.tasks = tuple(globals_text(self.changes)) if self.changes else ()
         if local.is_done:
             return
         local.is_up, local.is_busy, local.has_rung = True, bool(loop._ready), loop.has_rung
@@ -188,10 +189,9 @@ class Content:
         if loop.mail is not None:
             local.awaits, local.reads = tuple(loop.mail.open), loop.mail.is_read
         local.ports = frozenset(loop.network.bound)
-        tasks = [task for task in loop.tasks if is_shown(task)]
-        local.tasks += tuple(sorted(map(task_text, tasks)))
+        local.tasks = tasks or (*local.tasks, *task_texts(loop.tasks))
         if running.start.cancels and not local.is_busy:
-            may_go = [task for task in tasks if task is not running.main]
+            may_go = [task for task in loop.tasks if task is not running.main and is_shown(task)]
             if running.start.is_app:
                 may_go = [
                     task for task in loop.tasks if task.given_name == "request" and is_shown(task)

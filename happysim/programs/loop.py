@@ -157,6 +157,23 @@ class Loop(asyncio.BaseEventLoop):
     def stop(self) -> None:
         self.refuse("stops its loop", "let its main coroutine return instead")
 
+    def call_soon(self, callback: Any, *args: Any, context: Any = None) -> asyncio.Handle:  # type: ignore[override]
+        """As asyncio's, in one call and not five: each turn of each replay comes here."""
+        handle: Any = object.__new__(asyncio.Handle)
+        handle._callback, handle._args, handle._loop, handle._cancelled = (
+            callback,
+            args,
+            self,
+            False,
+        )
+        handle._context = copy_context() if context is None else context
+        handle._repr = handle._source_traceback = None
+        self._ready.append(handle)
+        return handle  # type: ignore[no-any-return]
+
+    # Each new future asks. It is always False, and no call in Python.
+    get_debug = bool  # type: ignore[assignment]
+
     def create_future(self) -> asyncio.Future[Any]:
         return Future(loop=self)
 

@@ -7,7 +7,7 @@ happen after it. Timers of one moment mix freely; how much else overlaps is boun
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from functools import lru_cache
 from typing import NamedTuple
 
 from happysim.programs.local import Local
@@ -56,9 +56,10 @@ def coming(timed: tuple[Timed, ...] | list[Timed]) -> list[int]:
     return [at for at, each in enumerate(timed) if type(each) is not str]
 
 
-def next_of(timed: tuple[Timed, ...] | list[Timed], zone: Zone, busy: str = "") -> Iterator[int]:
+@lru_cache(maxsize=1 << 13)
+def next_of(timed: tuple[Timed, ...], zone: Zone, busy: str = "") -> tuple[int, ...]:
     """The places of what may happen next; where a program is busy, to that one and at once."""
-    places = coming(timed)
+    places, found = coming(timed), []
     others, ends = [0, *places] if busy else places, set()
     for at in places:
         each = timed[at]
@@ -68,7 +69,8 @@ def next_of(timed: tuple[Timed, ...] | list[Timed], zone: Zone, busy: str = "") 
             if each.kind != DATAGRAM:
                 ends.add(each.end)
         if (not busy or owner(each) == busy) and may_be_first(zone, at, others):
-            yield at
+            found.append(at)
+    return tuple(found)
 
 
 def owner(each: Timed) -> str:

@@ -83,6 +83,11 @@ class Program(Node):
         if self.options:
             host.set_timer("next", seconds=reached.wait)
 
+    @property
+    def happysim_is_stepwise(self) -> bool:
+        """True in the middle of what an event has set off, where another may overlap it."""
+        return bool(self.state) and self._system.known[self.state].moment.burst.is_stepwise
+
     def happysim_member(self, name: str) -> ProgramView:
         """One of the programs, to read."""
         system = self._system

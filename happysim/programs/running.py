@@ -8,6 +8,7 @@ import warnings
 from asyncio import events
 from collections.abc import Callable
 from contextlib import suppress
+from itertools import filterfalse
 from typing import Any, TypeVar
 
 from happysim.content.outside import here, surrounded
@@ -16,7 +17,7 @@ from happysim.programs.files import Disk, Folder
 from happysim.programs.frames import own_frame, place, place_of_error
 from happysim.programs.isolation import Isolation
 from happysim.programs.libraries import lead_libraries
-from happysim.programs.loop import OWN_LOOP
+from happysim.programs.loop import OWN_LOOP, Task
 from happysim.programs.network_loop import ProgramLoop
 from happysim.programs.packets import Ask
 from happysim.programs.surroundings import ProgramSurroundings
@@ -48,6 +49,8 @@ class Running:
         self.keys: list[int] = []
         self.surroundings = ProgramSurroundings(self.loop)
         self.main: Any = None
+        # Whether any callback ran in the last step.
+        self.has_turned = False
         self.was_cancelled = self.has_exited = False
         # Tasks that have raised, and that nobody has asked yet.
         self.failed: list[Any] = []
@@ -97,6 +100,7 @@ class Running:
         loop.ask, loop.may_ring, loop.may_arrive = ask, bool(may_ring), bool(may_arrive)
         network.sent, network.written = [], {}
         self.surroundings.records, self.surroundings.wide_draws = [], 0
+        self.has_turned = kind not in (PACKET, DUE)
         try:
             if kind == PACKET:
                 network.receive(what)
@@ -137,6 +141,7 @@ class Running:
             if turns == self.patience and not (rings and arrives):
                 self.is_polling = True
                 return
+            self.has_turned = True
             loop.turn()
         busy: Any = next((each for each in loop.tasks if _is_busy(each)), self.main)
         raise ProgramError(
@@ -152,9 +157,9 @@ class Running:
     def error(self) -> Exception | None:
         """What the program has raised, with its line; also forgets the tasks that have ended."""
         loop, main = self.loop, self.main
-        ended = [task for task in loop.tasks if task.done()]
+        ended = [*filter(Task.done, loop.tasks)]
         if ended or self.failed:
-            loop.tasks = [task for task in loop.tasks if not task.done()]
+            loop.tasks = [*filterfalse(Task.done, loop.tasks)]
             self._hear_of(ended)
         error = loop.failure
         if main.cancelled():

@@ -6,29 +6,42 @@ import asyncio
 import re
 import sys
 from collections.abc import Iterable
+from types import FrameType
 from typing import Any
 
 from happysim.programs.frames import frames_of, is_own, own_frame, package_of
 from happysim.programs.reachable import is_followed
 
 _PLAIN = (type(None), bool, int, float, str, bytes)
+_SHOWN = frozenset({*_PLAIN, list, tuple, set, frozenset, dict})
 _LENGTH_MAX = 60
 # How Starlette keeps `app.state.sold`.
 _STATE = re.compile(r"\._state(?:\['(\w+)'\])?")
 
 
-def is_shown(task: asyncio.Task[Any]) -> bool:
-    """True for a task that waits in the program's code, and not in a framework's alone."""
+def shown_frame(task: asyncio.Task[Any]) -> FrameType | None:
+    """Where a task waits in the program's code; None where it does in a framework's alone."""
     frame = None if task.done() else own_frame(task)
-    return frame is not None and (is_own(frame) or is_followed(package_of(frame)))
+    return frame if frame and (is_own(frame) or is_followed(package_of(frame))) else None
 
 
-def task_text(task: asyncio.Task[Any]) -> str:
-    """As `buy, line 12: left=1, item='pear'`."""
-    frame = own_frame(task)
-    assert frame is not None
+def is_shown(task: asyncio.Task[Any]) -> bool:
+    """True for a task that has such a frame."""
+    return shown_frame(task) is not None
+
+
+def task_texts(tasks: Iterable[asyncio.Task[Any]]) -> list[str]:
+    """Of those that are shown, in order; each as `buy, line 12: left=1, item='pear'`."""
+    return sorted(map(_frame_text, filter(None, map(shown_frame, tasks))))
+
+
+def _frame_text(frame: FrameType) -> str:
     names = frame.f_locals
-    held = [f"{name}={text}" for name, value in sorted(names.items()) if (text := _text(value))]
+    held = [
+        f"{name}={text}"
+        for name, value in sorted(names.items())
+        if type(value) in _SHOWN and (text := _text(value))
+    ]
     if sys.version_info < (3, 13):
         names.clear()  # It would keep alive what the program lets go.
     place = f"{frame.f_code.co_name}, line {frame.f_lineno}"
@@ -62,8 +75,8 @@ def _text(value: Any, depth: int = 2) -> str:
     kind = type(value)
     if kind in _PLAIN:
         is_short = kind not in (str, bytes) or len(value) <= _LENGTH_MAX
-        return repr(value) if is_short and len(repr(value)) <= _LENGTH_MAX else ""
-    if not depth or kind not in (list, tuple, set, frozenset, dict) or len(value) >= 10:
+        return text if is_short and len(text := repr(value)) <= _LENGTH_MAX else ""
+    if not depth or kind not in _SHOWN or len(value) >= 10:
         return ""
     parts = [_text(each, depth - 1) for each in value]
     values = [_text(each, depth - 1) for each in value.values()] if kind is dict else []

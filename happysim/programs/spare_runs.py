@@ -10,7 +10,7 @@ from happysim.programs.local import Local, Move
 from happysim.programs.running import Running
 
 # So many states before one are looked through for a run.
-_LOOKED_AT_MAX = 150
+_LOOKED_AT_MAX = 40
 
 
 class SpareRuns:

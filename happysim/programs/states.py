@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import cached_property
+from hashlib import blake2b
 from typing import Any, NamedTuple, NoReturn
 
 from happysim.content.errors import DeterminismError
@@ -21,7 +22,7 @@ from happysim.programs.isolation import Isolation
 from happysim.programs.local import Content, Local, Move
 from happysim.programs.packets import Ask, Packet
 from happysim.programs.running import DUE, Running
-from happysim.programs.shown import is_shown, task_text
+from happysim.programs.shown import task_texts
 from happysim.programs.spare_runs import SpareRuns
 from happysim.programs.start import Start
 
@@ -58,6 +59,8 @@ class States:
         self.start, self.renumbers = start, renumbers
         self.known: dict[str, Local] = {}
         self.without_content = ""
+        # How many of the states were named by their content, or would have been.
+        self._told = 0
         most = _LIVE_WITH_FILES_MAX if start.folder else _LIVE_MAX
         self._spare, self._shown = SpareRuns(most), SpareRuns(most)
 
@@ -90,24 +93,25 @@ class States:
         self, local: Local, happened: tuple[Any, ...], answers: _Answers, ask: Ask
     ) -> Step:
         spare, way = self._spare.nearest(local)
-        count, is_kept = len(self.known), False
+        count, is_kept = self._told, False
         with spare or Running(self.isolation) as running:
             try:
                 self._replay(running, way)
-                keys = running.keys
-                if (error := self._happen(running, happened, answers, ask)) is not None:
+                keys, network = running.keys, running.loop.network
+                error = _happen(running, happened, self._answering(running, answers, ask))
+                if error is not None:
                     surrounded(None, self.isolation.check)
                     return Step(local, error=error)
                 move, is_kept = surrounded(None, self._arrive, running, local, happened, answers)
                 places = {key: at for at, key in enumerate(keys)}
                 origins = tuple([places.get(key, -1) for key in running.keys])
-                sent, records = (*running.loop.network.sent,), (*running.surroundings.records,)
+                sent, records = (*network.sent,), (*running.surroundings.records,)
             finally:
                 if not is_kept:
                     running.close()
         if is_kept:
             self._spare.keep(move.after, running)
-        if len(self.known) > count and (count <= _CHECKED_FIRST or count % _CHECKED_EVERY == 0):
+        if self._told > count and (count <= _CHECKED_FIRST or count % _CHECKED_EVERY == 0):
             self._check(move)
         return Step(move.after, origins, sent, records, None, running.is_polling, move.numbering)
 
@@ -117,18 +121,25 @@ class States:
         """The move that a run has just made, and whether the run is of use for further ones."""
         self.isolation.check()
         content = Content(running, self.renumbers)
-        name = self._name(content, before, happened, answers)
-        after = self.known.get(name) or Local(name)
+        # An event has come to a program at rest, and no callback has run yet. Hardly any other way
+        # leads here, so the content is not worth its time.
+        if running.loop._ready and not running.has_turned and not before.is_busy:
+            after = Local(_by_history(before, happened[:2], answers), may_pause=before.may_pause)
+            after = self.known.get(after.name, after)
+        else:
+            name = self._name(content, before, happened, answers)
+            self._told += name not in self.known
+            after = self.known.get(name) or Local(name, may_pause=content.may_pause)
         order = list(map(running.keys.index, content.keys))
         move = Move(before, after, happened, tuple(answers), order, content.numbering)
         _put_in_order(running, move)
         if not after.moves_here:
-            content.fill(after)
-            self.known[name] = after
+            content.fill(after, None if running.has_turned else before.tasks)
+            self.known[after.name] = after
         elif after.is_done or content.accidents != after.accidents:
             return move, False
         after.moves_here.append(move)
-        return move, after.is_up and content.may_pause
+        return move, after.is_up and after.may_pause
 
     def _name(
         self, content: Content, before: Local, happened: tuple[Any, ...], answers: Sequence[Any]
@@ -138,18 +149,16 @@ class States:
             return content.name()
         except Exception as error:  # `Opaque`, or what an object raises when it is asked
             running = content.running
-            at = "; ".join(task_text(each) for each in running.loop.tasks if is_shown(each))
+            at = "; ".join(task_texts(running.loop.tasks))
             self.without_content = self.without_content or (
                 f"program {self.start.name} holds an object without content ({error}; {at}), so "
                 "its states were told apart by how they came about"
             )
             self.start.remarks.fixed.add(self.without_content)
-        return digest(before.name, repr((happened, *answers)))[0]
+        return _by_history(before, happened, answers)
 
-    def _happen(
-        self, running: Running, happened: tuple[Any, ...], answers: Any, ask: Ask | None
-    ) -> Exception | None:
-        """Gives the answers that are there, and adds those of the world. Returns what is raised."""
+    def _answering(self, running: Running, answers: Any, ask: Ask | None) -> Ask:
+        """Gives the answers that are there, and adds those of the world."""
         given = iter(tuple(answers))
 
         def answer(*question: Any) -> Any:
@@ -161,23 +170,18 @@ class States:
                 self._differs(running)
             return known[1]
 
-        kind, what, may_ring, may_arrive = happened
-        loop, keys = running.loop, running.keys
-        first = loop.expected + 1
-        running.happen(kind, keys[what] if kind == DUE else what, may_ring, may_arrive, answer)
-        if keys or loop.pending:
-            pending = () if running.is_done else loop.pending
-            running.keys = [n for n in (*keys, *range(first, loop.expected + 1)) if n in pending]
-        return running.error()
+        return answer
 
     def _replay(self, running: Running, way: list[Move]) -> None:
-        running.surroundings.is_replayed = True
+        running.surroundings.is_replayed, never = True, self._answering(running, (), None)
         for move in way:
-            if (error := self._happen(running, move.happened, move.answers, None)) is not None:
+            ask = self._answering(running, move.answers, None) if move.answers else never
+            if (error := _happen(running, move.happened, ask)) is not None:
                 self._differs(running, [f"one raised {error!r}", vars(error)["happysim_place"]])
             if len(running.keys) != len(move.order):
                 self._differs(running, move.after.tasks)
-            _put_in_order(running, move)
+            if move.numbering or move.order:
+                _put_in_order(running, move)
         running.surroundings.is_replayed = False
 
     def _check(self, move: Move) -> None:
@@ -216,6 +220,24 @@ class States:
         """Let go of the runs that are alive."""
         self._spare.close()
         self._shown.close()
+
+
+def _happen(running: Running, happened: tuple[Any, ...], ask: Ask) -> Exception | None:
+    """Returns what the program raises."""
+    kind, what, may_ring, may_arrive = happened
+    loop, keys = running.loop, running.keys
+    last = loop.expected
+    running.happen(kind, keys[what] if kind == DUE else what, may_ring, may_arrive, ask)
+    if loop.expected > last or len(keys) > len(loop.pending):
+        keys = [*keys, *range(last + 1, loop.expected + 1)]
+        running.keys = [key for key in keys if key in loop.pending]
+    if keys and running.is_done:
+        running.keys = []
+    return running.error() if running.has_turned else None
+
+
+def _by_history(before: Local, happened: tuple[Any, ...], answers: Sequence[Any]) -> str:
+    return blake2b(ascii((before.name, happened, *answers)).encode(), digest_size=16).hexdigest()
 
 
 def _put_in_order(running: Running, move: Move) -> None:

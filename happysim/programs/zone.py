@@ -7,24 +7,30 @@ of time Petri nets are: each order that some delays allow is met, and no other.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
+from functools import lru_cache
+from operator import itemgetter
 
 Zone = tuple[tuple[float, ...], ...]
 NOW: Zone = ((0,),)
+# A search has many moments, and few zones.
+_remembered = lru_cache(maxsize=1 << 13)
 
 
+@_remembered
 def with_time(zone: Zone, least: float, most: float) -> Zone:
     """With one more time, the last: so long from now."""
     rows = [(*row, row[0] - least) for row in zone]
     return (*rows, (*[most + each for each in zone[0]], 0))
 
 
-def may_be_first(zone: Zone, at: int, others: Iterable[int]) -> bool:
+def may_be_first(zone: Zone, at: int, others: Sequence[int]) -> bool:
     """True where a time may be no later than all the others."""
     return all(zone[other][at] >= 0 for other in others)
 
 
-def as_first(zone: Zone, at: int, others: Iterable[int]) -> Zone:
+@_remembered
+def as_first(zone: Zone, at: int, others: tuple[int, ...]) -> Zone:
     """Where a time is no later than all the others."""
     return _tightened(zone, at, [*map(min, zone[at], zone[at], *[zone[each] for each in others])])
 
@@ -35,9 +41,11 @@ def with_distance(zone: Zone, at: int, distance: float) -> Zone:
     return _tightened(zone, at, [each - distance for each in zone[0]])
 
 
-def only(zone: Zone, kept: Sequence[int]) -> Zone:
+@_remembered
+def only(zone: Zone, kept: tuple[int, ...]) -> Zone:
     """Some of the times, in a new order. The first is now."""
-    return tuple([tuple([row[j] for j in kept]) for row in [zone[i] for i in kept]])
+    some = itemgetter(*kept)
+    return tuple(map(some, some(zone))) if len(kept) > 1 else NOW
 
 
 def _tightened(zone: Zone, at: int, bounds: Sequence[float]) -> Zone:

@@ -21,6 +21,7 @@ from happysim.search.bfs import Bfs
 from happysim.search.exhaustive import NEEDS_END, Exhaustive
 from happysim.search.judged_search import STOPPED, JudgedSearch, Progress
 from happysim.search.mixed_runs import MixedRuns
+from happysim.search.program_rounds import ProgramRounds
 from happysim.search.random_runs import check_seed
 from happysim.spec.policy import register_policy
 from happysim.spec.property import Property, Sort
@@ -55,6 +56,20 @@ class Portfolio(Bfs):
         bounds = self.limited(bounds)
         if not properties:
             return super().explore(scenario, properties, bounds, progress)
+        rounds = ProgramRounds(scenario, properties, bounds, progress, self.seed)
+        if not rounds.programs or self.checkpoint or self.resume:
+            return self._in_turns(scenario, properties, bounds, progress)
+        return rounds.joined(
+            rounds.report() or self._in_turns(scenario, properties, rounds.left(), progress)
+        )
+
+    def _in_turns(
+        self,
+        scenario: Scenario,
+        properties: Sequence[Property],
+        bounds: Bounds,
+        progress: Progress | None,
+    ) -> Report:
         turns = _Turns(self, properties, bounds, progress)
         return turns.joined(super().explore(scenario, properties, bounds, turns))
 
@@ -202,6 +217,7 @@ def portfolio(seconds: float | None = None, seed: int = 1) -> Portfolio:
     `within`, runs in time too, with the faults that the scenario declares. Turns are counted in
     work, so the same `seed` finds the same on every machine. What holds does so by the search, with
     its counts. What a random run has found need not be shortest, and may lie beyond `max_depth`.
+    Where there are programs, runs and searches without overlaps have turns from 128 worlds on.
 
     After `seconds` it ends with `Unknown`, which says what was covered. Raises `ScenarioError` for
     a time that is not above 0, or a seed that is no whole number.

@@ -19,4 +19,5 @@ def until_raised(scenario: Callable[..., Any], **options: Any) -> tuple[Verdict,
     prop = no_handler_raises(subject)
     report = explore(subject, prop, **options)
     broken = [each for each in report.verdicts.values() if each.broken]
-    return replace((*broken, report[prop])[0], notes=report.notes), report
+    verdict = (*broken, report[prop])[0]
+    return replace(verdict, notes=(*verdict.notes, *report.notes)), report

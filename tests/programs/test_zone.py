@@ -21,7 +21,7 @@ def by_zones(events, now=zone.NOW, waiting=(), done=(-1,)):
     for at in places:
         if zone.may_be_first(now, at, places):
             rest = [each for each in places if each != at]
-            then = zone.only(zone.as_first(now, at, places), [at, *rest])
+            then = zone.only(zone.as_first(now, at, tuple(places)), (at, *rest))
             yield from by_zones(
                 events, then, [waiting[n - 1] for n in rest], (*done, waiting[at - 1])
             )
@@ -49,6 +49,6 @@ def test_every_order_that_delays_allow_is_met_and_no_other(seed) -> None:
 
 def test_a_time_that_is_read_binds_what_is_to_come() -> None:
     both = zone.with_time(zone.with_time(zone.NOW, 0, 4), 10, 10)
-    after_first = zone.only(zone.as_first(both, 1, [1, 2]), [1, 0, 2])
+    after_first = zone.only(zone.as_first(both, 1, (1, 2)), (1, 0, 2))
     read = zone.with_distance(after_first, 1, 3)
     assert (-read[0][2], read[2][0]) == (7, 7)
