@@ -41,12 +41,14 @@ def are_local(reads: Iterable[tuple[Any, ...]]) -> bool:
 class _Branching:
     """A read: of which world, of what part; and what was below it for each content found."""
 
-    __slots__ = ("branches", "depth", "keys", "part", "which")
+    __slots__ = ("branches", "depth", "field", "keys", "part", "slot", "which")
 
     def __init__(self, keys: tuple[tuple[Any, ...], ...], depth: int) -> None:
         # The first so many keys are read on the way here, that of this read last.
         self.keys, self.depth, key = keys, depth, keys[depth - 1]
         self.which, self.part = key[0], key[1:]
+        # Of the commonest read, that of a field of the first world.
+        self.slot, self.field = key[2:] if key[:2] == (0, "field") else (0, None)
         self.branches: dict[Any, _Branching | Judgement] = {}
 
 
@@ -81,9 +83,13 @@ class Remembered:
 
     def __call__(self, *worlds: World) -> Judgement:
         at, last, content = self.root, None, None
+        fields, cells = worlds[0].tables.fields_by_cell, worlds[0].cells
         while type(at) is _Branching:
-            last, content = at, worlds[at.which].mark(at.part)
-            at = at.branches.get(content)
+            if at.field is None:
+                content = worlds[at.which].mark(at.part)
+            else:
+                content = fields[at.slot][cells[at.slot]][at.field]
+            last, at = at, at.branches.get(content)
         if at is None:
             at = self._evaluate(worlds)
             self._insert(worlds, at, last, content)

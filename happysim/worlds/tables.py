@@ -39,6 +39,7 @@ from happysim.step.local_step import (
     Outcome,
 )
 from happysim.step.process import NodeProcess, Process
+from happysim.worlds.by_number import FieldsByCell, LetterLines
 from happysim.worlds.envelopes import Envelopes
 from happysim.worlds.fault_budgets import FaultBudgets
 from happysim.worlds.history_table import HistoryTable
@@ -72,21 +73,6 @@ _new = tuple.__new__
 _DELIVER, _INVOKE, _CRASH = Kind.DELIVER, Kind.INVOKE, Kind.CRASH
 
 
-class _LetterLines(dict[tuple[int, int], str]):
-    """Of messages in flight to one process, with how many copies: the line in a world's text."""
-
-    def __init__(self, envelopes: Envelopes, names: Sequence[str], target: str) -> None:
-        super().__init__()
-        self.envelopes, self.names, self.target = envelopes, names, target
-
-    def __missing__(self, waiting: tuple[int, int]) -> str:
-        envelope: Envelope = self.envelopes.values[waiting[0]]
-        times = f" ({waiting[1]} times)" if waiting[1] > 1 else ""
-        route = f"{self.names[envelope.source]} -> {self.target}"
-        line = self[waiting] = f"in flight: {route} {envelope.text}{times}"
-        return line
-
-
 class Tables:
     """The numbers and remembered transitions of all worlds of one shape.
 
@@ -116,6 +102,7 @@ class Tables:
         # How many of them a search had met before random runs came between; None where none did.
         self.states_in_order: list[int] | None = None
         self.cells = [Numbering() for _ in slots]
+        self.fields_by_cell = list(map(FieldsByCell, self.cells, self.states))
         self.envelopes = Envelopes()
         self.batches = Numbering(())
         self.record_batches = Numbering(())
@@ -155,12 +142,12 @@ class Tables:
         self._arrivals: dict[int, tuple[Event, Choice]] = {}
         self._recorded: dict[tuple[int, int], int] = {}
         # Of each node that never changes its class, that class.
-        self.fixed_kinds = [
+        self.fixed_kinds = tuple(
             each.kind if isinstance(each, NodeProcess) and not each.upgrades else None
             for each in self.processes
-        ]
+        )
         self._slots_of: dict[type[Node], tuple[int, ...]] = {}
-        self.letter_lines = [_LetterLines(self.envelopes, self.names, name) for name in self.names]
+        self.letter_lines = [LetterLines(self.envelopes, self.names, name) for name in self.names]
         self._state_texts: list[dict[int, tuple[tuple[str, str], ...]]] = [{} for _ in slots]
         self.has_programs = any(kind and kind.happysim_is_program for kind in self.fixed_kinds)
         # Those that move together, by slot (`joint.py`), and the first world with them in a form.

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from functools import cache, lru_cache
 from types import FunctionType, MethodType
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from happysim.content.codec import native_part
 from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, thaw
 from happysim.model.node import Node
 from happysim.step.local_step import UP, NodeState
 from happysim.step.process import NodeProcess
+from happysim.worlds.by_number import FieldsByCell
 
 if TYPE_CHECKING:
     from happysim.worlds.world import World
@@ -144,27 +146,48 @@ _set_at: Callable[[NodeView, Any], None] = vars(NodeView)["_at"].__set__
 _new = object.__new__
 
 
-def views_of(world: World, slots: Iterable[int]) -> list[NodeView]:
+def views_of(world: World, slots: tuple[int, ...]) -> tuple[NodeView, ...]:
     """The views of some nodes: in one world each is one object."""
-    views, tables, found = world._views, world.tables, []
+    views, tables = world._views, world.tables
     if views is None:
         views = world._views = {}
+    return _make(world, slots, views, _view_classes(tables.fixed_kinds), tables.fields_by_cell)
+
+
+def _make_views(
+    world: World,
+    slots: tuple[int, ...],
+    views: dict[int, NodeView],
+    classes: tuple[type[NodeView], ...],
+    fields_by_cell: list[FieldsByCell],
+) -> tuple[NodeView, ...]:
     for slot in slots:
         if slot not in views:
-            state = tables.cells[slot].values[world.cells[slot]].state
-            view = _new(_view_class(tables.fixed_kinds[slot]))  # type: ignore[arg-type]
-            _set_at(view, (world, slot, tables.states[slot].values[state].fields))
+            view = _new(classes[slot])
+            _set_at(view, (world, slot, fields_by_cell[slot][world.cells[slot]]))
             views[slot] = view
-        found.append(views[slot])
-    return found
+    return tuple(map(views.__getitem__, slots))
+
+
+_make: Callable[..., tuple[NodeView, ...]] = native_part("make_views") or _make_views
+
+
+@lru_cache(maxsize=64)
+def _view_classes(kinds: tuple[type[Node] | None, ...]) -> tuple[type[NodeView], ...]:
+    return tuple(map(_view_class, kinds))
 
 
 @lru_cache(maxsize=256)
 def _view_class(kind: type[Node] | None) -> type[NodeView]:
     """Views with a property for each field: Python makes an error before each `__getattr__`."""
     names = enumerate(() if kind is None else kind.happysim_fields)
-    fields = {name: property(_reader(index)) for index, name in names if name not in vars(NodeView)}
+    fields = {name: _field(index) for index, name in names if name not in vars(NodeView)}
     return type(NodeView.__name__, (NodeView,), {"__slots__": (), **fields})
+
+
+def _field(index: int) -> object:
+    native = native_part("FieldReader")
+    return property(_reader(index)) if native is None else native(index, thaw)
 
 
 @cache

@@ -238,7 +238,7 @@ class World:
         """The nodes that run a class now, or a subclass of it, in the order of the world."""
         fixed = self.tables.slots_of(kind)
         if fixed is not None and not self.tables.has_programs:
-            return tuple(views_of(self, fixed))
+            return views_of(self, fixed)
         return tuple(
             each
             for node in self.own_nodes(kind)
@@ -249,8 +249,8 @@ class World:
         """For the engine: the same, with the node that runs several programs in their place."""
         fixed = self.tables.slots_of(kind)
         if fixed is not None:
-            return tuple(views_of(self, fixed))
-        slots = (
+            return views_of(self, fixed)
+        slots = tuple(
             slot for slot, each in enumerate(self.tables.processes) if isinstance(each, NodeProcess)
         )
         return tuple(view for view in views_of(self, slots) if issubclass(view._kind, kind))
@@ -405,9 +405,7 @@ class World:
         what = key[0]
         tables = self.tables
         if what == "field":
-            slot = key[1]
-            number = tables.cells[slot].values[self.cells[slot]].state
-            return tables.states[slot].values[number].fields[key[2]]
+            return self.mark(key)
         if what == "history":
             if self.history_number < 0:
                 raise HistoryNotKept
@@ -424,10 +422,7 @@ class World:
         """For the engine: what `read(key)` returns, or a number that stands for it."""
         what = key[0]
         if what == "field":
-            tables, slot = self.tables, key[1]
-            state = tables.cells[slot].values[self.cells[slot]].state
-            field: Hashable = tables.states[slot].values[state].fields[key[2]]
-            return field
+            return self.tables.fields_by_cell[key[1]][self.cells[key[1]]][key[2]]
         if what == "history":
             if self.history_number < 0:
                 raise HistoryNotKept

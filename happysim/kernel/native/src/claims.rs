@@ -3,7 +3,7 @@
 //! A claimed world is put into the table at once, so that its place there is fetched only once. Nothing
 //! else goes there until the round is over, so that claims can be taken back, the last one first.
 
-use crate::seen::{part_of, Entry, OutOfMemory, Part};
+use crate::seen::{part_of, prefetch, Entry, OutOfMemory, Part};
 
 const FREE: u32 = u32::MAX;
 /// In the place of who claims a world: a deferred one has met it.
@@ -128,6 +128,15 @@ impl<const W: usize, E: Entry<W>> Claims<W, E> {
     #[inline(always)]
     pub fn is_in_round(&self) -> bool {
         !self.deferred.is_empty()
+    }
+
+    /// Fetches, all at once, what `is_new` will look at: another processor has written it.
+    pub fn prefetch(&mut self, hashes: impl Iterator<Item = u64>) {
+        for hash in hashes {
+            let PartClaims { claims, index, .. } = self.part(hash);
+            let claim = index[home(hash) & (index.len() - 1)] as usize;
+            prefetch(claims.as_ptr().wrapping_add(claim.min(claims.len())));
+        }
     }
 
     /// Whether a world is new to the deferred one at the index `parent`; `None` where the table says so.

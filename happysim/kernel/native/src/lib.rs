@@ -3,7 +3,7 @@
 //! It works on the numbers of `happysim/kernel/contract.py`, and asks Python only for what it has
 //! not asked before. See `tables.rs` (what may happen next), `layout.rs` (a world in a few words),
 //! `seen.rs` (the worlds met), `parents.rs` (how they were met), `judge.rs` (what was judged) and
-//! `search.rs` (the loop). What else is here, for speed alone, is in `codec.rs`, `walk.rs`, and for
+//! `search.rs` (the loop). What else is here, for speed alone, is in `codec.rs`, `views.rs`, `walk.rs`, and for
 //! simulations `stable_fields.rs` and `agenda.rs`. `events.rs` and
 //! `order_search.rs` judge what clients saw.
 
@@ -37,6 +37,7 @@ mod sleep_sets;
 mod spool;
 mod store;
 mod tables;
+mod views;
 mod walk;
 mod parents;
 
@@ -360,6 +361,8 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(events::record_events, module)?)?;
     module.add_function(wrap_pyfunction!(order_search::numbering::group_rows, module)?)?;
     module.add_function(wrap_pyfunction!(order_search::numbering::number_calls, module)?)?;
+    module.add_function(wrap_pyfunction!(views::make_views, module)?)?;
+    module.add_class::<views::FieldReader>()?;
     module.add_class::<Paths>()?;
     cluster::register(module)?;
     module.add_class::<codec::Codec>()?;

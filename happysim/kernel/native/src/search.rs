@@ -280,6 +280,9 @@ impl Search {
         if !context.fits() {
             return Ok(Exit::Outgrown);
         }
+        if store.claims.is_in_round() && self.orbits.is_none() {
+            store.claims.prefetch(batch.successors.iter().map(|next| next.hash));
+        }
         for item in &batch.items {
             self.expand(context, store, item, depth, &batch.successors)?;
             self.after_worlds(store, 1)?;

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use super::*;
 use crate::orbits::Arranger;
 use crate::parents::WIDE;
-use crate::seen::{part_of, PARTS_MAX};
+use crate::seen::{part_of, push, PARTS_MAX};
 use crate::sleep_sets::SleepSet;
 
 /// What all threads read during a round.
@@ -52,6 +52,8 @@ pub struct News<const W: usize> {
     pub steps: Vec<u16>,
     /// For each world of the chunk, and for the end: how many come from the worlds before it.
     pub before: Vec<u32>,
+    /// The places of those that were not known to be fine when the round began.
+    pub unjudged: Vec<usize>,
     /// With symmetry: for how many worlds each stands.
     pub members: Vec<u128>,
 }
@@ -193,10 +195,9 @@ impl<const W: usize, E: Entry<W>> Chunk<W, E> {
         Ok(())
     }
 
-    /// Phase C: writes down the worlds that it has won, and defers those that lead to one which the
-    /// judge must see. `index` is that of the first world of the round.
-    pub fn write_news(&mut self, context: &Context, index: u32, deferred: &mut [bool]) -> Result<(), OutOfMemory> {
-        let Chunk { first, candidates, requests, news, .. } = self;
+    /// Phase C: writes down the worlds that it has won. `index` is that of the first world of the round.
+    pub fn write_news(&mut self, context: &Context, index: u32) -> Result<(), OutOfMemory> {
+        let Chunk { first, candidates, requests, news, steps_before, .. } = self;
         let has_won = |candidate: &Candidate<W, E>| requests[candidate.request as usize].won.load(Relaxed);
         let mut each = candidates.iter();
         news.members.retain(|_| each.next().is_some_and(has_won));
@@ -207,11 +208,12 @@ impl<const W: usize, E: Entry<W>> Chunk<W, E> {
             kept += has_won(&candidates[at]) as usize;
         }
         candidates.truncate(kept);
-        refill(&mut news.before, std::iter::repeat_n(0, deferred.len() + 1))?;
-        for candidate in candidates.iter() {
+        refill(&mut news.before, std::iter::repeat_n(0, steps_before.len()))?;
+        news.unjudged.clear();
+        for (at, candidate) in candidates.iter().enumerate() {
             news.before[candidate.from as usize - *first + 1] += 1;
             if !candidate.fine && context.recall(&candidate.key) != Verdict::Fine {
-                deferred[candidate.from as usize - *first] = true;
+                push(&mut news.unjudged, at)?;
             }
         }
         (1..news.before.len()).for_each(|at| news.before[at] += news.before[at - 1]);

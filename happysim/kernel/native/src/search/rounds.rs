@@ -78,9 +78,8 @@ impl<const W: usize, E: Entry<W>> Rounds<W, E> {
     }
 
     /// Phase C.
-    fn write_news(&mut self, context: &Context, index: usize, deferred: &mut [bool]) -> Result<(), OutOfMemory> {
-        let pieces = self.chunks.iter_mut().zip(deferred.chunks_mut(self.worlds_a_chunk));
-        self.pool.each(pieces, |(chunk, deferred)| chunk.write_news(context, index as u32, deferred))
+    fn write_news(&mut self, context: &Context, index: usize) -> Result<(), OutOfMemory> {
+        self.pool.each(&mut self.chunks, |chunk| chunk.write_news(context, index as u32))
     }
 
     /// Phase D. `deferred` ends with the last world that was expanded.
@@ -122,8 +121,8 @@ impl Search {
     ) -> Result<Exit, Stop> {
         let first = self.cursor;
         store.queue.copy(ready.min(WORLDS_A_ROUND), &mut rounds.keys);
-        let mut deferred = rounds.look_up(&self.view(context, &store.seen))?;
-        let written = rounds.claim(store).and_then(|()| rounds.write_news(context, first, &mut deferred));
+        let deferred = rounds.look_up(&self.view(context, &store.seen))?;
+        let written = rounds.claim(store).and_then(|()| rounds.write_news(context, first));
 
         (store.claims.first, store.claims.deferred) = (first, deferred);
         let (chunks, mut gaps) = ((&rounds.chunks[..], rounds.worlds_a_chunk), Vec::new());
@@ -162,7 +161,7 @@ impl Search {
             } else {
                 let blocks = left.chunks_exact(16).take_while(|block| **block == [false; 16]).count();
                 let most = 16 * blocks + left[16 * blocks..].iter().take_while(|&&is| !is).count();
-                if !self.append(store, &chunks[at / size], at % size, most, gaps)? {
+                if !self.append(context, store, &chunks[at / size], at % size, most, gaps)? {
                     store.claims.deferred[at] = true;
                     continue;
                 }
@@ -174,10 +173,11 @@ impl Search {
         }
     }
 
-    /// Appends what some worlds lead to, from the place `at` of a chunk on. False where there is no
-    /// room for that of even one: to make room, or to end for the lack of it, is for the other loop.
+    /// Appends what some worlds lead to, from the place `at` of a chunk on. False where even the first
+    /// is for the other loop: to ask the judge, to make room, or to end for the lack of it.
     fn append<'a, const W: usize, E: Entry<W>>(
         &mut self,
+        context: &Context,
         store: &mut Store<W, E>,
         Chunk { news, steps_before, .. }: &'a Chunk<W, E>,
         at: usize,
@@ -189,6 +189,11 @@ impl Search {
         let start = news.before[at] as usize;
         let fitting = news.parents.get(start + room).map_or(most, |&parent| parent as usize - self.cursor);
         let count = most.min(fitting).min(self.until_tick as usize).min(store.queue.front().len() - 1);
+        // Most have been judged by now, along with an earlier world of the round.
+        let unjudged = news.unjudged[news.unjudged.partition_point(|&new| new < start)..].iter();
+        let mut unjudged = unjudged.take_while(|&&new| new < news.before[at + count] as usize);
+        let to_judge = unjudged.find(|&&new| context.recall(&news.keys[new]) != Verdict::Fine);
+        let count = to_judge.map_or(count, |&new| news.parents[new] as usize - self.cursor);
         if count == 0 {
             return Ok(false);
         }

@@ -1,0 +1,37 @@
+"""What is read so often that it is kept by number: each a dict that fills itself."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from happysim.content.freeze import Frozen
+from happysim.worlds.envelopes import Envelopes
+from happysim.worlds.rows import Envelope, Numbering
+
+
+class FieldsByCell(dict[int, tuple[Frozen, ...]]):
+    """Of a cell of one node: the contents of its fields."""
+
+    def __init__(self, cells: Numbering, states: Numbering) -> None:
+        super().__init__()
+        self.cells, self.states = cells, states
+
+    def __missing__(self, cell: int) -> tuple[Frozen, ...]:
+        fields: tuple[Frozen, ...] = self.states.values[self.cells.values[cell].state].fields
+        self[cell] = fields
+        return fields
+
+
+class LetterLines(dict[tuple[int, int], str]):
+    """Of messages in flight to one process, with how many copies: the line in a world's text."""
+
+    def __init__(self, envelopes: Envelopes, names: Sequence[str], target: str) -> None:
+        super().__init__()
+        self.envelopes, self.names, self.target = envelopes, names, target
+
+    def __missing__(self, waiting: tuple[int, int]) -> str:
+        envelope: Envelope = self.envelopes.values[waiting[0]]
+        times = f" ({waiting[1]} times)" if waiting[1] > 1 else ""
+        route = f"{self.names[envelope.source]} -> {self.target}"
+        line = self[waiting] = f"in flight: {route} {envelope.text}{times}"
+        return line
