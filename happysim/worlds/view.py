@@ -174,7 +174,7 @@ _make: Callable[..., tuple[NodeView, ...]] = native_part("make_views") or _make_
 
 @lru_cache(maxsize=64)
 def _view_classes(kinds: tuple[type[Node] | None, ...]) -> tuple[type[NodeView], ...]:
-    return tuple(map(_view_class, kinds))
+    return tuple(map(_view_class, kinds))  # type: ignore[arg-type]
 
 
 @lru_cache(maxsize=256)

@@ -422,7 +422,8 @@ class World:
         """For the engine: what `read(key)` returns, or a number that stands for it."""
         what = key[0]
         if what == "field":
-            return self.tables.fields_by_cell[key[1]][self.cells[key[1]]][key[2]]
+            field: Hashable = self.tables.fields_by_cell[key[1]][self.cells[key[1]]][key[2]]
+            return field
         if what == "history":
             if self.history_number < 0:
                 raise HistoryNotKept
