@@ -10,9 +10,22 @@ from dataclasses import replace
 
 import pytest
 
-from happysim import Faults, Node, World, action, always, message, on, quiescent, step_always
+from happysim import (
+    Faults,
+    Node,
+    World,
+    action,
+    always,
+    bfs,
+    explore,
+    message,
+    on,
+    quiescent,
+    step_always,
+)
 from happysim.kernel import reference
 from happysim.kernel.contract import Plan
+from happysim.kernel.switch import VARIABLE
 from happysim.search.judge import PropertyJudge
 from tests.kernel.test_kernels_agree import kernel_named
 from tests.support.kernels import needs_native
@@ -146,3 +159,43 @@ def test_so_does_a_search_on_a_disk_but_that_it_runs_handlers_earlier(search, tm
     for what in ("counts", "paths", "findings", "judged"):
         assert found[what] == wanted[what]
     assert found_by(native, replace(on_disk, threads=16), **judged) == found
+
+
+@pytest.mark.parametrize("memory", ["exact", "fingerprint"])
+def test_worlds_that_a_round_claimed_and_never_came_to_are_met_later(memory, monkeypatch, tmp_path):
+    native, file = kernel_named("native"), tmp_path / "checkpoint"
+    monkeypatch.setenv(VARIABLE, "native")
+    whole, search = explore(adders, holds, by=bfs(memory)), native.explore
+
+    def tick(found):
+        if found.worlds > whole.worlds // 2:
+            raise KeyboardInterrupt
+
+    def in_rounds(model, starts, judge, plan, _):
+        return search(model, starts, judge, replace(plan, threads=3), None if plan.resume else tick)
+
+    monkeypatch.setattr(native, "explore", in_rounds)
+    fresh = holds.over(adders)
+    assert explore(fresh.scenario, fresh, by=bfs(memory, checkpoint=file)).stopped == "interrupt"
+    fresh = holds.over(adders)
+    rest = explore(fresh.scenario, fresh, by=bfs(memory, resume=file))
+    assert (rest.worlds, rest.steps) == (whole.worlds, whole.steps)
+
+
+class Late(Node):
+    """Is the first to write to the history, when other nodes have made many worlds."""
+
+    at: int = 0
+
+    @action(when=lambda self: self.at < 6)
+    def count(self, host):
+        self.at += 1
+        if self.at == 6:
+            host.invoke("anything")
+
+
+def test_so_are_those_of_a_round_in_which_worlds_are_packed_anew():
+    first = World.of(Dial("d0"), Late("late"), *map(Dial, DIALS))
+    judge, plan = PropertyJudge(first.tables, [], None), Plan(histories=True, threads=3)
+    found = kernel_named("native").explore(first.tables, [first.numbers], judge, plan)
+    assert found.worlds == 7 * 4**4
