@@ -10,6 +10,7 @@ from happysim.front.counterexamples import show, shrink_and_prove
 from happysim.front.errors_as_text import error_as_text
 from happysim.front.pytest_settings import search_settings
 from happysim.programs.program import program
+from happysim.programs.unending import NEVER_ENDS
 from happysim.search.until_raised import until_raised
 from happysim.spec.verdict import Broken, Holds
 from happysim.worlds.world import World
@@ -42,3 +43,6 @@ def judge(item: pytest.Function, mark: pytest.Mark) -> None:
         pytest.fail(show(shrink_and_prove(verdict)), pytrace=False)
     if not isinstance(verdict, Holds):
         pytest.fail(f"{item.name}: {verdict}", pytrace=False)
+    for note in verdict.notes:
+        if NEVER_ENDS in note:
+            pytest.fail(f"{note}\nWhere that is meant, write {MARK}(daemon=True)", pytrace=False)

@@ -19,7 +19,7 @@ import sys
 import types
 import warnings
 import weakref
-from collections import OrderedDict, deque
+from collections import defaultdict, deque
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from hashlib import blake2b
@@ -38,11 +38,10 @@ _NAMED = (
     types.MethodDescriptorType,
     property,
     logging.Logger,
+    contextvars.ContextVar,
 )
 _SKIPPED = (
     asyncio.AbstractEventLoop,
-    weakref.ref,
-    contextvars.ContextVar,
     logging.Handler,
 )
 # Objects written in C whose parts are all that they are.
@@ -202,8 +201,10 @@ class Walk:
         self.say(name)
         self.all(value.__closure__ or ())
         if name.endswith("<lambda>"):
-            self.tell(value.__code__.co_firstlineno)
+            self.tell(value.__code__.co_linetable)  # two may share a line
         if "<" in name:  # made while the program ran, as `lambda key=key: ...`
+            self.tell(value.__code__.co_firstlineno)
+            self._named(vars(value))
             self.all(value.__defaults__ or ())
             self.all((value.__kwdefaults__ or {}).values())
 
@@ -216,11 +217,20 @@ class Walk:
     def buffer(self, value: Any) -> None:
         self.out += b"b" + len(value).to_bytes(4) + value
 
+    def queue(self, value: Any) -> None:
+        self.tell(value.maxlen)
+        self.all(value)
+
+    def weak(self, value: Any) -> None:
+        self.tell(value())
+
     def pairs(self, value: Any) -> None:
         for key, held in value.items():
             self.tell(key)
             self.tell(held)
-        if type(value) not in (dict, OrderedDict):
+        if isinstance(value, defaultdict):
+            self.tell(value.default_factory)
+        if type(value) is not dict:
             self.attributes(value)
 
     def unordered(self, value: Any) -> None:
@@ -260,8 +270,10 @@ class Walk:
         self.say(value._state)
         if value._state == "FINISHED":
             self.all((value._exception, value._result, value._log_traceback))
-        for callback, _ in value._callbacks or ():
+        for callback, context in value._callbacks or ():
             self.tell(callback)
+            if context:
+                self.tell(context)
         # Before Python 3.12 a future has attributes, and no `__dict__` to show them.
         own: Any = object.__getstate__(value) or {}
         self._named(own if type(own) is dict else (own[0] or {}) | own[1])
@@ -309,12 +321,14 @@ class Walk:
         self.tell(value.func)
         self.tell(value.args)
         self.tell(value.keywords)
+        self._named(vars(value))
 
     def error(self, value: Any) -> None:
-        self.tell(value.args)
+        self.all((value.args, value.__cause__, isinstance(value, OSError) and value.filename))
         self.attributes(value)
 
 
+_OF_ITEMS = (Walk.all, Walk.queue, Walk.unordered, Walk.buffer)
 _OF_FRAMES = (types.CodeType, types.FrameType)
 
 
@@ -332,13 +346,22 @@ def _teller(kind: type) -> Callable[[Walk, Any], None]:
         return Walk.sparse
     for kinds, teller in _TELLERS:
         if issubclass(kind, kinds):
-            return teller
+            has_more = kind.__dictoffset__ or any(_slots_of(kind))
+            return _with_attributes(teller) if has_more and teller in _OF_ITEMS else teller
     if name in _TRANSPARENT:
         return Walk.referents
     if kind.__module__ == "_thread":
         return lambda walk, value: walk.say(str(value.locked()))
     # A class written in Python has its attributes, and nothing else, unless a base of it is in C.
     return Walk.attributes if base_in_c(kind) is object else Walk.reduced
+
+
+def _with_attributes(teller: Callable[[Walk, Any], None]) -> Callable[[Walk, Any], None]:
+    def tell(walk: Walk, value: Any) -> None:
+        teller(walk, value)
+        walk.attributes(value)
+
+    return tell
 
 
 def _slots_of(kind: type) -> Iterator[str]:
@@ -375,7 +398,7 @@ _NATIVE_RULES = (
     *(None, _nothing, Walk.all, Walk.pairs),
     *(Walk.attributes, Walk.function, Walk.method, Walk.cell, Walk.future, Walk.task),
     *(Walk.coroutine, Walk.referents, Walk.method_in_c, Walk.context, Walk.handle),
-    *(Walk.buffer, Walk.sparse),
+    *(Walk.buffer, Walk.sparse, Walk.queue, Walk.weak),
 )
 _NativeWalk = native_part("ContentWalk")
 if _NativeWalk is not None:
@@ -387,10 +410,12 @@ _TELLERS: tuple[tuple[Any, Callable[[Walk, Any], None]], ...] = (
     (_SKIPPED, _nothing),
     (contextvars.Context, Walk.context),
     (enum.Enum, lambda walk, value: walk.say(str(value))),
-    ((list, tuple, deque), Walk.all),
+    ((list, tuple), Walk.all),
+    (deque, Walk.queue),
+    (weakref.ref, Walk.weak),
     (dict, Walk.pairs),
     ((set, frozenset), Walk.unordered),
-    (_VIEWS, lambda walk, value: walk.all(list(value))),
+    (_VIEWS, Walk.referents),
     (bytearray, Walk.buffer),
     (range, lambda walk, value: walk.say(repr(value))),
     (asyncio.Task, Walk.task),

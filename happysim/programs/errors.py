@@ -18,3 +18,10 @@ class Stuck(Exception):
         super().__init__(f"{waits and f'{waits}: '}it waits, and nothing can happen any more")
         # The line that waits: no code of the program has raised this.
         self.happysim_place = place
+
+
+def is_assertion(error: BaseException | None) -> bool:
+    """True for what `assert` and pytest raise, also inside a group."""
+    if isinstance(error, BaseExceptionGroup):
+        return any(map(is_assertion, error.exceptions))
+    return isinstance(error, AssertionError) or hasattr(error, "pytrace")

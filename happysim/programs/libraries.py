@@ -68,6 +68,12 @@ def _own_loop(around: Around, *args: Any, **how: Any) -> None:
     around.loop.refuse(*OWN_LOOP)
 
 
+def _secret_draw(around: Around, real: Any, source: Any, outcomes: int) -> Any:
+    """A pick among a few is a choice. A digit or a letter is part of a token."""
+    is_few = outcomes < 10 and not is_aside()
+    return around.below(outcomes) if is_few else real(source, outcomes)
+
+
 def _blocks(around: Around, real: Any, *args: Any, **how: Any) -> Any:
     if not is_aside():
         around.loop.refuse(
@@ -200,6 +206,7 @@ _STAND_INS: dict[str, dict[str, Callable[..., Any]]] = {
         "socket:gethostname": lambda around, real: around.loop.start.name,
         "select:poll": lambda around, real: _Poll(around.loop.network),
         "logging:Logger.handle": _log,
+        "random:SystemRandom._randbelow": _secret_draw,
         "signal:signal": _signal,
         "ssl:SSLContext.load_cert_chain": _no_certificates,
         "ssl:SSLContext.load_verify_locations": _no_certificates,

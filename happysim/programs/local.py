@@ -175,6 +175,8 @@ class Content:
         """Note in a new state what the world has to know. Its `tasks` may be known."""
         running, loop = self.running, self.running.loop
         local.is_done, local.disk = running.is_done, self.disk
+        if loop.hashed > 1 or (self.accidents and self.accidents[0]):
+            loop.note("loops over a set had one order")
         local.calls = tuple(sorted(running.surroundings.calls))
         local.tasks = tuple(globals_text(self.changes)) if self.changes else ()
         if local.is_done:

@@ -18,7 +18,7 @@ from types import FrameType
 from typing import Any, NamedTuple, NoReturn
 
 from happysim.content.errors import HappysimError
-from happysim.programs.errors import ProgramError
+from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.frames import own_caller, own_frame, package_of, place
 from happysim.programs.packets import Ask
 from happysim.programs.start import EVERYWHERE, US_PER_S, Start, seconds
@@ -96,6 +96,10 @@ class Task(asyncio.Task[Any]):
     def __repr__(self) -> str:
         # Libraries put it into messages, which are part of a state.
         return f"<Task {getattr(self.get_coro(), '__qualname__', '')}>"
+
+
+def _eager_task(loop: Any, coroutine: Any, **more: Any) -> Task:
+    return Task(loop, coroutine, **{"eager_start": True, **more})
 
 
 class _Timer(asyncio.TimerHandle):
@@ -179,16 +183,25 @@ class Loop(asyncio.BaseEventLoop):
 
     def call_exception_handler(self, context: dict[str, Any]) -> None:
         """What a callback has raised. Tasks are looked at by `Running`, not when collected."""
-        if self.is_entered and "future" not in context and "exception" in context:
-            self.unheard(context["exception"])
+        future, error = context.get("future"), context.get("exception")
+        is_other = type(future) is not Task and is_assertion(error)  # as that of a `gather`
+        if self.is_entered and error is not None and (future is None or is_other):
+            self.unheard(error)
+
+    def set_task_factory(self, factory: Any) -> None:
+        if factory is not None and factory is getattr(asyncio, "eager_task_factory", None):
+            factory = _eager_task
+        super().set_task_factory(factory or Task)
 
     def unheard(self, error: BaseException) -> None:
         """An error that asyncio would only log. An assertion is a property, wherever it stands."""
-        if isinstance(error, AssertionError):
+        if is_assertion(error):
             self.failure = self.failure or error
         elif not self.is_over and not isinstance(error, asyncio.CancelledError):
             name = type(error).__name__
             self.note(f"program {self.start.name} raised {name} where nobody awaited it")
+            if self.get_exception_handler():
+                super().call_exception_handler({"message": name, "exception": error})
 
     # -- time ------------------------------------------------------------------------------------
 
@@ -266,7 +279,7 @@ class Loop(asyncio.BaseEventLoop):
 
     def job(self, name: str, function: Callable[[], Any]) -> asyncio.Future[Any]:
         """The job runs at once; that it has ended is heard later."""
-        self.note(f"each job in a thread of program {self.start.name} ran in one piece")
+        self.note(f"each job in a thread of program {self.start.name} ran at once, in one piece")
         future = self.create_future()
         outer, self.slept = self.slept, 0
         try:
@@ -275,8 +288,16 @@ class Loop(asyncio.BaseEventLoop):
             result, error = None, raised
         finally:
             slept, self.slept = self.slept, outer
-        self.arrive(f"{name} ends in its thread", partial(settle, future, result, error), slept)
+        end = self._fail if is_assertion(error) else settle
+        self.arrive(f"{name} ends in its thread", partial(end, future, result, error), slept)
         return future
+
+    def _fail(self, future: Any, result: Any = None, error: BaseException | None = None) -> None:
+        """An assertion of a job counts as that of a task that has ended."""
+        if future.done():
+            self.failure = self.failure or error
+        settle(future, result, error)
+        self.tasks.append(future)
 
     # -- what is still to happen -----------------------------------------------------------------
 

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import gc
 import re
+import sys
 from collections.abc import Callable
 from functools import cache
 from types import FunctionType
 from typing import Any
 
+from happysim.content.snapshots.taking import is_in_c
 from happysim.programs.content import Opaque, tell_by
+from happysim.programs.reachable import is_followed
 
 _ADDRESS = re.compile(r"\b(0x)?[0-9a-f]{9,}\b")
 
@@ -29,7 +32,9 @@ def _without(*names: str) -> Callable[[Any], Any]:
 
 def _of_class(kind: type) -> Any:
     name = f"{kind.__module__}.{kind.__qualname__}"
-    if "<locals>" not in name:
+    is_made = is_followed(kind.__module__) and type(kind) is type and not is_in_c(kind)
+    home = sys.modules.get(kind.__module__)
+    if "<locals>" not in name and (not is_made or hasattr(home, kind.__qualname__.split(".")[0])):
         return name
     held = vars(kind).items()
     return name, [
@@ -61,7 +66,7 @@ def tell_parts() -> None:
         {
             **dict.fromkeys(constant, _nothing),
             "builtins.type": _of_class,
-            "builtins.memoryview": bytes,
+            "builtins.memoryview": lambda view: (bytes(view), view.readonly or view.obj),
             "builtins.mappingproxy": dict,
             "builtins.staticmethod": lambda method: method.__func__,
             "builtins.classmethod": lambda method: method.__func__,
@@ -85,7 +90,6 @@ def tell_parts() -> None:
             "asyncio.exceptions.CancelledError": lambda error: _ADDRESS.sub("", str(error)),
             "anyio._backends._asyncio.CancelScope": _without("_cancel_reason"),
             "aiosqlite.core.Connection": _without("_name", "_stderr", "_invoke_excepthook"),
-            "weakref.KeyedRef": lambda reference: reference(),
             "anyio._backends._asyncio.AsyncIOTaskInfo": lambda task: task.coro,
             "typing._BaseGenericAlias": repr,
             "aiohttp.connector._DNSCacheTable": lambda table: table._timestamps,

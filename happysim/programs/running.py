@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import gc
 import sys
 import warnings
@@ -12,12 +13,12 @@ from itertools import filterfalse
 from typing import Any, TypeVar
 
 from happysim.content.outside import here, surrounded
-from happysim.programs.errors import ProgramError
+from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.files import Disk, Folder
 from happysim.programs.frames import own_frame, place, place_of_error
 from happysim.programs.isolation import Isolation
 from happysim.programs.libraries import lead_libraries
-from happysim.programs.loop import OWN_LOOP, Task
+from happysim.programs.loop import OWN_LOOP
 from happysim.programs.network_loop import ProgramLoop
 from happysim.programs.packets import Ask
 from happysim.programs.surroundings import ProgramSurroundings
@@ -157,9 +158,9 @@ class Running:
     def error(self) -> Exception | None:
         """What the program has raised, with its line; also forgets the tasks that have ended."""
         loop, main = self.loop, self.main
-        ended = [*filter(Task.done, loop.tasks)]
+        ended = [*filter(asyncio.Future.done, loop.tasks)]
         if ended or self.failed:
-            loop.tasks = [*filterfalse(Task.done, loop.tasks)]
+            loop.tasks = [*filterfalse(asyncio.Future.done, loop.tasks)]
             self._hear_of(ended)
         error = loop.failure
         if main.cancelled():
@@ -184,9 +185,7 @@ class Running:
     def unawaited(self) -> Exception | None:
         """The failed assertion of a task that nobody awaits, if nothing happens any more."""
         errors = [task._exception for task in self.failed]
-        return next(
-            (self._placed(each) for each in errors if isinstance(each, AssertionError)), None
-        )
+        return next((self._placed(each) for each in errors if is_assertion(each)), None)
 
     def _placed(self, error: BaseException) -> Exception:
         while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:

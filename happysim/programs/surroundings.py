@@ -17,7 +17,7 @@ from happysim.content.errors import DeterminismError
 from happysim.content.outside import Reach, Surroundings, here
 from happysim.content.refusal import is_free
 from happysim.programs.files import Folder
-from happysim.programs.frames import callers, own_caller, place
+from happysim.programs.frames import callers, own_caller, package_of, place
 from happysim.programs.network_loop import ProgramLoop
 from happysim.programs.start import US_PER_S
 
@@ -35,6 +35,7 @@ _INSTEAD = {
     "network": "the streams and sockets of its loop lead to the programs of the world",
     "processes": "let a coroutine, or another program(), stand for the process",
     "threads": "asyncio.to_thread() and loop.run_in_executor() stand for a thread",
+    **dict.fromkeys(("os.putenv", "os.unsetenv", "os.chdir"), "do that before the check begins"),
 }
 
 
@@ -67,9 +68,10 @@ class ProgramSurroundings(Surroundings):
         if reach.kind in loop.start.allows or is_aside():
             return
         at = place(own_caller())
+        kind = "processes" if "multiprocessing" in map(package_of, callers()) else reach.kind
         error = DeterminismError(
             f"program {loop.start.name} calls {reach.name}(){at and f' ({at})'}, which is refused: "
-            f"{_INSTEAD[reach.kind]}"
+            f"{_INSTEAD.get(reach.name) or _INSTEAD[kind]}"
         )
         loop.refused = loop.refused or error
         raise error

@@ -17,6 +17,7 @@ from happysim.programs.moment import NOW, Due, Moment, next_of, owner
 from happysim.programs.packets import Packet
 from happysim.programs.start import US_PER_S, Start, seconds
 from happysim.programs.states import States
+from happysim.programs.unending import unending
 
 BEGINS, GOES_ON, ENDS = "it begins", "it goes on", "no more faults"
 # What a choice is called, then the method of `Change` that takes it, with its arguments.
@@ -49,6 +50,7 @@ class System:
         # The programs that something was ever on its way to, and the budgets that ever paid.
         self._arrivals: set[str] = set()
         self._spent: set[str] = set()
+        self._steps: list[tuple[str, str, str]] = []
 
     def begin(self, disks: tuple[str, ...], choose: Choose) -> tuple[Reached, Change]:
         """All begin: for the first time, or on the disks that a failure of all has left."""
@@ -69,7 +71,9 @@ class System:
         change = Change(self.states, moment, choose)
         _, method, *arguments = options[text]
         method(change, *arguments)
-        return self._reached(change), change
+        reached = self._reached(change)
+        self._steps.append((name, text, reached.name))
+        return reached, change
 
     def _reached(self, change: Change) -> Reached:
         awaited = [each for name, each in change.programs.items() if not self._start(name).daemon]
@@ -206,6 +210,7 @@ class System:
             each for each in _BUDGETS if getattr(self.faults, each) and each not in self._spent
         ]
         found += [f"the faults declare {each}, but none befell a program" for each in unused]
+        found += unending([*map(self._start, self.states)], self.known, self._steps)
         return [*found, *sorted(self.remarks.fixed)]
 
     def close(self) -> None:

@@ -122,12 +122,13 @@ class _Turn:
     def finish(self) -> None:
         """As a real loop: it takes what has arrived, then the timers that are due, and runs."""
         node, host = self.node, self.host
-        while due := [each for each in node.agenda if each[0] <= self.now]:
-            entry = min(due, key=self._is_timer)
-            node.agenda.remove(entry)
-            self._happen(*entry[2:], is_last=len(due) == 1)
-            if len(due) == 1:
-                break
+        for _ in range(len(node.agenda)):
+            if due := [each for each in node.agenda if each[0] <= self.now]:
+                entry = min(due, key=self._is_timer)
+                node.agenda.remove(entry)
+                # Ties are never exact in life: all that the first sets off may come in between.
+                is_apart = entry[0] == self.now and self.sample(2) == 0
+                self._happen(*entry[2:], is_last=len(due) == 1 or is_apart)
         if self.local.is_busy and all(each[2] != GO_ON for each in node.agenda):
             self.plan(1000, 1000, GO_ON, None)
         check_alive(self.local)

@@ -62,3 +62,26 @@ def test_what_cannot_be_judged_fails_and_says_why(pytester) -> None:
             "test_is_long: Unknown (the budget of worlds ran out*",
         ]
     )
+
+
+HANGS = """
+import asyncio, random
+import pytest
+
+async def beat():
+    while True:
+        await asyncio.sleep(1)
+
+@pytest.mark.every_order
+@pytest.mark.parametrize("outcomes", [1, 2])
+async def test_beside_a_heartbeat(outcomes):
+    beating = asyncio.create_task(beat())
+    await (asyncio.Event().wait() if random.randrange(outcomes) else asyncio.sleep(2))
+"""
+
+
+def test_a_test_that_may_hang_beside_a_heartbeat_fails(pytester) -> None:
+    pytester.makepyfile(HANGS)
+    result = pytester.runpytest("-p", "no:cacheprovider")
+    result.assert_outcomes(passed=1, failed=1)
+    result.stdout.fnmatch_lines(["*can never end from here on: *heartbeat, line 12*"])

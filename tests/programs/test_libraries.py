@@ -72,7 +72,7 @@ def test_a_route_that_is_no_coroutine_runs_in_one_piece_also_by_https() -> None:
 
     verdict = check(one_gets_it)
     assert_holds(verdict)
-    assert "each job in a thread of program shop ran in one piece" in verdict.notes
+    assert "each job in a thread of program shop ran at once, in one piece" in verdict.notes
 
 
 def test_a_middleware_of_starlette_runs_the_same_each_time(monkeypatch) -> None:

@@ -35,6 +35,8 @@ const CONTEXT: u8 = 13;
 const HANDLE: u8 = 14;
 const BUFFER: u8 = 15;
 const SPARSE: u8 = 16;
+const QUEUE: u8 = 17;
+const WEAK: u8 = 18;
 
 /// The number of an object that was not met, or only while a set was sorted.
 const UNSEEN: u32 = u32::MAX;
@@ -245,6 +247,8 @@ fn by_rule(walk: &Walk<'_>, rule: u8, plan: &Bound<'_, PyTuple>, value: &Any<'_>
     let py = walk.py();
     match rule {
         ALL => ContentWalk::all(walk, value),
+        QUEUE => parts(walk, value, &[intern!(py, "maxlen")]).and_then(|()| ContentWalk::all(walk, value)),
+        WEAK => ContentWalk::tell(walk, &value.call0()?),
         PAIRS if value.is_exact_instance_of::<PyDict>() => {
             value.cast::<PyDict>()?.items().iter().try_for_each(|pair| ContentWalk::all(walk, &pair))
         }

@@ -62,9 +62,11 @@ pub fn function(walk: &Walk<'_>, value: &Any<'_>) -> PyResult<()> {
     all_of(value.getattr(intern!(py, "__closure__"))?)?;
     let name = name.to_string_lossy();
     if name.ends_with("<lambda>") {
-        parts(walk, &value.getattr(intern!(py, "__code__"))?, &[intern!(py, "co_firstlineno")])?;
+        parts(walk, &value.getattr(intern!(py, "__code__"))?, &[intern!(py, "co_linetable")])?;
     }
     if name.contains('<') {
+        parts(walk, &value.getattr(intern!(py, "__code__"))?, &[intern!(py, "co_firstlineno")])?;
+        named(walk, pairs(&value.getattr(intern!(py, "__dict__"))?)?)?;
         all_of(value.getattr(intern!(py, "__defaults__"))?)?;
         if let Ok(defaults) = value.getattr(intern!(py, "__kwdefaults__"))?.cast::<PyDict>() {
             ContentWalk::all(walk, &defaults.values())?;

@@ -47,7 +47,13 @@ pub fn future(walk: &Walk<'_>, value: &Any<'_>) -> PyResult<()> {
     }
     let callbacks = value.getattr(intern!(py, "_callbacks"))?;
     if !callbacks.is_none() {
-        callbacks.try_iter()?.try_for_each(|each| ContentWalk::tell(walk, &each?.get_item(0)?))?;
+        for each in callbacks.try_iter()? {
+            let (callback, context): (Any<'_>, Any<'_>) = each?.extract()?;
+            ContentWalk::tell(walk, &callback)?;
+            if context.is_truthy()? {
+                ContentWalk::tell(walk, &context)?;
+            }
+        }
     }
     // SAFETY: a new reference, or null with an error set.
     let held = unsafe { Bound::from_owned_ptr_or_err(py, ffi::PyObject_GenericGetDict(value.as_ptr(), std::ptr::null_mut())) }?;

@@ -1,0 +1,34 @@
+"""A program that can never end, though timers go on: it is not stuck, and asserts nothing more."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from happysim.programs.start import Start
+
+NEVER_ENDS = "can never end"
+
+
+def unending(
+    starts: Sequence[Start], known: Mapping[str, Any], steps: Sequence[tuple[str, str, str]]
+) -> Iterator[str]:
+    """Notes on such programs, but for servers. A step is a moment, a choice, and the next one."""
+    before, taken = defaultdict(list), defaultdict(set)
+    for name, text, after in steps:
+        before[after].append(name)
+        taken[name].add(text)
+    # Who waits where nothing can happen is judged there. What was not tried may lead to an end.
+    last = [n for n, each in known.items() if len(taken[n]) < max(1, len(each.options))]
+    for place, start in enumerate(starts):
+        states = {name: each.moment.programs[place] for name, each in known.items()}
+        may_end = {*last, *(name for name, each in states.items() if not each.is_up)}
+        waiting = list(may_end)
+        for name in waiting:
+            new = set(before[name]) - may_end
+            may_end |= new
+            waiting += new
+        left = [each for name, each in states.items() if name not in may_end]
+        if left and not (start.daemon or start.is_app or (starts[1:] and left[-1].ports)):
+            yield f"program {start.name} {NEVER_ENDS} from here on: {'; '.join(left[-1].tasks)}"
