@@ -92,7 +92,7 @@ class Scenario:
     # is a counterexample instead, and its reason a key: that of the error.
     errors: dict[str, HappysimError] | None = field(default=None, compare=False, repr=False)
     # How its programs become nodes, where a trace of an earlier version says so.
-    form: str = field(default="", repr=False)
+    form: str = field(default="", compare=False, repr=False)
 
     def loosened(self) -> Scenario:
         """The same scenario with an unlimited budget of each fault, as a simulation has it."""

@@ -1,0 +1,34 @@
+"""Traces of programs outlast the Python, and the version of happysim, that saved them."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from happysim import check, simulated
+from happysim.trace.format import dumps
+from happysim.trace.reading import loads
+from happysim.trace.record import trace_of
+from happysim.trace.replay import replay
+from tests.support.saved_programs import beside_a_node, never_done
+
+SAVED = Path(__file__).with_name("saved_programs")
+WAYS = {
+    "alone": (never_done, None),
+    "beside": (beside_a_node, None),
+    "timed": (never_done, simulated()),
+}
+
+
+@pytest.mark.parametrize("way", WAYS)
+def test_every_python_writes_the_bytes_that_3_11_wrote(way) -> None:
+    prop, by = WAYS[way]
+    assert dumps(trace_of(check(prop, by=by))) == (SAVED / f"{way}.txt").read_text()
+
+
+@pytest.mark.parametrize("way", WAYS)
+def test_a_trace_in_which_all_programs_were_one_node_still_fails(way) -> None:
+    again = replay(loads((SAVED / f"one_node_{way}.txt").read_text()), SAVED.parents[2])
+    assert again.broken
+    assert not again.missing
