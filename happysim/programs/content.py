@@ -202,6 +202,7 @@ class Walk:
         self.all(value.__closure__ or ())
         if name.endswith("<lambda>"):
             self.tell(value.__code__.co_linetable)  # two may share a line
+            self.tell(value.__code__.co_consts)
         if "<" in name:  # made while the program ran, as `lambda key=key: ...`
             self.tell(value.__code__.co_firstlineno)
             self._named(vars(value))

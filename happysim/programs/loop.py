@@ -176,7 +176,7 @@ class Loop(asyncio.BaseEventLoop):
         return handle  # type: ignore[no-any-return]
 
     # Each new future asks. It is always False, and no call in Python.
-    get_debug = bool  # type: ignore[assignment]
+    get_debug = bool
 
     def create_future(self) -> asyncio.Future[Any]:
         return Future(loop=self)
@@ -187,6 +187,22 @@ class Loop(asyncio.BaseEventLoop):
         is_other = type(future) is not Task and is_assertion(error)  # as that of a `gather`
         if self.is_entered and error is not None and (future is None or is_other):
             self.unheard(error)
+
+    def watch_other_tasks(self) -> None:
+        """Hear of the end of tasks that `asyncio.Task(...)` has made, and not this loop."""
+        call_soon = self.call_soon
+
+        def watching(callback: Any, *args: Any, context: Any = None) -> asyncio.Handle:
+            task = getattr(callback, "__self__", None)
+            if isinstance(task, asyncio.Task) and type(task) is not Task and not task.done():
+                task.remove_done_callback(self._ended)
+                task.add_done_callback(self._ended)
+            return call_soon(callback, *args, context=context)
+
+        self.call_soon = watching  # type: ignore[method-assign]
+
+    def _ended(self, task: Any) -> None:
+        self.tasks.append(task)
 
     def set_task_factory(self, factory: Any) -> None:
         if factory is not None and factory is getattr(asyncio, "eager_task_factory", None):

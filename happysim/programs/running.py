@@ -45,6 +45,8 @@ class Running:
         self.loop.ask = no_choice
         if "when" in isolation.reachable.words:  # as in `timeout.reschedule(timeout.when() + 1)`
             self.loop.keep_time()
+        if "Task" in isolation.reachable.words:
+            self.loop.watch_other_tasks()
         self.loop.lists_tasks = "all_tasks" in isolation.reachable.words
         # The keys of what is pending, in the order that it has in the state of this run.
         self.keys: list[int] = []

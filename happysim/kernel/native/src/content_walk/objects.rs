@@ -62,7 +62,7 @@ pub fn function(walk: &Walk<'_>, value: &Any<'_>) -> PyResult<()> {
     all_of(value.getattr(intern!(py, "__closure__"))?)?;
     let name = name.to_string_lossy();
     if name.ends_with("<lambda>") {
-        parts(walk, &value.getattr(intern!(py, "__code__"))?, &[intern!(py, "co_linetable")])?;
+        parts(walk, &value.getattr(intern!(py, "__code__"))?, &[intern!(py, "co_linetable"), intern!(py, "co_consts")])?;
     }
     if name.contains('<') {
         parts(walk, &value.getattr(intern!(py, "__code__"))?, &[intern!(py, "co_firstlineno")])?;
