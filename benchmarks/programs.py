@@ -24,7 +24,7 @@ import warnings
 from functools import partial
 from pathlib import Path
 
-from happysim import World, program, run_programs, show
+from happysim import World, bfs, program, run_programs, show
 from happysim.search.until_raised import until_raised
 from happysim.trace.record import trace_of
 from happysim.trace.replay import replay
@@ -146,16 +146,19 @@ def words(text):
     return sum(any(map(str.isalnum, each)) for each in text.split())
 
 
-def searched(main, fixed, options):
+def searched(main, fixed, options, by=None):
     def case():
         return World.of(program("main", main, fixed, overlaps=options.overlaps))
 
-    took, (verdict, report) = timed(until_raised, case, max_worlds=options.max_worlds)
+    gc.collect()
+    took, (verdict, report) = timed(until_raised, case, by=by, max_worlds=options.max_worlds)
     return verdict, f"{str(verdict).partition(':')[0]}, {report.worlds:,} worlds, {took:.2f} s"
 
 
 def find(case, options):
     verdict, said = searched(case.main, False, options)
+    if verdict.broken and not verdict.shortest:
+        said += f" [bfs() alone: {searched(case.main, False, options, bfs())[1]}]"
     cells = []
     gc.freeze()  # Some peers collect after each run: not what the search has left.
     for name, run in runners(case.main).items():

@@ -12,6 +12,8 @@ _PACKAGE = str(Path(__file__).parents[1])
 # Protocols are what others write, too, though they come with the package.
 _PROTOCOLS = str(Path(_PACKAGE, "protocols"))
 _LIBRARY = sysconfig.get_path("stdlib")
+# Below these a program runs, or frames hold its objects to tell its state.
+_OF_PROGRAMS = ("happysim.programs.running", "happysim.programs.states")
 
 
 class Running(NamedTuple):
@@ -29,7 +31,7 @@ def running_in(frame: FrameType | None, home: FrameType | None) -> Running | Non
     # To hold a frame of a program, or its locals, would keep alive what the program lets go.
     stack = [each for each, _ in traceback.walk_stack(frame)] if frame else []
     for at, each in reversed(list(enumerate(stack))):
-        if each.f_globals.get("__name__") == "happysim.programs.running":
+        if each.f_globals.get("__name__") in _OF_PROGRAMS:
             own = [inside for inside in stack[:at] if _is_theirs(inside.f_code.co_filename)]
             return Running(each, f"a program ({_place(own[0])})") if own else None
     inner: FrameType | None = None

@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 import sqlite3
-import time
 from collections.abc import Callable
 from contextlib import closing
-from functools import partial
 from hashlib import blake2b
 from pathlib import Path
 from typing import Any
+from weakref import WeakSet
 
-from happysim.content.outside import surrounded
+from happysim.content.outside import here, surrounded
+from happysim.programs.content import Opaque, digest
+from happysim.programs.sql_functions import lead_functions
 
 # The files that SQLite keeps beside a database.
 BESIDE = ("-journal", "-wal", "-shm")
-_NOW = {"current_timestamp": "%Y-%m-%d %H:%M:%S", "current_date": "%Y-%m-%d", "current_time": "%X"}
 
 
 def committed(path: Path) -> bytes:
@@ -37,16 +37,37 @@ def is_busy(error: BaseException | None) -> bool:
     return getattr(error, "sqlite_errorcode", None) == sqlite3.SQLITE_BUSY
 
 
+def noted(made: Any) -> Any:
+    """A connection or a cursor, of which the program that runs now knows while it is alive."""
+    around: Any = here.surroundings
+    if hasattr(around, "of_sqlite"):
+        around.of_sqlite = around.of_sqlite or WeakSet()
+        around.of_sqlite.add(made)
+    return made
+
+
+def _text_of(parameters: Any) -> str:
+    """Their `repr` may have an address, as that of `sqlite3.Binary` does."""
+    try:
+        return digest(parameters)[0]
+    except Opaque:
+        return repr(parameters)
+
+
 class Cursor(sqlite3.Cursor):
     """The rows that are left follow from its statement, what that found, and how many are read."""
 
     statement: Any = None
     fetched = 0
 
+    @property
+    def may_lock(self) -> bool:
+        return self.description is not None and not vars(self.connection).get("is_closed")
+
     def _run(self, run: Callable[..., Any], sql: str, *parameters: Any) -> Any:
         connection: Any = self.connection
         before = connection.data()
-        self.statement, self.fetched = (before, sql, repr(parameters)), 0
+        self.statement, self.fetched = (before, sql, _text_of(parameters)), 0
         try:
             return run(sql, *parameters)
         finally:
@@ -93,8 +114,7 @@ class Connection(sqlite3.Connection):
         how |= zip(("detect_types", "isolation_level"), args, strict=False)
         super().__init__(path or ":memory:", **how | {"timeout": 0, "check_same_thread": False})
         self.path, self.timeout = path, timeout
-        for name, form in _NOW.items():
-            self.create_function(name, 0, partial(time.strftime, form))
+        lead_functions(self)
 
     @classmethod
     def copy_of(cls, other: sqlite3.Connection) -> Connection:
@@ -108,7 +128,8 @@ class Connection(sqlite3.Connection):
         return made
 
     def cursor(self, factory: Any = Cursor) -> Any:
-        return super().cursor(factory)
+        made = super().cursor(factory)
+        return noted(made) if factory is Cursor else made
 
     def execute(self, *args: Any) -> Any:
         return self.cursor().execute(*args)
@@ -125,6 +146,10 @@ class Connection(sqlite3.Connection):
 
     def __del__(self) -> None:
         """A run that is left in the middle is no reason to warn."""
+
+    @property
+    def may_lock(self) -> bool:
+        return not self.is_closed and self.in_transaction
 
     def data(self) -> str:
         """Stands for all that a statement would find now."""

@@ -15,7 +15,7 @@ from typing import Any
 
 from happysim.content.outside import surrounded
 from happysim.programs import tls
-from happysim.programs.databases import Connection, is_busy
+from happysim.programs.databases import Connection, is_busy, noted
 from happysim.programs.frames import own_caller
 from happysim.programs.loop import OWN_LOOP, Loop, settle
 from happysim.programs.sockets import Network, Socket
@@ -103,7 +103,7 @@ def _database(around: Around, real: Any, database: Any, *args: Any, **how: Any) 
         around.loop.refuse("gives sqlite3.connect() a factory", "let it use a plain connection")
     if folder is not None and path is not None:
         folder.databases.add(path)
-    return surrounded(None, partial(Connection, path, *args, **how))
+    return noted(surrounded(None, partial(Connection, path, *args, **how)))
 
 
 def _name_of(function: Any) -> str:

@@ -6,9 +6,10 @@ import asyncio
 from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Any, NamedTuple
+from weakref import ref
 
 from happysim.programs.connections import Numbering
-from happysim.programs.content import Walk, with_walk
+from happysim.programs.content import Walk, digest, with_walk
 from happysim.programs.errors import Stuck
 from happysim.programs.files import Disk
 from happysim.programs.frames import own_frame, place
@@ -28,6 +29,8 @@ _IDLE = (
     "ProgramLoop.sock_accept()",
     "receive()",
 )
+# These outlive a step; and a reader that only its stream holds is read by nobody.
+_NOT_MISSED = (type(None), type, asyncio.AbstractEventLoop, asyncio.StreamReader)
 
 
 class Move(NamedTuple):
@@ -97,6 +100,7 @@ class Content:
         self.held: list[Any] = loop.tasks
         self.numbering: Numbering = {}
         self.accidents: Any = None
+        self._has_lost_lock = False
 
     def _pending(self, key: int) -> Pending:
         return self.running.loop.pending[key][0]
@@ -122,6 +126,12 @@ class Content:
             walk.tell(walk.in_order(running.failed))
             # Those that only a weak reference leads to.
             walk.all(walk.in_order([each for each in loop.tasks if not walk.has_met(each)]))
+            if around.of_sqlite:  # Garbage, too, may hold a lock.
+                lost = [
+                    each for each in around.of_sqlite if each.may_lock and not walk.has_met(each)
+                ]
+                walk.all(walk.in_order(lost))
+                self._has_lost_lock = bool(lost)
             if "get_name" in running.isolation.reachable.words:
                 walk.all([each.given_name for each in walk.kept if type(each) is Task])
             self.keys, self.numbering = keys, numbering
@@ -163,9 +173,26 @@ class Content:
             found += keys
         return found
 
+    def _holds_only_weakly(self) -> bool:
+        weak = [each for each in self.held if issubclass(type(each), ref)]
+        doubtful = [each for each in map(ref.__call__, weak) if not isinstance(each, _NOT_MISSED)]
+        if not doubtful:
+            return False
+        loop = self.running.loop
+        known = self.running.isolation.reachable.names | dict.fromkeys(map(id, weak), "weak")
+        roots = loop.tasks, loop._ready, loop.pending, loop.network.bound, loop.network.ends
+        _, held = digest(*roots, self.changes, known=known)
+        return bool({*map(id, doubtful)}.difference(map(id, held), known))
+
     @property
     def may_pause(self) -> bool:
-        """False in a loop over what may be a global: to put that back would disturb the loop."""
+        """False where a run that waits would not go on as one that is made again.
+
+        It may have garbage that it can notice, and the collector runs only between steps. Or it is
+        in a loop over what may be a global: to put that back would disturb the loop.
+        """
+        if self._has_lost_lock or self._holds_only_weakly():
+            return False
         kinds = {kind.__name__ for kind in set(map(type, self.held))} if self.changes else ()
         return not any(
             "iter" in name and name.startswith(("dict", "odict", "set", "_deque")) for name in kinds

@@ -271,7 +271,7 @@ class Socket:
             return
         network.bound.pop((self.type == socket.SOCK_DGRAM, self.port), None)
         if self.end is not None:
-            del network.ends[self.end]
+            network.ends.pop(self.end, None)  # In a run that is being left, two may have one end.
             if not self.error and not self.is_peer_gone:
                 network.send(Packet(packets.CLOSE, self.far))
         for each in self.queue if self.is_listening else ():

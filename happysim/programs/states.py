@@ -201,7 +201,7 @@ class States:
         where = f" ({'; '.join(tasks)})" if tasks else ""
         running.loop.refused = DeterminismError(
             f"program {self.start.name} is not deterministic: two equal runs of it differ{where}. "
-            "It may loop over a set of objects, keep the repr() of one, or "
+            "It may loop over a set of objects, keep the repr() of one, wait for a __del__, or "
             "change the globals of a framework"
         )
         raise running.loop.refused

@@ -12,6 +12,7 @@ from functools import cached_property
 from hashlib import shake_128
 from types import FrameType
 from typing import Any
+from weakref import WeakSet
 
 from happysim.content.errors import DeterminismError
 from happysim.content.outside import Reach, Surroundings, here
@@ -62,6 +63,8 @@ class ProgramSurroundings(Surroundings):
         # Of libraries: who waits for a database, and what is to be done when the run is left.
         self.locked_out: list[Any] = []
         self.at_end: list[Callable[[], None]] = []
+        # Its connections and cursors that are alive, once it has one.
+        self.of_sqlite: WeakSet[Any] | None = None
 
     def permit(self, reach: Reach) -> None:
         loop = self.loop

@@ -374,7 +374,9 @@ def _prove(best: Broken, search: _Shrinker, worlds: int, by: Policy | None) -> B
         exhausted = found.holds
     if isinstance(found, Broken) and found.schedule is not None:
         if measure(found.schedule) >= measure(schedule):
-            return best
+            # A step that raises leads to no world, so the search meets it one choice farther.
+            is_nearest = report[best.of].broken and len(found.schedule) == len(schedule)
+            return replace(best, shortest=best.shortest or is_nearest)
         if search.progress is not None:
             search.progress(found.schedule)
         # A breadth-first search finds a shortest one; another way says whether it did.

@@ -1,0 +1,45 @@
+"""The functions of SQLite that read a clock or draw: in a program they ask the program's own."""
+
+# ruff: noqa: TID251 - the surroundings of a program answer these calls
+
+from __future__ import annotations
+
+import datetime
+import os
+import random
+import sqlite3
+import time
+from contextlib import closing
+from functools import lru_cache, partial
+from typing import Any
+
+_NOW = {"current_timestamp": "%Y-%m-%d %H:%M:%S", "current_date": "%Y-%m-%d", "current_time": "%X"}
+# Which of its arguments is the time. Where that is left out, it is now.
+_OF_TIMES = {"date": 0, "time": 0, "datetime": 0, "julianday": 0, "unixepoch": 0, "strftime": 1}
+
+
+def lead_functions(connection: sqlite3.Connection) -> None:
+    """Put them in the place of SQLite's."""
+    for name, form in _NOW.items():
+        connection.create_function(name, 0, partial(time.strftime, form))
+    for name in _OF_TIMES:
+        # As SQLite's own are, so that they may stand in an index.
+        connection.create_function(name, -1, partial(_of_time, name), deterministic=True)
+    connection.create_function("random", 0, lambda: random.getrandbits(64) - (1 << 63))
+    connection.create_function("randomblob", 1, lambda size: os.urandom(max(1, int(size or 0))))
+
+
+def _of_time(name: str, *given: Any) -> Any:
+    at, arguments = _OF_TIMES[name], list(given)
+    if len(given) == at or (len(given) > at and str(given[at]).lower() == "now"):
+        arguments[at : at + 1] = [
+            datetime.datetime.now(datetime.UTC).isoformat(" ", "milliseconds")
+        ]
+    return _by_sqlite(name, *arguments)
+
+
+@lru_cache(maxsize=1024, typed=True)
+def _by_sqlite(name: str, *arguments: Any) -> Any:
+    asked = f"select {name}({', '.join('?' * len(arguments))})"
+    with closing(sqlite3.Connection(":memory:")) as plain:
+        return plain.execute(asked, arguments).fetchone()[0]
