@@ -369,14 +369,21 @@ def _prove(best: Broken, search: _Shrinker, worlds: int, by: Policy | None) -> B
         # A handler reads its clock: only a run in time says what it finds there.
         return best
     found, exhausted = report[best.of], report.stopped is None
+    raised = [each for each in report.verdicts.values() if isinstance(each, Broken)]
+    if best.of.sort is Sort.NO_RAISE and raised and (nearest := raised[0].schedule):
+        # A step that raises leads to no world, so the search also meets those of as many choices.
+        if measure(nearest)[:2] < measure(schedule)[:2] and raised[0].reason.startswith(
+            f"{search.handler} raised "
+        ):
+            shorter = replace(best, schedule=nearest, reason=raised[0].reason, shortest=True)
+            return shrink(shorter, progress=search.progress, prove_worlds=0)
+        return replace(best, shortest=len(nearest) == len(schedule))
     if by is not None and not exhausted and not found.broken:
         found = explore(scenario, best.of, by=by, max_depth=depth, within=search.within)[best.of]
         exhausted = found.holds
     if isinstance(found, Broken) and found.schedule is not None:
         if measure(found.schedule) >= measure(schedule):
-            # A step that raises leads to no world, so the search meets it one choice farther.
-            is_nearest = report[best.of].broken and len(found.schedule) == len(schedule)
-            return replace(best, shortest=best.shortest or is_nearest)
+            return best
         if search.progress is not None:
             search.progress(found.schedule)
         # A breadth-first search finds a shortest one; another way says whether it did.

@@ -219,6 +219,7 @@ def test_a_random_run_finds_what_lies_too_far_for_a_round(small_rounds):
     found, report = until_raised(lambda: working(8))
     assert (found.broken, found.shortest, report.stopped) == (True, False, "done")
     assert report.runs
+    assert len(found.schedule) > len(shrink(found).schedule) == 1 + 2 * 8
 
 
 def test_what_holds_does_so_in_all_worlds(small_rounds):
