@@ -13,6 +13,7 @@ from happysim.front.errors_as_text import short_path
 from happysim.front.short_run import shortened
 from happysim.model.choice import Choice
 from happysim.search.liveness.lassos import run_of
+from happysim.search.schedule import first_world
 from happysim.search.shrink import shrink
 from happysim.smt.prove import smt
 from happysim.spec.verdict import Broken, Holds, Verdict
@@ -24,6 +25,8 @@ from happysim.trace.shrink_in_time import shrink_in_time
 
 # Decides whether a run is as short as any, where a search takes too long.
 _SHORTEST_BY = smt(seconds=5.0)
+# So many take about as long, and the solver would need all of them.
+_WORLDS_OF_PROGRAMS = 4096
 
 
 # A diagram shows no more choices than that.
@@ -39,6 +42,8 @@ def shrink_and_prove(
         return verdict
     if is_timed(verdict):
         return shortened(shrink_in_time(verdict, progress=progress))
+    if first_world(verdict.of.scenario, verdict.start).tables.has_programs:
+        return shrink(verdict, progress=progress, prove_worlds=_WORLDS_OF_PROGRAMS)
     return shrink(verdict, progress=progress, prove_by=_SHORTEST_BY)
 
 

@@ -24,13 +24,13 @@ from happysim.step.process import NodeProcess
 from happysim.worlds.world import World
 
 # Worlds of the search of all, worlds of that without overlaps, and the work of all runs so far.
-_ROUNDS = ((128, 512, 1024), (1024, 2048, 4096), (8192, 8192, 16_384))
+_ROUNDS = ((128, 512, 1024), (1024, 2048, 4096), (4096, 8192, 16_384))
 # To one world without overlaps there are about so many in all. Where that makes few, all are
 # searched up to what was found, so that it is known to be shortest.
 _ALL_TO_ONE, _PROOF_WORLDS = 7, 1024
 _NO_TIME = 1e-9
 _DECIDED = "the search ended when every other property was decided"
-_NO_SHORTER = "no run is shorter in which nothing overlaps; `shrink` and bfs() look at all runs"
+_NO_SHORTER = "found by the portfolio, as a shortest of the runs in which nothing overlaps"
 
 
 class ProgramRounds:
@@ -66,6 +66,8 @@ class ProgramRounds:
                 return report
             if is_exhausted:
                 continue
+            if self.found and worlds > _PROOF_WORLDS:
+                break
             calm = self._search(calm_worlds, is_calm=True)
             is_exhausted = calm.stopped is None
             if calm.stopped == "interrupt":
@@ -78,6 +80,7 @@ class ProgramRounds:
             if self._is_decided:
                 is_proof_cheap = calm.worlds * _ALL_TO_ONE <= _PROOF_WORLDS
                 return self._search(_PROOF_WORLDS, is_calm=False) if is_proof_cheap else report
+        self._tell()
         return None
 
     def joined(self, report: Report) -> Report:
@@ -128,7 +131,7 @@ class ProgramRounds:
                     own = replace(own, shortest=False, notes=(_NO_SHORTER,))
                 known = self.found.get(prop, own)
                 verdicts[prop] = known if getattr(known, "shortest", False) else own
-            self._note(prop, verdicts[prop])
+            self.found[prop] = verdicts[prop]
         return replace(report, verdicts=verdicts)
 
     @cached_property
@@ -143,10 +146,10 @@ class ProgramRounds:
             mixed.run()
             self.runs = mixed.runs
             for prop, verdict in mixed.found.items():
-                if prop not in self.found:
-                    self._note(prop, verdict)
+                self.found.setdefault(prop, verdict)
 
-    def _note(self, prop: Property, verdict: Verdict) -> None:
-        is_new, self.found[prop] = prop not in self.found, verdict
-        if is_new and self.tell is not None and not self._is_decided:
-            self.tell(prop, lambda: verdict)
+    def _tell(self) -> None:
+        """What is found already, before a long search for the rest."""
+        if self.tell is not None:
+            for prop in self.found:
+                self.tell(prop, partial(self.found.__getitem__, prop))

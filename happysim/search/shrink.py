@@ -333,9 +333,11 @@ class _Shrinker:
         return True
 
 
-def _is_of_one_run(prop: Property) -> bool:
+def _is_of_one_run(prop: Property, world: World) -> bool:
     """True where an exhaustive search could not tell."""
-    return prop.sort in (Sort.NO_RAISE, Sort.MONITOR)
+    # The assertions of a program are its properties.
+    is_asserted = world.tables.has_programs and not prop.scenario.loose
+    return prop.sort is Sort.MONITOR or (prop.sort is Sort.NO_RAISE and not is_asserted)
 
 
 def _within_its_faults(scenario: Scenario, schedule: tuple[Choice, ...]) -> Scenario:
@@ -357,7 +359,7 @@ def _within_its_faults(scenario: Scenario, schedule: tuple[Choice, ...]) -> Scen
 def _prove(best: Broken, search: _Shrinker, worlds: int, by: Policy | None) -> Broken:
     """Look for a shorter schedule exhaustively; say so where there is none."""
     schedule = search.best.schedule
-    if len(schedule) <= 1 or worlds <= 0 or _is_of_one_run(best.of):
+    if len(schedule) <= 1 or worlds <= 0 or _is_of_one_run(best.of, search.world):
         return replace(best, shortest=len(schedule) <= 1)
     # A schedule of n choices ends at depth n + 1; look for one of n - 1 at the most.
     scenario, depth = _within_its_faults(best.of.scenario, schedule), len(schedule)
