@@ -60,7 +60,7 @@ def a_log_is_overwritten(kind: type[RaftNode] = GoesFarBack, snapshots: int | No
         fire n1 election; n1 n2 n3; ask a; n1 n2 n3
         ask b; n1 > n2; n1 > n3; ask m; ask c; ask d; n3 > n1; lose
         fire n2 election; n2 n3; deliver n2 -> n1 RequestVote; fire n1 election; n1 n3
-        lose; fire n3 election; n2 n3; n3 > n1; lose; deliver n1 -> n3 AppendEntriesRefusal; n1 n3
+        lose; fire n3 election; n2 n3; n1 n3
     """
     return tell(cast(*servers, m=change, **writers(a="n1", b="n1", c="n1", d="n1")), plot)
 

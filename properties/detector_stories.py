@@ -40,6 +40,14 @@ def a_watched_node_falls_silent(kind: type[MembershipProtocol] = MembershipProto
     return tell(cast(kind("m1", nodes=[node]), node), plot)
 
 
+@story
+def members_join_and_restart(kind: type[MembershipProtocol] = MembershipProtocol) -> Story:
+    """m2 and m3 join through m1, which has no seeds, restarts, and finds them again."""
+    members = kind("m1", ()), kind("m2", ("m1", "m2")), kind("m3", ("m1",))
+    plot = "m1 m2; m1 m3; lose; crash m1; restart m1; m1 m2 m3"
+    return tell(cast(*members), plot)
+
+
 def goes_by_what_is_new(choice: Choice, before: World, after: World) -> Iterator[str]:
     old, new = before[choice.node], after[choice.node]
     if not hasattr(new, "claims") or not (old.is_up and new.is_up):
@@ -51,7 +59,11 @@ def goes_by_what_is_new(choice: Choice, before: World, after: World) -> Iterator
     if set(new.suspicions) != set(new.suspected_members):
         yield f"time runs for {list(new.suspicions)}, and suspected are {new.suspected_members}"
     for name, claim in new.claims.items():
-        if claim != old.claims[name] and name not in new.watched and new.gossip.get(name, 2) > 1:
+        if (
+            claim != old.claims.get(name)
+            and name not in new.watched
+            and new.gossip.get(name, 2) > 1
+        ):
             yield f"news of {name} does not go round as often as it should"
     if choice.kind is Kind.DELIVER:
         age = old.sequence - getattr(arriving(choice, before), "sequence", old.sequence)
@@ -63,15 +75,26 @@ def goes_by_what_is_new(choice: Choice, before: World, after: World) -> Iterator
 
 @always(a_member_is_suspected_twice)
 def no_step_misleads_a_member(world: World) -> bool | str:
-    return every_step(world, has_synced("incarnation served"), goes_by_what_is_new)
+    return every_step(world, has_synced("incarnation served met"), goes_by_what_is_new)
 
 
+nor_one_that_joins = no_step_misleads_a_member.over(members_join_and_restart)
 nor_a_watcher = no_step_misleads_a_member.over(a_watched_node_falls_silent)
 
 
 @reachable(a_member_is_suspected_twice)
 def it_is_alive_in_its_fourth_incarnation(world: World) -> bool:
     return world["m1"].claims["m2"].incarnation == 3 and "m2" in world["m1"].alive_members
+
+
+@reachable(members_join_and_restart)
+def the_first_knows_all_again(world: World) -> bool:
+    return world["m1"].incarnation == 1 and len(world["m1"].alive_members) == 3
+
+
+@reachable(a_watched_node_falls_silent)
+def an_answer_clears_the_watched_node(world: World) -> bool:
+    return world["m1"].claims["m2"].incarnation == 1 and "m2" in world["m1"].alive_members
 
 
 @story

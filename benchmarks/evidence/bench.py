@@ -16,7 +16,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from benchmarks.evidence.checks import Checks, Outcome, with_checks
+from benchmarks.evidence.checks import Checks, Outcome, path_of, with_checks
 from benchmarks.evidence.state import Measure, State, Trial, digest, marks_of
 from benchmarks.evidence.trial import codes_of, functions_of, load, swap
 from happysim.content.branches import tracing
@@ -132,8 +132,9 @@ class Bench:
         marks = {marks_of(self.root / file)[line] for line in mutant.lines}
         folder = file.rpartition("/")[0]
         merit: Counter[str] = Counter()
-        for trial in self.state.trials.get(file, {}).values():
-            merit[trial.by] += 20 / (1 + abs(trial.line - mutant.line))
+        for other, trials in self.state.trials.items():
+            for trial in trials.values() if other.startswith(folder) else ():
+                merit[trial.by] += 0.1 + (other == file) * 20 / (1 + abs(trial.line - mutant.line))
         ranks: dict[str, tuple[int, float]] = {}
         for name in self.names:
             measure = self.state.measures[name]
@@ -147,6 +148,11 @@ class Bench:
                 ranks[name] = 1 if mutant.on_import else 2 if measure.is_cut else 3, cost
             elif mutant.on_import and any(each.startswith(folder) for each in measure.marks):
                 ranks[name] = 1, 3 * cost
+        # The checks of one file tend to miss the same: each makes the next less promising.
+        seen: Counter[str] = Counter()
+        for name in sorted(ranks, key=ranks.__getitem__):
+            seen[path_of(name)] += 1
+            ranks[name] = ranks[name][0], ranks[name][1] * seen[path_of(name)]
         return [self.state.measures[name] for name in sorted(ranks, key=ranks.__getitem__)]
 
     def _attempt(

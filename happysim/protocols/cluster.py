@@ -46,7 +46,7 @@ def warn_of_two_clusters(node: Any, peers: Iterable[Node]) -> None:
     Nothing tells them from one cluster in two regions, so they cannot be refused.
     """
     names = sorted(each.name for each in (node, *peers))
-    if node.peers is None and node.name == names[0] and (who := _like_several_clusters(names)):
+    if node.peers is None and node.name == min(names) and (who := _like_several_clusters(names)):
         warnings.warn(
             f"{who} name no peers, and so are one cluster. Write cluster_of({type(node).__name__}, "
             "names) for each cluster, or for all of them if one is meant",

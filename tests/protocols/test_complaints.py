@@ -1,0 +1,113 @@
+"""When a server complains of a link, who has to go for it, and how leases keep coming."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from happysim import ChainMaster, ChainServer, PrimaryBackupServer, Simulation, ViewService, World
+from happysim.model.script import Operation
+from happysim.protocols.chain.messages import Alive, Hello, Lease, Ping, first_chain
+from happysim.protocols.links import Reached, Unreachable, to_blame
+from happysim.protocols.primary_backup import Confirm, Mode, NotPrimary, Sealed, View, first_view
+from tests.support.handlers import NAMES, SECOND, host_of, sent
+
+
+@pytest.mark.parametrize(
+    ("before", "blamed"), [([], "b"), (["ab"], "b"), (["cd"], "b"), (["ac"], "a")]
+)
+def test_who_complains_of_a_second_server_is_to_blame(before: list[Any], blamed: str) -> None:
+    assert to_blame(before, "a", "b") == blamed
+
+
+@pytest.mark.parametrize("is_pinged", [True, False])
+def test_a_server_of_a_chain_complains_after_four_resends(is_pinged: bool) -> None:
+    head, host = ChainServer("n1", first_chain(*NAMES), has_leases=is_pinged), host_of()
+    for resend in range(5):
+        assert not sent(host)
+        host.now = 7 * SECOND + resend * SECOND // 2
+        head.lose_patience(host)
+    assert sent(host) == [("master", Unreachable("n2"))] * is_pinged
+
+
+@pytest.mark.parametrize(("server", "seconds"), [("n3", 1.0), ("n2", None)])
+def test_a_master_hears_complaints_of_successors_if_it_pings(server: str, seconds: Any) -> None:
+    master = ChainMaster("master", NAMES, check_seconds=seconds)
+    master.hear_complaint(host_of(), "n1", Unreachable(server))
+    assert not master.refused
+
+
+def test_a_link_that_works_again_says_nothing_of_another() -> None:
+    master = ChainMaster("master", NAMES, apart=[("n1", "n2"), ("n1", "n3")])
+    master.hear_of_link(host_of(), "n1", Reached("n2"))
+    assert master.apart == [("n1", "n3")]
+
+
+def test_a_lease_lasts_four_fifths_of_a_round() -> None:
+    host = host_of()
+    ChainMaster("master", NAMES, check_seconds=5.0).grant(host, "n1", Alive(SECOND))
+    assert sent(host) == [("", Lease(1, 5 * SECOND))]
+
+
+def test_a_lease_is_renewed_four_times_a_round() -> None:
+    master = ChainMaster("master", ("n1",), check_seconds=1.0)
+    run = Simulation(World.of(master, ChainServer("n1", first_chain("n1"))))
+    assert run.run(0.9).world["n1"].lease_until / SECOND == pytest.approx(0.75 + 0.8, abs=0.02)
+
+
+@pytest.mark.parametrize(("seconds", "pings"), [(1.0, 1), (None, 0)])
+def test_who_restarts_need_not_wait_for_the_next_ping(seconds: Any, pings: int) -> None:
+    host = host_of()
+    ChainMaster("master", NAMES, check_seconds=seconds).greet(host, "n1", Hello(2))
+    assert len(sent(host, Ping)) == pings
+
+
+def test_a_backup_that_answers_has_all_of_its_time_again() -> None:
+    primary = PrimaryBackupServer("n1", first_view(*NAMES), is_watched=True)
+    primary.lose_patience(host_of(), "n2")
+    primary.take_confirm(host_of(), "n2", Confirm(1, (0, 0), True))
+    primary.lose_patience(host := host_of(now=9 * SECOND), "n2")
+    assert not sent(host)
+
+
+def test_a_primary_complains_to_no_service_that_it_has_not_heard_from() -> None:
+    primary, host = PrimaryBackupServer("n1", first_view(*NAMES)), host_of(now=9 * SECOND)
+    primary.lose_patience(host_of(), "n2")
+    primary.lose_patience(host, "n2")
+    primary.give_up(host, "n2")
+    assert not sent(host)
+
+
+@pytest.mark.parametrize(
+    ("complaints", "sealing", "members"),
+    [
+        (["n1 n2"], NAMES, ("n1", "n3")),
+        (["n1 n2", "n1 n3"], NAMES, ("n2", "n3")),
+        (["n1 n2", "n1 n3"], ["n1"], ("n1",)),
+        (["n2 n1"], NAMES, NAMES),
+        (["n1 gone", "n1 n2"], NAMES, ("n1", "n3")),
+    ],
+)
+def test_a_primary_goes_if_it_reaches_no_backup_and_they_will_do(
+    complaints: list[str], sealing: Any, members: tuple[str, ...]
+) -> None:
+    service, host = ViewService("views", NAMES, epoch=2), host_of()
+    for sender, server in map(str.split, complaints):
+        service.hear_complaint(host, sender, Unreachable(server))
+    service.sealed = dict.fromkeys(sealing, Sealed(2, 1, (0, 0), Mode.SYNC))
+    service.check(host)
+    assert (service.view.epoch, service.view.members) == (2, members)
+
+
+@pytest.mark.parametrize(("sealing", "is_enough"), [("n1", True), ("n2", False)])
+def test_also_in_async_a_view_comes_from_the_last(sealing: str, is_enough: bool) -> None:
+    sealed = {sealing: Sealed(3, 1, (0, 0), Mode.ASYNC)}
+    assert ViewService("v", NAMES, settled=View(2, "n1"), sealed=sealed).is_enough() is is_enough
+
+
+@pytest.mark.parametrize(("name", "named"), [("n1", None), ("n2", "n1")])
+def test_a_deposed_primary_sends_nobody_to_itself(name: str, named: str | None) -> None:
+    server, host = PrimaryBackupServer(name, first_view(*NAMES), epoch=2), host_of(name)
+    server.take(host, Operation("c", 1), "x")
+    assert host.respond.call_args.args == (NotPrimary(named),)

@@ -1,0 +1,32 @@
+"""To call a node's handlers one at a time, without a world."""
+
+from __future__ import annotations
+
+from typing import Any
+from unittest.mock import Mock
+
+from happysim import Host
+from happysim.content.prng import Random
+
+NAMES = ("n1", "n2", "n3")
+SECOND = 10**9
+
+
+def host_of(name: str = "n1", **settings: Any) -> Any:
+    """A host that only notes what it is told. Its peers are the others of `NAMES`."""
+    peers = tuple(each for each in NAMES if each != name)
+    usual = {"now": 0, "peers": peers, "operation": None, "is_posted": False, "random": Random(1)}
+    made = Mock(spec=Host, **(usual | settings))
+    made.name = name
+    return made
+
+
+def sent(host: Any, kind: Any = object) -> list[tuple[str, Any]]:
+    """The messages of a kind that were sent, each with its receiver, which is "" for a reply."""
+    found = []
+    for method, arguments, keywords in host.mock_calls:
+        if method == "send":
+            found.append(arguments)
+        elif method in ("reply", "broadcast"):
+            found += [(to, arguments[0]) for to in keywords.get("to", [""])]
+    return [each for each in found if isinstance(each[1], kind)]
