@@ -86,7 +86,11 @@ class clients_see_one_text(turmoil.ClientsSeeOneText):
 
 @eventually(many_chains)
 def all_is_written_everywhere(world: World) -> bool | str:
-    """So every server is in the chain again."""
+    """So every server is in the chain again, and all know it."""
+    if world["master"].chain.joining or not all(
+        each.may_answer for each in world.nodes(ChainServer)
+    ):
+        return f"a server of {world['master'].chain} is not sure of its place"
     return turmoil.all_is_written(world, ChainServer)
 
 

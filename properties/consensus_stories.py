@@ -23,6 +23,7 @@ from happysim.model.choice import Choice
 from happysim.protocols.paxos import Accepted, Promise, Propose
 from happysim.protocols.raft import (
     AppendEntriesRefusal,
+    AppendEntriesReply,
     ChangeMembership,
     Configuration,
     PreVoteGranted,
@@ -111,6 +112,8 @@ def keeps_its_books(choice: Choice, before: World, after: World) -> Iterator[str
         yield "what was applied is undone"
     if any(each.round <= old.round for each in new.reads if each not in old.reads):
         yield "a read is to be confirmed by a question from before it"
+    if max(new.rounds.values(), default=0) > new.round:
+        yield "a question counts as answered before it is asked"
     for peer, index in new.match_index.items():
         other = after[peer]
         if other.current_term <= new.current_term and raft.differ(new.log, other.log, index):
@@ -123,6 +126,18 @@ def keeps_its_books(choice: Choice, before: World, after: World) -> Iterator[str
         first,
     ):
         yield f"the members are {new.configuration}, and {new.snapshot.configuration} in a snapshot"
+
+
+@always(a_log_is_overwritten, snapshots=3)
+def replies_are_true(world: World) -> bool | str:
+    for each in world.in_flight:
+        reply = each.message
+        if isinstance(reply, AppendEntriesReply):
+            follower, leader = world[each.source], world[each.target]
+            is_current = follower.current_term == leader.current_term == reply.term
+            if is_current and raft.differ(follower.log, leader.log, reply.index):
+                return f"{each} is not true"
+    return True
 
 
 @always(a_log_is_overwritten)
@@ -155,6 +170,33 @@ def both_reads_are_confirmed(world: World) -> bool:
 @reachable(a_snapshot_is_late)
 def the_second_snapshot_is_installed(world: World) -> bool:
     return bool(world["n3"].snapshot.index == 4)
+
+
+@story
+def two_voters_leave(kind: type[RaftNode] = RaftNode) -> Story:
+    """The change stands between two commands, which are committed one by one. n2 restarts."""
+    plot = """
+        fire n1 election; n1 n2; ask a; ask m; ask b; n1 > n2; crash n2; restart n2; n1 n2
+    """
+    servers = [kind(name, **RAFT) for name in names_of(3)]
+    change = "n1", ChangeMembership(("n2",))
+    return tell(cast(*servers, m=change, **writers(a="n1", b="n1")), plot)
+
+
+@always(two_voters_leave)
+def the_newest_configuration_is_used_and_follows_a_committed_one(world: World) -> bool | str:
+    committed = max(each.commit_index for each in raft.servers_of(world))
+    for server in raft.servers_of(world):
+        entries = raft.entries_of(server.log).items()
+        changes = [0, 0, *(at for at, each in entries if isinstance(each.command, Configuration))]
+        if server.is_up and (server.configuration_index != changes[-1] or changes[-2] > committed):
+            return f"{server.name} uses entry {server.configuration_index} of {changes[2:]}"
+    return True
+
+
+@reachable(two_voters_leave)
+def the_leader_leaves_too(world: World) -> bool:
+    return world["n1"].commit_index == 5 and not world["n1"].is_leader
 
 
 # -- Paxos ----------------------------------------------------------------------------------------
@@ -200,6 +242,7 @@ def two_propose_twice(kind: type[PaxosNode] = PaxosNode) -> Story:
     """In round 1 n1 alone accepts its value, and that of n2 is chosen, which nobody learns."""
     plot = """
         ask a; n1 > n3; n3 > n1; lose; ask b; n2 > n3; n3 > n2; n2 > n3; lose
+        fire n2 retry; n2 > n1; lose
         fire n1 retry; n1 > n3; n3 > n1; lose; fire n2 retry; n2 n3
     """
     return tell(cast(*map(kind, names_of(3)), a=("n1", Propose(1)), b=("n2", Propose(2))), plot)

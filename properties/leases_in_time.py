@@ -35,6 +35,7 @@ from happysim.protocols.chain import Query, Reads, Update, first_chain
 from happysim.protocols.lock import (
     Acquire,
     AcquireLock,
+    LockGrant,
     LockLost,
     LockTable,
     Release,
@@ -107,6 +108,38 @@ def the_last_renewal_is_answered(world: World) -> bool:
 
 so_does_a_replicated_hold = a_hold_lasts_just_while_it_is_renewed.over(a_replicated_lock_is_kept)
 also_by_a_cluster = the_last_renewal_is_answered.over(a_replicated_lock_is_kept)
+
+
+@lasting(3.0)
+def two_locks_have_queues(is_replicated: bool = False) -> World:
+    """a has L, and e has M. b waits for M, then c and d for L, and c asks again."""
+
+    def asks(pause: float, lock: str, attempts: int = 1) -> Iterator[Any]:
+        yield sleep(pause)
+        for again in range(attempts):
+            request = ClientRequest(AcquireLock(lock, again)) if is_replicated else Acquire(lock, 1)
+            grant = yield call("n1", request, timeout=0.25 if again + 1 < attempts else None)
+        yield sleep(0.7)
+        ends = lock, grant.token, grant.hold
+        yield call("n1", ClientRequest(ReleaseLock(*ends)) if is_replicated else Release(*ends))
+
+    plans = {"a": (0.5, "L"), "e": (0.6, "M"), "b": (0.7, "M"), "c": (0.8, "L", 2), "d": (0.9, "L")}
+    server = (
+        RaftNode("n1", LockTable(("n1",)), heartbeat_seconds=None)
+        if is_replicated
+        else LockServer("n1")
+    )
+    return World.of(server, *(Script(name, asks, *plan) for name, plan in plans.items()))
+
+
+@reachable(two_locks_have_queues)
+def each_gets_its_own_lock_in_turn(world: World) -> bool:
+    grants = [each for each in world.history.completed if isinstance(each.result, LockGrant)]
+    granted = {each.result.token: each.client + each.result.lock for each in grants}
+    return granted == dict(enumerate(("aL", "eM", "cL", "bM", "dL"), 1))
+
+
+also_from_a_cluster = each_gets_its_own_lock_in_turn.over(two_locks_have_queues, is_replicated=True)
 
 # -- leaders --------------------------------------------------------------------------------------
 
@@ -185,6 +218,11 @@ no_version_is_old = no_read_is_old.over(an_old_tail_is_asked_for_a_version)
 @lasting(0.6, at(0.0, LoseUnsynced("n3")), at(0.3, Crash("n3"), lasting=0.1), runs=8)
 def a_tail_restarts_after_a_ping(kind: type[ChainServer] = ChainServer) -> World:
     return pinged(kind)
+
+
+@reachable(a_tail_restarts_after_a_ping)
+def it_may_answer_again(world: World) -> bool:
+    return bool(world["n3"].life == 2 and world["n3"].may_answer and world["n3"].lease_until)
 
 
 @always(a_tail_restarts_after_a_ping)

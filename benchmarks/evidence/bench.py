@@ -135,25 +135,25 @@ class Bench:
         for other, trials in self.state.trials.items():
             for trial in trials.values() if other.startswith(folder) else ():
                 merit[trial.by] += 0.1 + (other == file) * 20 / (1 + abs(trial.line - mutant.line))
-        ranks: dict[str, tuple[int, float]] = {}
+        costs: dict[str, float] = {}
         for name in self.names:
             measure = self.state.measures[name]
             cost = measure.seconds / (1 + merit[name])
             if last is not None and last.by == name:
-                ranks[name] = 0, cost
+                costs[name] = 0
             elif not marks.isdisjoint(measure.marks.get(file, ())):
-                ranks[name] = 1, cost
+                costs[name] = cost
             elif file in measure.marks:
                 # It may get there all the same: after its cut, or since it was measured.
-                ranks[name] = 1 if mutant.on_import else 2 if measure.is_cut else 3, cost
+                costs[name] = cost * (1 if mutant.on_import else 3 if measure.is_cut else 1000)
             elif mutant.on_import and any(each.startswith(folder) for each in measure.marks):
-                ranks[name] = 1, 3 * cost
+                costs[name] = 3 * cost
         # The checks of one file tend to miss the same: each makes the next less promising.
         seen: Counter[str] = Counter()
-        for name in sorted(ranks, key=ranks.__getitem__):
+        for name in sorted(costs, key=costs.__getitem__):
             seen[path_of(name)] += 1
-            ranks[name] = ranks[name][0], ranks[name][1] * seen[path_of(name)]
-        return [self.state.measures[name] for name in sorted(ranks, key=ranks.__getitem__)]
+            costs[name] *= seen[path_of(name)]
+        return [self.state.measures[name] for name in sorted(costs, key=costs.__getitem__)]
 
     def _attempt(
         self, candidate: Candidate, change: Callable[[Path, str], bool]

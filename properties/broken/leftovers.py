@@ -24,6 +24,7 @@ from happysim import (
     must_break,
 )
 from happysim.protocols.lock import Renewed
+from happysim.protocols.raft import membership
 from properties import (
     chain_in_turmoil,
     consensus_stories,
@@ -71,6 +72,20 @@ class HearsForEver(RaftNode):
         self.heard = heard
 
 
+class ConfirmsOneTooMany(consensus_stories.GoesFarBack):
+    """Also the entry behind those that it was sent."""
+
+    def matched_index(self, request: Any) -> int:
+        return min(super().matched_index(request) + 1, self.log.last_index)
+
+
+class UsesWhatIsCommitted(RaftNode):
+    """A configuration is not used before it is committed."""
+
+    def configure(self, host: Host) -> None:
+        membership.adopt(self, *membership.configuration_at(self, host, self.commit_index))
+
+
 class KnowsBallotsByName(MultiPaxosNode):
     """What the leader proposed under an earlier ballot is taken for what it has had chosen."""
 
@@ -97,6 +112,13 @@ class FollowsAnyLeader(LeaderElection):
 
 an_old_confirmation_counts = breaks(
     consensus_stories.nor_who_leads_again, kind=TakesAnyConfirmation
+)
+a_stale_suffix_is_confirmed = breaks(
+    consensus_stories.replies_are_true, kind=ConfirmsOneTooMany, snapshots=None
+)
+an_old_configuration_is_used = breaks(
+    consensus_stories.the_newest_configuration_is_used_and_follows_a_committed_one,
+    kind=UsesWhatIsCommitted,
 )
 a_vote_is_taken_back = breaks(raft_in_turmoil.what_servers_believe_is_true, kind=ForgetsItsVote)
 a_deaf_leader_stays = breaks(leases_in_time.it_leads_just_while_it_hears, kind=HearsForEver)

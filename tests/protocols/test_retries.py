@@ -9,9 +9,11 @@ import pytest
 from happysim import ClientNode, ClientRequest, ClusterClient, NotLeader, ProtocolError, call, sleep
 from happysim.model.script import Operation, TimedOut
 from happysim.protocols import sessions
-from happysim.protocols.lock import LockLost, Renewed
+from happysim.protocols.lock import AcquireLock, LockLost, Renewed
 from happysim.protocols.lock.grant import HeldLock
-from happysim.protocols.requests import Answered
+from happysim.protocols.lock.table import Locks, LockTable, Waiting
+from happysim.protocols.machine import Addressed
+from happysim.protocols.requests import Answered, OldSerial
 from tests.support.handlers import NAMES, host_of
 
 
@@ -69,3 +71,16 @@ def test_a_script_is_not_told_that_a_late_copy_of_its_call_is_old() -> None:
 
 def test_the_session_of_a_client_without_serials_is_as_saved_traces_have_it() -> None:
     assert sessions.session_of(Operation("c", 2), 7, "done") == sessions.Session(2, 7, "done")
+
+
+def test_a_node_that_has_lost_count_has_the_new_serial_on_disk() -> None:
+    node, host = ClientNode("c", NAMES, commands=["x"]), host_of()
+    node.take_answer(host, "n1", Answered(1, OldSerial(5)))
+    assert (node.serial, host.sync.called) == (6, True)
+
+
+def test_only_a_repetition_of_the_same_call_keeps_its_place_in_a_queue() -> None:
+    waits = Locks(waiting=(Waiting("L", 2, Operation("c", 2)),))
+    for again, is_kept in ((0, False), (1, True), (2, False)):
+        asked = Addressed(AcquireLock("L", again), Operation("c", 3))
+        assert bool(LockTable().given_up(waits, asked).waiting) is is_kept

@@ -98,3 +98,14 @@ def test_only_an_outage_is_cut_to_twice_the_mean_interval(silence: float, counte
     detector.heartbeat(0)
     detector.heartbeat(silence)
     assert detector.intervals[-1] == counted
+
+
+def test_the_network_of_a_lock_is_a_network() -> None:
+    with pytest.raises(ProtocolError, match="is no Network"):
+        DistributedLock("L", [RaftNode("n1")], Mock())
+
+
+def test_suspicion_begins_to_grow_with_the_last_heartbeat() -> None:
+    detector = PhiAccrualDetector()
+    detector.heartbeat(5)
+    assert detector.phi(4) == detector.phi(5) < detector.phi(5.5)

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from random import Random
 from typing import Any
 from unittest.mock import Mock
 
 from happysim import Host
-from happysim.content.prng import Random
 
 NAMES = ("n1", "n2", "n3")
 SECOND = 10**9

@@ -245,14 +245,11 @@ class PrimaryBackupServer(PrimaryBackupState):
     def next_of(self, request: Replicate) -> tuple[Entry, ...] | None:
         """The entries that come right behind the last one here; None where there is a gap.
 
-        Once this log is a part of the primary's, places in it are in order. Before that, a place
-        that is not in the request may be one of a deposed primary.
+        Also None for a late copy, and where the last entry here is one of a deposed primary.
         """
         places = (request.previous, *(entry.place for entry in request.entries))
         if self.last in places:
             return request.entries[places.index(self.last) :]
-        if self.joined == self.epoch and self.last > places[-1]:
-            return ()  # a late copy
         return None
 
     @on(Snapshot)
