@@ -100,7 +100,7 @@ class Content:
         self.held: list[Any] = loop.tasks
         self.numbering: Numbering = {}
         self.accidents: Any = None
-        self._has_lost_lock = False
+        self._has_lost_lock, self.size_bytes = False, 0
 
     def _pending(self, key: int) -> Pending:
         return self.running.loop.pending[key][0]
@@ -142,6 +142,7 @@ class Content:
         if running.start.cancels:
             numbers = [each._happysim_number for each in walk.in_order(loop.tasks)]
             self.accidents += loop.made, numbers
+        self.size_bytes = len(walk.out)
         return walk.digest()
 
     def _tell_connections(self, walk: Walk) -> Numbering:

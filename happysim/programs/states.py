@@ -28,6 +28,8 @@ from happysim.programs.start import Start
 
 # Runs kept alive, of which those with files hold descriptors; others are made again.
 _LIVE_MAX, _LIVE_WITH_FILES_MAX = 500, 24
+# Of small ones more are kept: while the content of no state has more bytes than these.
+_LIVE_SMALL_MAX, _SMALL_BYTES = 2000, 32_000
 # The first states are all made twice and compared, then one in so many.
 _CHECKED_FIRST, _CHECKED_EVERY = 8, 61
 _Answers = list[tuple[Any, Any]]
@@ -62,7 +64,8 @@ class States:
         # How many of the states were named by their content, or would have been.
         self._told = 0
         most = _LIVE_WITH_FILES_MAX if start.folder else _LIVE_MAX
-        self._spare, self._shown = SpareRuns(most), SpareRuns(most)
+        self._spare = SpareRuns(most if start.folder else _LIVE_SMALL_MAX)
+        self._shown = SpareRuns(most)
 
     @cached_property
     def isolation(self) -> Isolation:
@@ -128,6 +131,8 @@ class States:
             after = self.known.get(after.name, after)
         else:
             name = self._name(content, before, happened, answers)
+            if not 0 < content.size_bytes <= _SMALL_BYTES or running.loop.lists_tasks:
+                self._spare.most = self._shown.most
             self._told += name not in self.known
             after = self.known.get(name) or Local(name, may_pause=content.may_pause)
         order = list(map(running.keys.index, content.keys))

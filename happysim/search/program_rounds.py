@@ -67,12 +67,13 @@ class ProgramRounds:
             if is_exhausted:
                 continue
             if self.found and worlds > _PROOF_WORLDS:
-                break
+                break  # It is time to tell of that.
             calm = self._search(calm_worlds, is_calm=True)
             is_exhausted = calm.stopped is None
             if calm.stopped == "interrupt":
                 return calm
-            report = calm if self._is_decided else report
+            if self._is_decided:  # Its measure alone: what holds without overlaps says nothing.
+                report = replace(report, worlds=calm.worlds, steps=calm.steps, depth=calm.depth)
             try:
                 self._run(work)
             except KeyboardInterrupt:
