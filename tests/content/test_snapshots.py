@@ -127,6 +127,27 @@ def test_all_that_referred_to_the_object_refers_to_its_copy():
     assert (copy.by_id, copy.state, copy.items, box.items) == ({id(copy): 1}, IDLE, [1], [])
 
 
+STAGES = Box(), Box()
+
+
+def test_the_objects_of_a_global_tuple_are_shared_as_globals_are():
+    copy = Snapshot.of(Box(stage=STAGES[1], weak=weakref.ref(STAGES[0]))).copy()
+    assert copy.stage is STAGES[1]
+    assert copy.weak() is STAGES[0]
+
+
+def test_no_copy_is_made_in_which_a_weak_reference_would_be_dead():
+    other = Box()
+    assert Snapshot.of(Box(weak=weakref.ref(other))).uncopied
+    assert not Snapshot.of(Box(weak=weakref.ref(other), held=other)).uncopied
+
+
+def test_an_error_keeps_its_cause():
+    error = ValueError()
+    error.__cause__ = KeyError(1)
+    assert Snapshot.of(Box(error=error)).copy().error.__cause__.args == (1,)
+
+
 def shape(root):
     """The graph from a root, numbered breadth first: a second way to say which are alike."""
     order = [root]

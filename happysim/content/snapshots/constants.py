@@ -25,17 +25,18 @@ def constants_near(kind: type) -> dict[int, Constant]:
 @lru_cache(maxsize=1024)
 def _constants_near(kind: type, names: int) -> dict[int, Constant]:
     """`names` is how many its module has: one that is still being imported gets more."""
-    found: dict[int, Constant] = {}
+    named: list[tuple[str, Any]] = []
     for base in kind.__mro__:
         module = sys.modules.get(base.__module__)
         if module is None or base.__module__ == "builtins":
             continue
         imported = [each for each in vars(module).values() if _is_followed(each)]
         for home in (base, module, *imported):
-            for name, value in _named_in(home):
-                if _may_be_constant(value):
-                    found.setdefault(address_of(value), Constant(value, name))
-    return found
+            named += _named_in(home)
+    tuples = [(name, value) for name, value in named if type(value) is tuple]
+    named += [(f"{name}[{at}]", each) for name, value in tuples for at, each in enumerate(value)]
+    # Of several names the first counts.
+    return {address_of(it): Constant(it, name) for name, it in named[::-1] if _may_be_constant(it)}
 
 
 def _is_followed(value: Any) -> bool:

@@ -77,10 +77,19 @@ class Taking:
         self._large: set[int] = set()
         self._by_id: dict[int, Any] = {}
         self._is_sorting = False
+        # What weak references lead to; None where they are not followed.
+        self._weakly: list[Any] | None = []
 
     def whole(self, value: Any) -> Tree:
         """The tree of a value. Raises `Refused`."""
         found = self.take(value)
+        if self._weakly:
+            strongly = Taking(self._own, checks_constants=False)
+            strongly._weakly = None
+            strongly.take(value)
+            # In a copy nothing would keep it alive.
+            if (self._seen.keys() & map(address_of, self._weakly)) - strongly._seen.keys():
+                self.uncopied.append((tree.WEAK, weakref.ref))
         if self._large:
             held = (each for _, each in self._seen.values())
             self._by_id = {id(each): each for each in held if id(each) in self._large}
@@ -221,6 +230,9 @@ class Taking:
         return tree.METHOD, self.take(owner), value.__name__
 
     def weak(self, value: Any) -> Tree:
+        if self._weakly is None:
+            return self.take(value.__callback__)
+        self._weakly.append(value())
         return tree.WEAK, self.take(value()), self.take(value.__callback__)
 
     def suspended(self, value: Any) -> Tree:
@@ -264,7 +276,8 @@ def _reduce(value: Any) -> Any:
     if isinstance(value, BaseException):
         # Its `__init__` need not take what it hands on.
         arguments = OSError.__reduce__(value)[1] if isinstance(value, OSError) else value.args
-        return restoring.error, (kind, arguments), vars(value) or None
+        cause = {} if value.__cause__ is None else {"__cause__": value.__cause__}
+        return restoring.error, (kind, arguments), vars(value) | cause or None
     if isinstance(value, set | frozenset):
         return kind, (frozenset(value),), getattr(value, "__dict__", None) or None
     try:
