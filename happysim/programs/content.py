@@ -194,6 +194,8 @@ class Walk:
     def name(self, value: Any) -> None:
         found = getattr(value, "__qualname__", None) or getattr(value, "name", None) or repr(value)
         self.say(f"{getattr(value, '__module__', '')}.{found}")
+        if type(value) is types.ModuleType and sys.modules.get(value.__name__) is not value:
+            self._named({name: each for name, each in vars(value).items() if name[:2] != "__"})
 
     def function(self, value: Any) -> None:
         name = value.__qualname__

@@ -14,7 +14,7 @@ from functools import partial, reduce
 from typing import Any
 
 from happysim.content.outside import surrounded
-from happysim.programs import tls
+from happysim.programs import patches, tls
 from happysim.programs.databases import Connection, is_busy, noted
 from happysim.programs.frames import own_caller
 from happysim.programs.loop import OWN_LOOP, Loop, settle
@@ -218,6 +218,13 @@ _STAND_INS: dict[str, dict[str, Callable[..., Any]]] = {
         "asyncio:new_event_loop": _own_loop,
         "asyncio:set_event_loop_policy": _own_loop,
     },
+    "unittest.mock": {
+        "unittest.mock:_patch.get_original": patches.mock_patch,
+        "unittest.mock:_patch.start": patches.mock_start,
+    },
+    "pytest": dict.fromkeys(
+        ("pytest:MonkeyPatch.setattr", "pytest:MonkeyPatch.delattr"), patches.monkeypatch
+    ),
     "uvloop": dict.fromkeys(("uvloop:run", "uvloop:install", "uvloop:new_event_loop"), _own_loop),
     "anyio": {
         "anyio._backends._asyncio:AsyncIOBackend.run_sync_in_worker_thread": _anyio_job,

@@ -15,6 +15,7 @@ from happysim.programs.files import Disk
 from happysim.programs.frames import own_frame, place
 from happysim.programs.loop import Future, Pending, Task
 from happysim.programs.packets import End, Port
+from happysim.programs.parts import cancel_messages
 from happysim.programs.running import Running
 from happysim.programs.shown import globals_text, is_shown, task_texts, waits_for
 
@@ -118,6 +119,7 @@ class Content:
             walk.all((network.gives_ports, network.late_ports, sorted(around.calls), around.seeded))
             walk.all((around.folder and around.folder.descriptors(), around.identified))
             walk.tell([network.bound[key] for key in sorted(network.bound, key=repr)])
+            walk.all((*running.given_to_loop(), *around.patches.parts()))
             if loop.mail is not None:
                 walk.tell(loop.mail)
             numbering = self._tell_connections(walk) if network.ends else {}
@@ -134,6 +136,8 @@ class Content:
                 self._has_lost_lock = bool(lost)
             if "get_name" in running.isolation.reachable.words:
                 walk.all([each.given_name for each in walk.kept if type(each) is Task])
+            if "cancel" in running.isolation.reachable.words:
+                walk.all(cancel_messages(walk.kept))
             self.keys, self.numbering = keys, numbering
         self.held, self.accidents = walk.kept, [walk.orders]
         if loop.hashed:

@@ -22,11 +22,10 @@ from happysim.programs.wires import Datagrams, Listener, Wire
 class ProgramLoop(Loop):
     """The loop of one program."""
 
-    mail: Mail | None = None
-
     def __init__(self, start: Start) -> None:
         super().__init__(start)
         self.network = Network(self)
+        self.mail: Mail | None = None
 
     def open_mail(self) -> Mail:
         """Its way to nodes and scripts, which most programs never take."""

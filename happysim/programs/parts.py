@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import gc
 import re
 import sys
@@ -44,6 +45,16 @@ def _of_class(kind: type) -> Any:
     ]
 
 
+def cancel_messages(held: list[Any]) -> list[Any]:
+    """What the futures among some objects were cancelled with, each with its future."""
+    futures = [each for each in held if issubclass(type(each), asyncio.Future)]
+    return [
+        (each, _ADDRESS.sub("", message) if type(message) is str else message)
+        for each in futures
+        if (message := each._cancel_message) is not None
+    ]
+
+
 def _of_buffer(buffer: Any) -> Any:
     if buffer.pending:
         raise Opaque("ssl.MemoryBIO")
@@ -58,6 +69,7 @@ def tell_parts() -> None:
         "happysim.programs.surroundings.ProgramSurroundings",
         "happysim.programs.running.Running",
         "functools._lru_list_elem",
+        "_pytest.monkeypatch.MonkeyPatch",
         "ssl.SSLContext",
         "pydantic_core._pydantic_core.SchemaValidator",
         "pydantic_core._pydantic_core.SchemaSerializer",

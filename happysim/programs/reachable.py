@@ -25,6 +25,7 @@ from typing import Any
 
 from happysim.content.snapshots.taking import is_in_c
 from happysim.programs.content import Opaque, digest
+from happysim.programs.patches import assigned_in
 from happysim.programs.places import Attributes, Cell, Entries, Items, OfClass, Place, Slots
 
 # Neither their modules nor their objects are part of a program.
@@ -35,7 +36,7 @@ _FRAMEWORKS |= {"httpx", "multidict", "numpy", "pandas", "pydantic", "redis", "s
 _FRAMEWORKS |= {"starlette", "uvicorn", "uvloop", "websockets", "yarl"}
 _ATOMS = frozenset({type(None), bool, int, float, complex, str, bytes})
 _CONSTANT = (
-    *(enum.Enum, logging.Logger, asyncio.AbstractEventLoop, type(os.environ), ContextVar),
+    *(logging.Logger, asyncio.AbstractEventLoop, type(os.environ), ContextVar),
     *(types.CodeType, types.GetSetDescriptorType, types.MemberDescriptorType, weakref.ref),
     *(types.WrapperDescriptorType, types.MethodDescriptorType, types.GenericAlias),
 )
@@ -66,6 +67,8 @@ class Reachable:
         self.words: dict[str, types.CodeType] = {}
         # The globals of modules whose code may call `id`.
         self.call_id: set[int] = set()
+        # Attributes of libraries that it assigns to.
+        self.assigned: list[tuple[Any, str]] = []
         self._kept: list[Any] = []
         self._taken: set[str] = set()
         waiting = deque(roots.items())
@@ -150,6 +153,8 @@ class Reachable:
         yield f"defaults of {function.__name__}", defaults
         words = sorted({word for each in _codes(code) for word in each.co_names})
         self.words = dict.fromkeys((*words, *code.co_freevars), code) | self.words
+        for each in _codes(code):
+            self.assigned += assigned_in(each, function.__globals__, is_followed)
         if "id" in words:
             self.call_id.add(id(function.__globals__))
         if "globals" in words:
@@ -175,7 +180,7 @@ def _may_change(value: Any) -> bool:
     kind = type(value)
     if kind in _ATOMS or issubclass(kind, _CONSTANT):
         return False
-    if issubclass(kind, type):
+    if issubclass(kind, type | enum.Enum):
         return is_followed(value.__module__)
     return str(kind.__module__).partition(".")[0] not in _APART
 

@@ -9,7 +9,7 @@ import warnings
 from asyncio import events
 from collections.abc import Callable
 from contextlib import suppress
-from itertools import filterfalse
+from itertools import filterfalse, islice
 from typing import Any, TypeVar
 
 from happysim.content.outside import here, surrounded
@@ -18,7 +18,7 @@ from happysim.programs.files import Disk, Folder
 from happysim.programs.frames import own_frame, place, place_of_error
 from happysim.programs.isolation import Isolation
 from happysim.programs.libraries import lead_libraries
-from happysim.programs.loop import OWN_LOOP
+from happysim.programs.loop import OWN_LOOP, Task
 from happysim.programs.network_loop import ProgramLoop
 from happysim.programs.packets import Ask
 from happysim.programs.surroundings import ProgramSurroundings
@@ -51,6 +51,10 @@ class Running:
         # The keys of what is pending, in the order that it has in the state of this run.
         self.keys: list[int] = []
         self.surroundings = ProgramSurroundings(self.loop)
+        for owner, name in isolation.reachable.assigned:
+            self.surroundings.patches.follow(owner, name)
+        # What the loop has beyond so many attributes, the program has given it.
+        self._of_loop = len(vars(self.loop))
         self.main: Any = None
         # Whether any callback ran in the last step.
         self.has_turned = False
@@ -67,6 +71,7 @@ class Running:
         # Finalizers would run at moments that differ from run to run.
         gc.disable()
         self._changed = self.isolation.swap(self._changed)
+        self.surroundings.patches.swap()
         sys.set_asyncgen_hooks(None, self._finalizer)
         events._set_running_loop(self.loop)
         here.surroundings, self.loop.is_entered = self.surroundings, True
@@ -77,6 +82,7 @@ class Running:
         self.loop.is_entered, self.loop.ask = False, no_choice
         events._set_running_loop(loop)
         sys.set_asyncgen_hooks(*hooks)
+        self.surroundings.patches.swap()
         self._changed = self.isolation.swap(self._changed)
         if collects:
             gc.enable()
@@ -84,6 +90,13 @@ class Running:
     def _finalize(self, generator: Any) -> None:
         if self.loop.is_entered:
             self.loop.create_task(generator.aclose())
+
+    def given_to_loop(self) -> list[Any]:
+        """What the program keeps on its loop."""
+        loop = self.loop
+        found = [loop.get_exception_handler(), *islice(vars(loop).items(), self._of_loop, None)]
+        factory: Any = loop.get_task_factory()
+        return [*found, factory] if factory is not Task or any(found) else []
 
     def look(self, function: Callable[..., _T], *args: Any) -> _T:
         """What a function finds among the objects of this run."""

@@ -20,6 +20,7 @@ from happysim.content.refusal import is_free
 from happysim.programs.files import Folder
 from happysim.programs.frames import callers, own_caller, package_of, place
 from happysim.programs.network_loop import ProgramLoop
+from happysim.programs.patches import Patches
 from happysim.programs.start import US_PER_S
 
 # The time of day when a program begins: 2024-01-01, 00:00 UTC.
@@ -52,6 +53,7 @@ class ProgramSurroundings(Surroundings):
         self.loop = loop
         self.folder: Folder | None = None
         self.is_replayed = False
+        self.patches = Patches()
         self.uniques = self.wide_draws = 0
         # The objects whose `id` the program has asked for, in order.
         self.identified: list[Any] = []

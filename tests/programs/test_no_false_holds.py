@@ -5,9 +5,11 @@ from __future__ import annotations
 import asyncio
 import collections
 import contextvars
+import enum
 import functools
 import random
 import secrets
+import types
 import weakref
 
 import pytest
@@ -22,6 +24,10 @@ class Listed(list):
 
 class Thing:
     pass
+
+
+class Mode(enum.Enum):
+    ONLY = 1
 
 
 THINGS = Thing(), Thing()
@@ -50,6 +56,19 @@ def viewed(bit):
     return both[1], both[bit].keys()
 
 
+def cancelled(bit):
+    future = asyncio.get_running_loop().create_future()
+    future.cancel(str(bit))
+    return future
+
+
+def message_of(future):
+    try:
+        future.result()
+    except asyncio.CancelledError as error:
+        return int(error.args[0])
+
+
 def attribute_of(make):
     return lambda bit: with_attribute(make(), bit), lambda held: held.bit
 
@@ -61,6 +80,14 @@ CORNERS = {
     "function": attribute_of(lambda: lambda: None),
     "partial": attribute_of(lambda: functools.partial(int)),
     "class": attribute_of(lambda: type("Made", (), {})),
+    "loop": attribute_of(asyncio.get_running_loop),
+    "module": attribute_of(lambda: types.ModuleType("made")),
+    "member": attribute_of(lambda: Mode.ONLY),
+    "cancellation": (cancelled, message_of),
+    "handler of errors": (
+        lambda bit: asyncio.get_running_loop().set_exception_handler(lambda *_: bit),
+        lambda _: asyncio.get_running_loop().get_exception_handler()(),
+    ),
     "weak reference": (lambda bit: weakref.ref(THINGS[bit]), lambda held: held() is THINGS[1]),
     "weak set": (lambda bit: weakref.WeakSet([THINGS[bit]]), lambda held: THINGS[1] in held),
     "maxlen": (lambda bit: collections.deque(maxlen=bit), lambda held: held.maxlen),
@@ -88,11 +115,6 @@ async def hides(make, read, wrong):
 def test_a_bit_is_found_wherever_it_lies(corner) -> None:
     for wrong in 0, 1:
         assert "AssertionError" in str(verdict_on(program("main", hides, *CORNERS[corner], wrong)))
-
-
-def test_known_limit_attributes_given_to_the_loop_are_no_part_of_a_state() -> None:
-    corner = attribute_of(asyncio.get_running_loop)
-    assert any(verdict_on(program("main", hides, *corner, wrong)).holds for wrong in (0, 1))
 
 
 async def in_a_callback(wrong):

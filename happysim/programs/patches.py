@@ -1,0 +1,115 @@
+"""What a program patches in libraries is in force while its run is, and part of its state.
+
+Their modules and classes are too large to be compared after each step, as the program's own are.
+So single attributes are followed: those that `mock.patch` and pytest's `monkeypatch` are about to
+replace, and those that its code assigns to, as in `httpx.get = fake`.
+"""
+
+from __future__ import annotations
+
+import dis
+from collections.abc import Callable, Iterator
+from pkgutil import resolve_name
+from types import CodeType, ModuleType
+from typing import Any, Protocol
+
+from happysim.programs.places import Held, Place
+
+
+class OneAttribute(Place):
+    """An attribute that an object has itself, not by its class."""
+
+    def read(self) -> Held:
+        space = vars(self.owner)
+        return (space[self.name],) if self.name in space else ()
+
+    def write(self, held: Held) -> None:
+        if not isinstance(self.owner, type):
+            space = vars(self.owner)
+            space.update({self.name: held[0]}) if held else space.pop(self.name, None)
+        elif held:
+            type.__setattr__(self.owner, self.name, held[0])
+        else:
+            type.__delattr__(self.owner, self.name)
+
+
+class Patches(dict[OneAttribute, Held]):
+    """Of one run: what its attributes hold outside of it while it runs, and inside while not."""
+
+    def follow(self, owner: Any, name: str) -> bool:
+        """False where it is followed already, or cannot be."""
+        is_new = not any(each.owner is owner and each.name == name for each in self)
+        if is_new := is_new and hasattr(owner, "__dict__"):
+            place = OneAttribute(name, owner)
+            self[place] = place.first
+        return is_new
+
+    def swap(self) -> None:
+        """The run goes on, or pauses."""
+        for place, other in self.items():
+            self[place] = now = place.read()
+            if _differ(now, other):
+                place.write(other)
+
+    def parts(self) -> list[Any]:
+        """The content of those that are in force."""
+        found = [(place.owner, place.name, place.read(), other) for place, other in self.items()]
+        return [each[:3] for each in found if _differ(*each[2:])]
+
+
+def _differ(one: Held, other: Held) -> bool:
+    return one[0] is not other[0] if one and other else len(one) != len(other)
+
+
+class _Run(Protocol):
+    patches: Patches
+
+
+def mock_patch(around: _Run, real: Any, patcher: Any) -> Any:
+    """Stands in where `mock.patch` looks up what it is about to replace."""
+    around.patches.follow(patcher.getter(), patcher.attribute)
+    return real(patcher)
+
+
+def mock_start(around: _Run, real: Any, patcher: Any) -> Any:
+    """Stands in for `patch(...).start`, so that `patch.stopall` stops those of this run."""
+    if around.patches.follow(type(patcher), "_active_patches"):
+        type(patcher)._active_patches = []
+    return real(patcher)
+
+
+def monkeypatch(around: _Run, real: Any, patcher: Any, target: Any, *rest: Any, **how: Any) -> Any:
+    """Stands in for `setattr` and `delattr` of pytest's `MonkeyPatch`."""
+    # What there is to undo is the run's own, too.
+    if around.patches.follow(patcher, "_setattr"):
+        patcher._setattr = list(patcher._setattr)
+    for owner, name, _ in patcher._setattr:
+        around.patches.follow(owner, name)
+    if isinstance(target, str) and "." in target:
+        path, _, name = target.rpartition(".")
+        around.patches.follow(resolve_name(path), name)
+    else:
+        around.patches.follow(target, rest[0] if rest else how.get("name", ""))
+    return real(patcher, target, *rest, **how)
+
+
+def assigned_in(
+    code: CodeType, space: dict[str, Any], is_own: Callable[[object], bool]
+) -> Iterator[tuple[Any, str]]:
+    """The attributes of modules and classes of others that code assigns to, by a global name."""
+    if "-packages" in code.co_filename or dis.opmap["STORE_ATTR"] not in code.co_code[::2]:
+        return
+    owner, is_augmented = None, False
+    for step in dis.get_instructions(code):
+        if step.opname == "LOAD_GLOBAL":
+            owner, is_augmented = space.get(step.argval), False
+        elif step.opname in ("COPY", "EXTENDED_ARG"):
+            is_augmented |= step.opname == "COPY"
+        elif not isinstance(owner, ModuleType | type) or not step.opname.endswith("_ATTR"):
+            owner = None
+        elif step.opname == "LOAD_ATTR" and not is_augmented:
+            owner = vars(owner).get(step.argval)
+        else:
+            if not is_own(owner.__module__ if isinstance(owner, type) else owner.__name__):
+                yield owner, step.argval
+            owner = None

@@ -1,0 +1,80 @@
+"""What a run patches in a library reaches neither other runs nor the tests after it."""
+
+import asyncio
+import calendar
+import random
+import textwrap
+from unittest.mock import patch
+
+import pytest
+
+from happysim import program
+from tests.support.programs import assert_holds, verdict_on
+
+
+def assign(new, _):
+    textwrap.TextWrapper.wrap = new
+
+
+PATH = "textwrap.TextWrapper.wrap"
+WAYS = {
+    "patch": lambda new, _: patch(PATH, new).__enter__(),
+    "patch.object": lambda new, _: patch.object(textwrap.TextWrapper, "wrap", new).start(),
+    "monkeypatch": lambda new, patcher: patcher.setattr(textwrap.TextWrapper, "wrap", new),
+    "monkeypatch by path": lambda new, patcher: patcher.setattr(PATH, new),
+    "assignment": assign,
+}
+
+
+async def wraps(text):
+    await asyncio.sleep(1)
+    textwrap.wrap(text)
+    await asyncio.sleep(1)
+
+
+def collector():
+    seen = []
+    return lambda _, text: seen.append(text) or "".join(seen)
+
+
+async def patches(way, patcher, wrong):
+    assert textwrap.wrap("real") == ["real"]
+    way(collector(), patcher)
+    await asyncio.gather(*map(wraps, "abc"))
+    order = textwrap.wrap("")
+    assert sorted(order) == ["a", "b", "c"]
+    assert order != wrong
+    patch.stopall()
+
+
+@pytest.mark.parametrize("way", WAYS)
+def test_a_patch_is_part_of_its_run_and_of_no_other(way, monkeypatch) -> None:
+    assert_holds(verdict_on(program("main", patches, WAYS[way], monkeypatch, "")))
+    assert "cab" in str(verdict_on(program("main", patches, WAYS[way], monkeypatch, "cab")))
+    assert textwrap.wrap("real") == ["real"]
+    monkeypatch.undo()
+    patch.stopall()
+    assert textwrap.wrap("real") == ["real"]
+
+
+@patch(PATH, new_callable=collector)
+async def decorated(wrap):
+    await asyncio.gather(*map(wraps, "ab"))
+    assert wrap(None, "") in ("ab", "ba")
+
+
+def test_so_is_that_of_a_decorator() -> None:
+    assert_holds(verdict_on(program("main", decorated)))
+    assert textwrap.wrap("real") == ["real"]
+
+
+async def counts_in_a_library(wrong):
+    calendar.EPOCH += random.randrange(2)
+    await asyncio.sleep(1)
+    assert wrong != calendar.EPOCH
+
+
+def test_so_is_a_number_that_it_changes_there() -> None:
+    verdicts = [verdict_on(program("main", counts_in_a_library, 1970 + n)) for n in range(3)]
+    assert [each.holds for each in verdicts] == [False, False, True]
+    assert calendar.EPOCH == 1970
