@@ -138,6 +138,10 @@ class Content:
                 walk.all([each.given_name for each in walk.kept if type(each) is Task])
             if "cancel" in running.isolation.reachable.words:
                 walk.all(cancel_messages(walk.kept))
+            # A loop over a set of tasks shows in which order they came.
+            for tasks in [each for each in walk.kept if type(each) is set] if loop.hashed else ():
+                if len(tasks) > 1 and {Task, Future}.issuperset(map(type, tasks)):
+                    walk.all(tasks)
             self.keys, self.numbering = keys, numbering
         self.held, self.accidents = walk.kept, [walk.orders]
         if loop.hashed:

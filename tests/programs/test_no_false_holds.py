@@ -133,7 +133,15 @@ async def on_the_stack(wrong):
     assert found != [wrong]
 
 
-@pytest.mark.parametrize("main", [in_a_callback, on_the_stack])
+async def in_the_order_of_a_set(wrong):
+    first = random.randrange(2)
+    tasks = {asyncio.create_task(asyncio.sleep(0, each)) for each in (first, 1 - first)}
+    del first
+    await asyncio.sleep(1)
+    assert tasks.pop().result() != wrong
+
+
+@pytest.mark.parametrize("main", [in_a_callback, on_the_stack, in_the_order_of_a_set])
 def test_a_bit_is_found_that_no_name_leads_to(main) -> None:
     assert all(verdict_on(program("main", main, wrong)).broken for wrong in (0, 1))
 
