@@ -248,6 +248,13 @@ class LiveWorld:
         order = {name: at for at, name in enumerate(self._cluster.processes)}
         return tuple(sorted(found, key=lambda message: order[message.target]))
 
+    def in_flight_to(self, name: str) -> tuple[Message, ...]:
+        """Those for one process."""
+        if name not in self._cluster.processes:
+            known = ", ".join(self._cluster.processes)
+            raise ScenarioError(f"no messages go to {name!r}; this world has {known}")
+        return tuple(each for each in self.in_flight if each.target == name)
+
     @property
     def is_quiescent(self) -> bool:
         """True where nothing is left to happen, and no client script awaits an answer."""

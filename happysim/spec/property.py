@@ -298,6 +298,7 @@ def together(scenario: Any, *props: Property, name: str = "", **arguments: Any) 
 
     made = scenario_of(scenario, arguments)
     hold_together.__doc__ = f"Each of {', '.join(each.name for each in props)}."
+    hold_together.happysim_parts = props  # type: ignore[attr-defined]
     hold_together.__module__ = made.function.__module__
     return Property(props[0].sort, made, hold_together, name)
 

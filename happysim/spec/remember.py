@@ -75,6 +75,10 @@ class Remembered:
 
     @classmethod
     def of(cls, judged: Property) -> Remembered:
+        parts = getattr(judged.function, "happysim_parts", ())
+        # `functools.wraps` gives them to a function that may say something else.
+        if parts and cls is Remembered and not hasattr(judged.function, "__wrapped__"):
+            return _Together(judged, parts)
         return cls(judged.name, judged.judge)
 
     def ask_again(self) -> None:
@@ -136,6 +140,33 @@ class Remembered:
             last.branches[content] = below
         else:
             self.root = below
+
+
+class _Together(Remembered):
+    """Of properties that are judged `together`, only those run that would read something new."""
+
+    def __init__(self, whole: Property, parts: Iterable[Property]) -> None:
+        super().__init__(whole.name, whole.judge)
+        self.parts = [Remembered.of(each) for each in parts]
+
+    def ask_again(self) -> None:
+        for part in self.parts:
+            part.ask_again()
+
+    def _evaluate(self, worlds: tuple[World, ...]) -> Judgement:
+        self.evaluations += 1
+        log: list[tuple[Any, ...]] = []
+        wrong, local = None, True
+        for part in self.parts:
+            wrong, is_local, reads = part(*worlds)
+            log += reads
+            local &= is_local
+            if wrong is not None:
+                if wrong not in (worlds[0].tables.errors or ()):
+                    wrong = f"{part.name}: {wrong}" if wrong else part.name
+                break
+        made = Judgement(wrong, local, tuple(dict.fromkeys(log)))
+        return made if wrong is not None else self._well.setdefault(made.reads, made)
 
 
 def _covers(keys: tuple[tuple[Any, ...], ...], before: tuple[tuple[Any, ...], ...]) -> bool:

@@ -258,12 +258,17 @@ class World:
     @property
     def in_flight(self) -> tuple[Message, ...]:
         """Every message sent and not yet delivered or dropped, each copy, by receiver."""
+        return sum(map(self.in_flight_to, self.tables.names), ())
+
+    def in_flight_to(self, name: str) -> tuple[Message, ...]:
+        """Those for one process: a property that reads no others is judged far less often."""
+        names, slot = self.tables.names, self.tables.slot_of.get(name)
+        if slot is None:
+            raise ScenarioError(f"no messages go to {name!r}; this world has {', '.join(names)}")
         found = []
-        for slot in range(len(self.cells)):
-            self._read(("inbox", slot))
+        if self._read(("inbox", slot)):
             for envelope, copies in self._waiting(slot):
-                source, target = self.tables.names[envelope.source], self.tables.names[slot]
-                found += [Message(source, target, envelope.message)] * copies
+                found += [Message(names[envelope.source], name, envelope.message)] * copies
         return tuple(found)
 
     @property
