@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import argparse
+from collections.abc import Callable
+from functools import cache
 from inspect import signature
 from typing import Any, get_args
 
@@ -71,15 +73,16 @@ def check_shared(options: argparse.Namespace, searches: int) -> None:
         )
 
 
-def _taken_by(policy: str) -> list[str]:
+@cache
+def _taken_by(policy: Callable[..., Policy]) -> list[str]:
     """The options that go with a policy."""
-    parameters = signature(POLICIES[policy]).parameters
+    parameters = signature(policy).parameters
     return [name for name in _PARAMETERS if name in parameters]
 
 
 def _fitting(name: str) -> str:
     """The policies that an option goes with, in words."""
-    return " or ".join(policy for policy in sorted(POLICIES) if name in _taken_by(policy))
+    return " or ".join(policy for policy in sorted(POLICIES) if name in _taken_by(POLICIES[policy]))
 
 
 def _policy(options: argparse.Namespace) -> Policy | None:
@@ -89,7 +92,7 @@ def _policy(options: argparse.Namespace) -> Policy | None:
     if options.by is None and not given:
         return None
     by = options.by or ("portfolio" if given.keys() == {"seed"} else "bfs")
-    taken = _taken_by(by)
+    taken = _taken_by(POLICIES[by])
     for name in given:
         if name not in taken:
             if options.by is None:

@@ -15,7 +15,7 @@ from bisect import bisect_right
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from decimal import Context, Decimal
-from functools import cache, cached_property
+from functools import cache, cached_property, lru_cache
 from itertools import pairwise
 from math import ceil, isfinite, pi, sqrt
 
@@ -31,6 +31,8 @@ _NORMAL_STEPS, _NORMAL_MAX = 450, 4.5
 _SIGMA_MAX = 5
 # A draw finds its piece by the first bits of its number. A power of two, so that this is exact.
 _BUCKETS = 4096
+# Each run of a simulation asks for the same few distributions, of some 150 KiB each.
+_KEPT = 128
 _DECIMAL = Context(prec=24)
 
 
@@ -147,6 +149,11 @@ def exponential(mean: float, minimum: float = 0) -> Latency:
     """
     text = f"exponential({mean!r}{_and_minimum(minimum)})"
     base, spread = _above(mean, minimum, "mean", text)
+    return _exponential(text, base, spread)
+
+
+@lru_cache(maxsize=_KEPT)
+def _exponential(text: str, base: int, spread: int) -> Latency:
     step = spread * (_EXPONENTIAL_MAX / _EXPONENTIAL_STEPS)
     shares = _exponential_shares()
     return Latency(text, shares, tuple(base + round(at * step) for at in range(len(shares))))
@@ -163,6 +170,11 @@ def lognormal(median: float, sigma: float, minimum: float = 0) -> Latency:
     _check_number(sigma, f"{text}: sigma", "write a standard deviation such as 0.5")
     if sigma > _SIGMA_MAX:
         raise ScenarioError(f"{text}: sigma above {_SIGMA_MAX} gives delays of no network")
+    return _lognormal(text, base, spread, sigma)
+
+
+@lru_cache(maxsize=_KEPT)
+def _lognormal(text: str, base: int, spread: int, sigma: float) -> Latency:
     step = _DECIMAL.multiply(Decimal(sigma), Decimal(_NORMAL_MAX / _NORMAL_STEPS))
     powers = _powers(_DECIMAL.exp(step), _NORMAL_STEPS)
     below = [base + round(spread / power) for power in reversed(powers[1:])]

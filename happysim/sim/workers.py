@@ -33,6 +33,11 @@ _WORTHWHILE = 4
 _RAISED = "raised"
 
 
+def processors() -> int:
+    """How many this process may run on: under `taskset`, or in a container, not all there are."""
+    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+
+
 @contextmanager
 def results(
     job: Callable[[int], _T], count: int, workers: int | None = None
@@ -43,7 +48,7 @@ def results(
     ends them. Where there are other threads, or no fork, this process does all. What a job raises
     is raised where its result would be.
     """
-    workers = min(count, workers or os.cpu_count() or 1)
+    workers = min(count, workers or processors())
     can_fork = "fork" in multiprocessing.get_all_start_methods()
     crew = []
     if workers > 1 and count >= _WORTHWHILE and can_fork and not multiprocessing.parent_process():

@@ -94,6 +94,8 @@ def home_of(prop: Property) -> str:
     for module_name in [*likely, *others]:
         known = getattr(sys.modules.get(module_name), "__dict__", {})
         for name, value in list(known.items()):
+            if not isinstance(value, Property):
+                continue
             if value is prop or _is_loosened(prop, value) or _is_noting(prop, value):
                 return f"{module_name}:{name}"
             if prop.sort is Sort.NO_RAISE and _is_over(value, prop.scenario):
@@ -104,11 +106,10 @@ def home_of(prop: Property) -> str:
     return f"{prop.module}:{prop.name}"
 
 
-def _is_loosened(prop: Property, value: object) -> bool:
+def _is_loosened(prop: Property, value: Property) -> bool:
     """True for the property that a simulation broke, with its arguments and without budgets."""
     return (
-        isinstance(value, Property)
-        and prop.scenario.loose
+        prop.scenario.loose
         and value.function is prop.function
         and value.scenario.function is prop.scenario.function
         and all(each in prop.scenario.arguments for each in value.scenario.arguments)
@@ -116,19 +117,18 @@ def _is_loosened(prop: Property, value: object) -> bool:
     )
 
 
-def _is_noting(prop: Property, value: object) -> bool:
+def _is_noting(prop: Property, value: Property) -> bool:
     """True for the property of which `prop` is a copy that notes errors."""
     return (
-        isinstance(value, Property)
-        and prop.scenario.errors is not None
+        prop.scenario.errors is not None
         and value.function is prop.function
         and (value.sort, value.name, value.must_break) == (prop.sort, prop.name, prop.must_break)
         and (value.scenario, value.liveness) == (prop.scenario, prop.liveness)
     )
 
 
-def _is_over(value: object, scenario: Scenario) -> bool:
-    if not isinstance(value, Property) or value.scenario.name != scenario.name:
+def _is_over(value: Property, scenario: Scenario) -> bool:
+    if value.scenario.name != scenario.name:
         return False
     classes = [each for each in scenario.arguments if isinstance(each[1], type)]
     return all(each in value.scenario.arguments for each in classes)
