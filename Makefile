@@ -4,6 +4,7 @@
 
 PYTHON ?= python3
 VENV ?= .venv
+SAMPLES ?= small
 PROPERTIES ?= properties/raft.py properties/paxos.py properties/lock.py
 
 RUN := $(VENV)/bin/python
@@ -35,9 +36,9 @@ check: $(NEEDS) ## Show a bug caught and shrunk, then judge some of the protocol
 	@$(MAKE) --silent $(BUILT)
 	@$(VENV)/bin/happysim check $(PROPERTIES)
 
-test: $(READY) ## Run the tests, on every processor
+test: $(READY) ## Run the tests, on every processor, with small random samples
 	@$(RUN) -m compileall -q -x /native/ happysim
-	@$(RUN) -m pytest -q -rs --numprocesses auto --dist worksteal
+	@HAPPYSIM_SAMPLES=$(SAMPLES) $(RUN) -m pytest -q -rs --numprocesses auto --dist worksteal
 
 lint: $(READY) ## Check style, formatting and types
 	@$(RUN) -m ruff check --quiet
@@ -59,7 +60,8 @@ verify: $(READY) ## Show how far each scenario is searched, and with what verdic
 mutate: $(READY) ## Change the protocols at random, and see which changes no property notices
 	@PYTHONPATH=. $(RUN) benchmarks/mutation.py
 
-soak: $(READY) ## Run the long searches, which `make test` leaves out
+soak: $(READY) ## Run the tests with full samples, then the long searches
+	@$(MAKE) --silent test SAMPLES=full
 	@$(RUN) -m pytest -q -m slow
 
 clean: ## Remove the environment and everything built or cached

@@ -5,7 +5,7 @@ Which lies there are is told in `happysim.model.byzantine`.
 
 from __future__ import annotations
 
-from happysim import Host, Node, World, always, message, on, quiescent, reachable
+from happysim import Host, Node, World, always, bfs, bounded, message, on, quiescent, reachable
 from happysim.model.byzantine import byzantine
 
 # -- echo broadcast ------------------------------------------------------------------------------
@@ -78,6 +78,7 @@ def the_source_says_two_things() -> World:
     return group(equivocates=4)
 
 
+@bounded(by=bfs(reduce=True))
 def the_source_speaks_for_others() -> World:
     return group(forges=1, equivocates=2)
 

@@ -47,6 +47,7 @@ from happysim.protocols.chain import (
     first_chain,
 )
 from properties.clients import asks, nobody_is_forgotten, see_one_machine
+from properties.sizes import sized
 from properties.worlds import NETWORKS, along, ask, no_copy_in_flight
 
 MAP = KeyValue()
@@ -254,7 +255,9 @@ def the_middle_fails(kind: type[ChainServer] = ChainServer, **options: Any) -> W
     return along(world, *ask("c1", "n1"), "crash n2", "act dog report", "deliver dog -> master")
 
 
-@bounded(by=uniform(seed=1, runs=60, steps=80), within=reported_is_down, unknown_passes=True)
+@bounded(
+    by=uniform(seed=1, runs=sized(12, 60), steps=80), within=reported_is_down, unknown_passes=True
+)
 def rough_seas(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
     """Four servers, of which n2 may fail for good, and others restart; clients that insist."""
     clients = [

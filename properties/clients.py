@@ -7,9 +7,11 @@ The scenarios, and how a protocol knows of a command, are in the files named aft
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from functools import lru_cache
 from typing import Any
 
 from happysim import History, NotLeader, Overwritten, SequentialObject, World, call, linearize
+from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.model.script import Operation, Response
 from happysim.protocols.chain import Redirect
 from happysim.protocols.primary_backup import NotPrimary
@@ -66,7 +68,12 @@ def effects(history: History) -> History:
 
 def see_one_machine(world: World, machine: SequentialObject) -> bool | str:
     """Linearizable: each command takes effect once, between its request and its answer."""
-    found = linearize(effects(world.history), machine)
+    return _judged(world.history, freeze(machine))
+
+
+@lru_cache(maxsize=1)  # Most steps of a run leave the history as it was.
+def _judged(history: History, machine: Frozen) -> bool | str:
+    found = linearize(effects(history), thaw(machine))
     return True if found.outcome is Outcome.LINEARIZABLE else found.explanation
 
 
@@ -79,10 +86,8 @@ def answers_of(world: World, name: str, number: int) -> list[Any]:
     received = [calls[number - 1].result] if calls[number - 1].done else []
     coming = [
         sent.message.value
-        for sent in world.in_flight
-        if sent.target == name
-        and isinstance(sent.message, Response)
-        and sent.message.number == number
+        for sent in world.in_flight_to(name)
+        if isinstance(sent.message, Response) and sent.message.number == number
     ]
     return received + coming
 
@@ -97,11 +102,12 @@ def nobody_is_forgotten(world: World, is_pending: Callable[[World, Operation], b
         calls = world.history.of(name)
         known = (
             is_pending(world, Operation(name, len(calls)))
+            or answers_of(world, name, len(calls))
             or any(
                 sent.source == name and sent.message == calls[-1].operation
-                for sent in world.in_flight
+                for node in world.nodes()
+                for sent in world.in_flight_to(node.name)
             )
-            or answers_of(world, name, len(calls))
         )
         if not known:
             return f"call {len(calls)} of {name} is known to nobody, and {name} waits for ever"

@@ -34,6 +34,7 @@ from properties.crdt import (
     has_seen,
     merged,
 )
+from properties.sizes import sized
 
 # Faults befall the first seconds of a run.
 ROUGH_SECONDS = 10.0
@@ -67,7 +68,7 @@ def write(store: str, first: int, rounds: int, timeout: float) -> Iterator[Any]:
 @bounded(
     by=swarm(
         seed=1,
-        runs=30,
+        runs=sized(15, 30),
         until=ROUGH_SECONDS,
         calm=20.0,
         # What only a store knows that is down for ever nobody can learn.
@@ -137,9 +138,9 @@ class Changes:
 
     def pairs(self, world: World, name: str) -> Iterator[tuple[Replica, Replica]]:
         """Each entry that is new, with that of the same key at each other store."""
-        others = [store.entries for store in world.nodes(CRDTStore) if store.name != name]
         for key, (_, now) in self.of(world, name).items():
             if now is not None:
+                others = [store.entries for store in world.nodes(CRDTStore) if store.name != name]
                 yield from ((now, entries[key]) for entries in others if key in entries)
 
 

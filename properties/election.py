@@ -46,6 +46,7 @@ from happysim.protocols.election import (
     Victory,
     seniority,
 )
+from properties.worlds import after_first
 
 STRATEGIES: dict[str, type[Strategy]] = {
     "bully": BullyStrategy,
@@ -112,8 +113,8 @@ def calm(world: World, waits: int = 20) -> World:
 
 def until_all_is_heard(world: World) -> World:
     """The world once nothing is in flight that anybody has not heard."""
-    while coming := [choice for choice in world.choices() if choice.kind is Kind.DELIVER]:
-        world = world.step(coming[0])
+    while after := after_first(world, lambda choice: choice.kind is Kind.DELIVER):
+        world = after
     return world
 
 
@@ -186,7 +187,7 @@ def four_members(
     return group(4, strategy, kind, heartbeats=True, faults=faults)
 
 
-@bounded(by=bfs(), within=terms(3))
+@bounded(by=bfs(reduce=True), within=terms(3))
 def ring(
     strategy: type[Strategy] = RingStrategy, kind: type[LeaderElection] = LeaderElection
 ) -> World:

@@ -35,6 +35,7 @@ from properties.multi_paxos import (
     who_does_not_lead_will_stand,
 )
 from properties.raft import ask, client
+from properties.sizes import sized
 from properties.worlds import along
 
 GRID = grid([["n1", "n2"], ["n3", "n4"]])
@@ -121,7 +122,7 @@ def two_slots(kind: type[MultiPaxosNode] = FlexiblePaxosNode) -> World:
     return elect(world, "n1", "n2", "n3")
 
 
-@bounded(by=uniform(seed=1, runs=30, steps=80), within=rounds(4), unknown_passes=True)
+@bounded(by=uniform(seed=1, runs=sized(6, 30), steps=80), within=rounds(4), unknown_passes=True)
 def rough_seas(kind: type[MultiPaxosNode] = FlexiblePaxosNode) -> World:
     """n1 leads at first; clients try one server after the other; crashes and a partition."""
     clients = [

@@ -15,6 +15,7 @@ from properties.counting import Counters
 from properties.flexible_paxos import GRID, PAIRS, WEIGHTS
 from properties.multi_paxos import servers_of
 from properties.multi_paxos_in_time import UNDER_LOAD, servers_and_clerks
+from properties.sizes import sized
 
 NAMES = ("n1", "n2", "n3", "n4")
 # What elects, and what chooses. Any three of the four servers can do both.
@@ -28,7 +29,7 @@ QUORUMS: dict[str, tuple[Any, Any]] = {
 
 @bounded(
     by=swarm(
-        runs=10,
+        runs=sized(2, 10),
         arguments={
             "quorums": tuple(QUORUMS),
             "clients": (1, 2, 3),

@@ -26,6 +26,7 @@ from properties.lock import (
     a_request_renews_one_hold,
     nobody_waits_for_a_free_lock,
 )
+from properties.sizes import sized
 
 # Faults befall the first seconds of a run.
 ROUGH_SECONDS = 15.0
@@ -63,7 +64,7 @@ def work(name: str, rounds: int, timeout: float) -> Iterator[Any]:
 @bounded(
     by=swarm(
         seed=1,
-        runs=100,
+        runs=sized(35, 100),
         until=ROUGH_SECONDS,
         calm=30.0,
         arguments={"workers": (1, 2, 3, 4), "timeout": (0.1, 0.5, 2.0)},

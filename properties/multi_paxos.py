@@ -54,6 +54,7 @@ from happysim.protocols.multi_paxos import (
 from happysim.protocols.multi_paxos.phases import quorums_of
 from properties.clients import insists, nobody_is_forgotten, see_one_machine
 from properties.raft import ask, client
+from properties.sizes import sized
 from properties.worlds import along
 
 # -- clusters, clients, and how to get to an interesting world ------------------------------------
@@ -286,7 +287,7 @@ def cluster_of_one(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     return cluster(1, asking, kind=kind, faults=faults)
 
 
-@bounded(by=uniform(seed=1, runs=30, steps=80), within=rounds(4), unknown_passes=True)
+@bounded(by=uniform(seed=1, runs=sized(6, 30), steps=80), within=rounds(4), unknown_passes=True)
 def rough_seas(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     """n1 leads at first; clients try one server after the other; crashes and a partition."""
     clients = [
@@ -490,17 +491,14 @@ def open_slots_are_replicated(world: World) -> bool | str:
         for peer in servers_of(world)
         if peer.name not in servers and peer.ballot <= leader.ballot
     ]
-    coming = [(each.source, each.target, each.message) for each in world.in_flight if asked]
+
+    def is_coming(kind: type, source: str, target: str, slot: int) -> bool:
+        sent = [each.message for each in world.in_flight_to(target) if each.source == source]
+        return any(isinstance(said, kind) and said.slot == slot for said in sent)
+
     for leader, peer, slot in asked:
-        there = any(
-            isinstance(said, Accept) and (*way, said.slot) == (leader.name, peer, slot)
-            for *way, said in coming
-        )
-        back = any(
-            isinstance(said, Accepted) and (*way, said.slot) == (peer, leader.name, slot)
-            for *way, said in coming
-        )
-        if not there and not back:
+        there = is_coming(Accept, leader.name, peer, slot)
+        if not there and not is_coming(Accepted, peer, leader.name, slot):
             return f"{leader.name} does not ask {peer} to accept slot {slot}"
     return True
 

@@ -29,6 +29,7 @@ from properties.multi_paxos import (
     who_does_not_lead_will_stand,
     who_leads_beats,
 )
+from properties.sizes import sized
 
 # Faults befall the first seconds of a run.
 ROUGH_SECONDS = 5.0
@@ -54,7 +55,7 @@ UNDER_LOAD = {
 
 @bounded(
     by=swarm(
-        runs=10,
+        runs=sized(2, 10),
         arguments={
             "size": (1, 3, 3, 3, 4, 5),
             "clients": (1, 2, 3),

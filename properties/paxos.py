@@ -39,6 +39,7 @@ from happysim.model.network import Delivery
 from happysim.model.script import Operation
 from happysim.protocols.paxos import PaxosNode, Propose
 from properties.clients import asks, nobody_is_forgotten
+from properties.sizes import sized
 from properties.worlds import along
 
 # -- clusters, clients and bounds -----------------------------------------------------------------
@@ -190,7 +191,7 @@ def one_node(kind: type[PaxosNode] = PaxosNode) -> World:
     return cluster(1, asking, kind=kind, faults=Faults(crashes=2, unsynced_loss=True))
 
 
-@bounded(by=uniform(seed=1, runs=30, steps=80), within=rounds(4), unknown_passes=True)
+@bounded(by=uniform(seed=1, runs=sized(6, 30), steps=80), within=rounds(4), unknown_passes=True)
 def rough_seas(kind: type[PaxosNode] = PaxosNode) -> World:
     """Five nodes, and clients with three values; crashes and a partition."""
     clients = [

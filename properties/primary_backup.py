@@ -39,6 +39,7 @@ from happysim.protocols.primary_backup import (
     first_view,
 )
 from properties.clients import asks, insists, see_one_machine
+from properties.sizes import sized
 from properties.worlds import NETWORKS, along, ask, no_copy_in_flight
 
 X1, X2, X3, READ = Put("x", 1), Put("x", 2), Put("x", 3), Get("x")
@@ -309,7 +310,7 @@ def a_server_restarts(
     )
 
 
-@bounded(by=uniform(seed=1, runs=30, steps=70), within=epochs(4), unknown_passes=True)
+@bounded(by=uniform(seed=1, runs=sized(6, 30), steps=70), within=epochs(4), unknown_passes=True)
 def rough_seas(kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: Any) -> World:
     """Three servers, clients that try one after the other, crashes and a partition."""
     clients = [

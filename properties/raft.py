@@ -49,6 +49,7 @@ from happysim.protocols.raft import (
     Role,
 )
 from properties.clients import answers_of, asks, insists, nobody_is_forgotten, see_one_machine
+from properties.sizes import sized
 from properties.worlds import along
 
 # -- clusters, clients, and how to get to an interesting world ------------------------------------
@@ -290,7 +291,7 @@ def cluster_of_one(kind: type[RaftNode] = RaftNode) -> World:
     return cluster(1, asking, kind=kind, no_op=True, heartbeats=True, faults=faults)
 
 
-@bounded(by=uniform(seed=1, runs=120, steps=80), within=terms(4), unknown_passes=True)
+@bounded(by=uniform(seed=1, runs=sized(60, 120), steps=80), within=terms(4), unknown_passes=True)
 def rough_seas(kind: type[RaftNode] = RaftNode) -> World:
     """n1 leads at first; clients try one server after the other; crashes and a partition."""
     clients = [
@@ -302,7 +303,7 @@ def rough_seas(kind: type[RaftNode] = RaftNode) -> World:
     return elect(cluster(3, *clients, kind=kind, no_op=True, faults=faults), "n1", "n2")
 
 
-@bounded(by=uniform(seed=1, runs=50, steps=80), within=terms(4), unknown_passes=True)
+@bounded(by=uniform(seed=1, runs=sized(10, 50), steps=80), within=terms(4), unknown_passes=True)
 def five_servers(kind: type[RaftNode] = RaftNode) -> World:
     """Five servers, of which any two may be down."""
     clients = [client("c1", ("n1", Write(1))), client("c2", ("n2", Write(2)))]

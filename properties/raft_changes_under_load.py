@@ -57,6 +57,7 @@ from properties.raft_membership import (
     the_newest_configuration_in_the_log_is_used,
 )
 from properties.raft_under_load import election_safety, is_server
+from properties.sizes import sized
 
 # Faults befall the first seconds of a run.
 ROUGH_SECONDS = 8.0
@@ -156,7 +157,6 @@ WHO_IS_ASKED: dict[str, dict[str, Any]] = {
 
 UNDER_LOAD: dict[str, Any] = {
     "seed": 1,
-    "runs": 20,
     "until": ROUGH_SECONDS,
     "calm": CALM_SECONDS,
     # A majority of all servers need not be one of those that have votes.
@@ -173,7 +173,7 @@ UNDER_LOAD: dict[str, Any] = {
 }
 
 
-@bounded(by=swarm(menu=faults_and_clocks(), **UNDER_LOAD), unknown_passes=True)
+@bounded(by=swarm(runs=sized(15, 20), menu=faults_and_clocks(), **UNDER_LOAD), unknown_passes=True)
 def changes_under_load(
     kind: type[RaftNode] = RaftNode,
     members: tuple[int, int] = (3, 2),
@@ -205,7 +205,11 @@ def changes_under_load(
 
 
 @bounded(
-    by=swarm(menu=(*usual_faults(), ("drifts", Drift(rate=(-DRIFT_MAX, DRIFT_MAX)))), **UNDER_LOAD),
+    by=swarm(
+        runs=sized(5, 20),
+        menu=(*usual_faults(), ("drifts", Drift(rate=(-DRIFT_MAX, DRIFT_MAX)))),
+        **UNDER_LOAD,
+    ),
     unknown_passes=True,
 )
 def leases_under_load(**load: Any) -> World:

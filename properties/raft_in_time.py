@@ -45,6 +45,7 @@ from happysim.protocols.raft import (
 )
 from properties.raft import clients_see_one_machine, every_theorem, leaders_of, servers_of
 from properties.raft_membership import changes, committed, every_theorem_of_changes
+from properties.sizes import sized
 
 COMMANDS = 12
 NAMES = ("n1", "n2", "n3", "n4", "n5")
@@ -80,7 +81,7 @@ def in_datacenter(servers: list[RaftNode], *clients: Script) -> World:
 @bounded(
     by=simulated(
         seed=1,
-        runs=6,
+        runs=sized(2, 6),
         until=6.0,
         calm=6.0,
         faults=[
@@ -108,7 +109,7 @@ def five_in_time(kind: type[RaftNode] = RaftNode) -> World:
 @bounded(
     by=simulated(
         seed=1,
-        runs=6,
+        runs=sized(2, 6),
         until=6.0,
         calm=6.0,
         faults=[
@@ -136,7 +137,7 @@ def members_in_time(kind: type[RaftNode] = RaftNode) -> World:
 
 CUT_OFF = simulated(
     seed=1,
-    runs=6,
+    runs=sized(2, 6),
     until=3.0,
     faults=[
         at(1.2, Partition(["n1"], ["n2", "n3"]), lasting=1.5),
@@ -194,7 +195,10 @@ def leads_again(names: tuple[str, ...]) -> Iterator[Any]:
 
 @bounded(
     by=simulated(
-        seed=1, runs=6, until=6.0, faults=[at(4.0, Partition(["n1"], ["n2", "n3"]), lasting=1.5)]
+        seed=1,
+        runs=sized(2, 6),
+        until=6.0,
+        faults=[at(4.0, Partition(["n1"], ["n2", "n3"]), lasting=1.5)],
     ),
     unknown_passes=True,
 )

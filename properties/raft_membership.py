@@ -56,6 +56,7 @@ from properties.raft import (
     who_does_not_lead_will_stand,
 )
 from properties.raft_snapshots import snapshots_of_one_index_are_equal
+from properties.sizes import sized
 from properties.worlds import along
 
 # What the cluster is to be, one after the other: (voters, learners) each.
@@ -211,7 +212,7 @@ def a_late_order(kind: type[RaftNode] = RaftNode) -> World:
     return ask(along(ask(world, "a1"), "deliver n1 -> a1", "fire n1 transfer"), "a1")
 
 
-@bounded(by=uniform(seed=1, runs=50, steps=120), within=terms(4), unknown_passes=True)
+@bounded(by=uniform(seed=1, runs=sized(10, 50), steps=120), within=terms(4), unknown_passes=True)
 def joint_changes_in_rough_seas(kind: type[RaftNode] = RaftNode) -> World:
     """n1, n2, n3 give way to n3, n4, n5, and later those to n1 and n4; one may be down."""
     clients = [
@@ -225,7 +226,7 @@ def joint_changes_in_rough_seas(kind: type[RaftNode] = RaftNode) -> World:
     return elect(world, "n1", "n2")
 
 
-@bounded(by=uniform(seed=1, runs=50, steps=120), within=terms(4), unknown_passes=True)
+@bounded(by=uniform(seed=1, runs=sized(10, 50), steps=120), within=terms(4), unknown_passes=True)
 def changes_in_rough_seas(kind: type[RaftNode] = RaftNode) -> World:
     """Four servers of which one is yet to join, as a learner first; n1 leaves. One may be down."""
     clients = [

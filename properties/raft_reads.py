@@ -33,6 +33,7 @@ from properties.raft import (
     servers_of,
     terms,
 )
+from properties.sizes import sized
 from properties.worlds import along
 
 WRITE, READ = ClientRequest(Write(1)), ReadRequest(Read())
@@ -63,7 +64,7 @@ def a_new_leader_is_asked(kind: type[RaftNode] = RaftNode) -> World:
     return along(world, "deliver c1 -> n1")
 
 
-@bounded(by=uniform(seed=1, runs=80, steps=80), within=terms(4), unknown_passes=True)
+@bounded(by=uniform(seed=1, runs=sized(20, 80), steps=80), within=terms(4), unknown_passes=True)
 def reads_in_rough_seas(kind: type[RaftNode] = RaftNode) -> World:
     """Readers and a writer that ask whoever they know; crashes and a partition."""
     clients = [

@@ -37,6 +37,7 @@ from properties.raft import (
     servers_of,
     terms,
 )
+from properties.sizes import sized
 
 
 def snapshots(
@@ -65,7 +66,7 @@ def a_change_is_under_way(kind: type[RaftNode] = RaftNode) -> World:
     return elect(snapshots(3, asking, kind=kind, no_op=True), "n1", "n2")
 
 
-@bounded(by=bfs(), within=terms(1))
+@bounded(by=bfs(reduce=True), within=terms(1))
 def late_snapshots(kind: type[RaftNode] = RaftNode, commands: str = "abc") -> World:
     """n1 leads; snapshots and entries overtake each other on their way to n2 and n3."""
     world = elect(snapshots(3, *asking(*commands), kind=kind), "n1", "n2")
@@ -80,7 +81,7 @@ def one_server_and_a_crash(kind: type[RaftNode] = RaftNode) -> World:
     return snapshots(1, plan, kind=kind, no_op=True, faults=faults, network=duplicating())
 
 
-@bounded(by=uniform(seed=1, runs=150, steps=100), within=terms(4), unknown_passes=True)
+@bounded(by=uniform(seed=1, runs=sized(30, 150), steps=100), within=terms(4), unknown_passes=True)
 def snapshots_in_rough_seas(kind: type[RaftNode] = RaftNode, every: int = 1) -> World:
     """Three servers, of which one may be down; one client goes from server to server."""
     clients = [*asking("a", "b"), Script("c3", insists, ClientRequest("c"), "n2", "n3", "n1")]
@@ -177,11 +178,17 @@ def the_next_leader_works_from_a_snapshot(world: World) -> bool:
     return second.role is Role.LEADER and bool(second.snapshot.index)
 
 
-@reachable(late_snapshots)
+@bounded(by=bfs(), within=terms(1))
+def late_snapshots_and_dead_messages() -> World:
+    """The same, searched with all that is in flight."""
+    return late_snapshots()
+
+
+@reachable(late_snapshots_and_dead_messages)
 def a_server_is_brought_up_by_a_snapshot(world: World) -> bool:
     """n3 had nothing, and has all that was applied without a single entry."""
     third = world["n3"]
-    heard = [each.message for each in world.in_flight if each.target == "n3"]
+    heard = [each.message for each in world.in_flight_to("n3")]
     never = not any(getattr(each, "commit_index", 0) for each in heard)
     return third.state == ("a", "b") and third.snapshot.index == 2 and never
 

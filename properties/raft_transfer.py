@@ -23,6 +23,7 @@ from properties.raft import (
     servers_of,
     terms,
 )
+from properties.sizes import sized
 
 
 def hands_over(server: str, *successors: str) -> Iterator[Any]:
@@ -45,7 +46,7 @@ def late_orders(kind: type[RaftNode] = RaftNode) -> World:
     return ask(elect(cluster(3, *clients, kind=kind, check_quorum=True), "n1", "n2"), "a1")
 
 
-@bounded(by=uniform(seed=1, runs=100, steps=80), within=terms(5), unknown_passes=True)
+@bounded(by=uniform(seed=1, runs=sized(20, 100), steps=80), within=terms(5), unknown_passes=True)
 def transfers_in_rough_seas(kind: type[RaftNode] = RaftNode) -> World:
     clients = [
         Script("a1", hands_over, "n1", "n2", "n3"),

@@ -24,6 +24,7 @@ from happysim.protocols.raft import (
     Role,
 )
 from properties.raft import PLAIN, who_does_not_lead_will_stand, who_leads_beats
+from properties.sizes import sized
 
 # Faults befall the first seconds of a run.
 ROUGH_SECONDS = 10.0
@@ -65,8 +66,9 @@ def census(servers: tuple[str, ...]) -> Iterator[Any]:
 
 @bounded(
     by=swarm(
-        seed=1,
-        runs=60,
+        # The small sample begins with run 57 of the full one, the first to show a double vote.
+        seed=sized(516139911, 1),
+        runs=sized(10, 60),
         until=ROUGH_SECONDS,
         calm=30.0,
         arguments={

@@ -65,6 +65,7 @@ from happysim.protocols.machine import Addressed
 from happysim.protocols.raft import Answered, ClientRequest, Entry, RaftNode, Role
 from properties.counting import faults_and_clocks
 from properties.raft import PLAIN, elect, terms
+from properties.sizes import sized
 
 # -- clients -------------------------------------------------------------------------------------
 
@@ -280,7 +281,7 @@ def rough_seas(**kinds: Any) -> World:
 @bounded(
     by=swarm(
         seed=1,
-        runs=12,
+        runs=sized(3, 12),
         until=12.0,
         calm=200.0,
         menu=faults_and_clocks(),

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from happysim import (
+    Choice,
     Crash,
     Faults,
     Kind,
@@ -45,7 +46,8 @@ from happysim.protocols.swim import (
     Status,
     Update,
 )
-from properties.worlds import along
+from properties.sizes import sized
+from properties.worlds import after_first, along
 
 # -- groups of members ----------------------------------------------------------------------------
 
@@ -107,18 +109,19 @@ def rounds(world: World, count: int, cut: frozenset[tuple[str, str]] = frozenset
 def ring(world: World, name: str, timer: str) -> World:
     """A member's timer fires, where it is set; of what it may choose, it takes the first."""
     wanted = (Kind.FIRE, name, timer)
-    fitting = [c for c in world.choices() if (c.kind, c.node, c.what) == wanted]
-    return world.step(fitting[0]) if fitting else world
+    return after_first(world, lambda c: (c.kind, c.node, c.what) == wanted) or world
 
 
 def all_heard(world: World, cut: frozenset[tuple[str, str]]) -> World:
     """Everything has arrived, in order of the choices, or is lost on a cut link."""
-    while True:
-        choices = [c for c in world.choices() if c.kind in (Kind.DELIVER, Kind.DROP)]
-        choices = [c for c in choices if (c.kind is Kind.DROP) == ((c.source, c.node) in cut)]
-        if not choices:
-            return world
-        world = world.step(choices[0])
+    drop, deliver = Kind.DROP, Kind.DELIVER
+
+    def is_due(choice: Choice) -> bool:
+        return choice.kind is (drop if (choice.source, choice.node) in cut else deliver)
+
+    while after := after_first(world, is_due):
+        world = after
+    return world
 
 
 def both_ways(ones: tuple[str, ...], others: tuple[str, ...]) -> frozenset[tuple[str, str]]:
@@ -183,7 +186,7 @@ def back_from_the_dead(kind: type[MembershipProtocol] = MembershipProtocol) -> W
     return world
 
 
-@bounded(by=uniform(seed=1, runs=4, steps=80), unknown_passes=True)
+@bounded(by=uniform(seed=1, runs=sized(1, 4), steps=80), unknown_passes=True)
 def rough_seas(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
     """Four members, crashes, a partition, and losses."""
     faults = Faults(crashes=2, drops=3, partitions=1, heals=1, unsynced_loss=True)
@@ -204,7 +207,7 @@ def four_members(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
 
 IN_TIME = simulated(
     seed=1,
-    runs=6,
+    runs=sized(3, 6),
     until=60,
     faults=[randomly(Crash(down_max=2), every=20), randomly(Partition(), every=30, lasting=30)],
     calm=60,
@@ -356,8 +359,7 @@ def a_suspicion_heard_of_is_refuted(world: World) -> bool | str:
     for member in here(world):
         said = [
             update
-            for sent in world.in_flight
-            if sent.target == member.name
+            for sent in world.in_flight_to(member.name)
             for update in getattr(sent.message, "updates", ())
             if update.member == member.name and update.status is not Status.ALIVE
         ]
@@ -377,8 +379,7 @@ def is_told(world: World, to: str, claim: Claim, about: str) -> bool:
     """Whether a message that is coming carries that claim."""
     return any(
         update == Update(about, *claim)
-        for sent in world.in_flight
-        if sent.target == to
+        for sent in world.in_flight_to(to)
         for update in getattr(sent.message, "updates", ())
     )
 
@@ -425,9 +426,9 @@ def an_indirect_probe_is_one(world: World) -> bool | str:
         for delegate in probe.delegates if probe is not None else ():
             asked = any(
                 isinstance(sent.message, PingRequest)
-                and (sent.source, sent.target) == (member.name, delegate)
+                and sent.source == member.name
                 and (sent.message.sequence, sent.message.target) == (probe.sequence, probe.target)
-                for sent in world.in_flight
+                for sent in world.in_flight_to(delegate)
             )
             if not asked:
                 return f"{member.name} did not ask {delegate} to ping {probe.target}"

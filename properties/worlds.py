@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Callable
 
 from happysim import (
+    Choice,
     Link,
     Network,
     ScheduleError,
@@ -14,6 +16,7 @@ from happysim import (
     ordered,
     unordered,
 )
+from happysim.worlds.rows import is_ignored
 
 # By the name that an argument of a scenario may have in a trace.
 NETWORKS = {"unordered": unordered, "ordered": ordered, "duplicating": duplicating}
@@ -27,6 +30,17 @@ def along(world: World, *beginnings: str) -> World:
             raise ScheduleError(f"{len(fitting)} choices begin with {beginning!r}; name one")
         world = world.step(fitting[0])
     return world
+
+
+def after_first(world: World, fits: Callable[[Choice], bool]) -> World | None:
+    """The world after the first of its choices that fits, if any.
+
+    For properties that do not read its history: `World.step` would note that they may.
+    """
+    for choice, slot, move in world.enabled():
+        if fits(choice) and not is_ignored(move):
+            return world.take(choice, slot, move)
+    return None
 
 
 def ask(name: str, server: str) -> tuple[str, str]:

@@ -27,6 +27,8 @@ from types import ModuleType
 import pytest
 from markdown_it import MarkdownIt
 
+from tests.support.commands import Command, commands
+
 ROOT = Path(__file__).resolve().parents[1]
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
 LINES_MAX = 300
@@ -35,12 +37,6 @@ LONG_PAGES = {"reference.md", "how-to.md"}
 
 # Where a search takes long, its counterexamples come before the table. Not here: how long it takes
 # depends on the machine.
-PATIENT_COMMAND = """
-import math, sys
-from happysim.front import check_command, cli
-check_command._PATIENCE = check_command._LONG = math.inf
-sys.exit(cli.main())
-"""
 PATIENT_PYTEST = """
 import math, sys, pytest
 from happysim.front import pytest_plugin, shared_searches
@@ -48,12 +44,36 @@ shared_searches._PATIENCE = pytest_plugin._LONG = math.inf
 sys.exit(pytest.main())
 """
 
-PROGRAMS = {
-    "happysim": [sys.executable, "-c", PATIENT_COMMAND],
-    "pytest": [sys.executable, "-c", PATIENT_PYTEST],
-    "python": [sys.executable],
-}
+ENVIRONMENT = os.environ | {"COLUMNS": "100", "NO_COLOR": "1", "PYTHONDONTWRITEBYTECODE": "1"}
 COMMAND_SECONDS_MAX = 120
+
+
+def python(folder: Path, arguments: list[str]) -> tuple[int, str]:
+    done = subprocess.run(
+        [sys.executable, *arguments],
+        cwd=folder,
+        env=ENVIRONMENT,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        encoding="utf-8",
+        timeout=COMMAND_SECONDS_MAX,
+        check=False,
+    )
+    return done.returncode, done.stdout
+
+
+PROGRAMS: dict[str, Command] = {
+    "pytest": lambda folder, arguments: python(folder, ["-c", PATIENT_PYTEST, *arguments]),
+    "python": python,
+}
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _happysim() -> Iterator[None]:
+    with commands(ENVIRONMENT, COMMAND_SECONDS_MAX) as run:
+        PROGRAMS["happysim"] = run
+        yield
 
 
 @dataclass(frozen=True)
@@ -145,24 +165,14 @@ def run_console(block: Block, folder: Path) -> None:
         program, *arguments = shlex.split(command)
         if program not in PROGRAMS:
             fail(block, f"cannot run {program!r}; only {', '.join(PROGRAMS)} may be run")
-        done = subprocess.run(
-            [*PROGRAMS[program], *arguments],
-            cwd=folder,
-            env=os.environ | {"COLUMNS": "100", "NO_COLOR": "1", "PYTHONDONTWRITEBYTECODE": "1"},
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            encoding="utf-8",
-            timeout=COMMAND_SECONDS_MAX,
-            check=False,
-        )
-        want, got = plain(wanted), plain(done.stdout)
+        code, output = PROGRAMS[program](folder, arguments)
+        want, got = plain(wanted), plain(output)
         checker = doctest.OutputChecker()
         if not checker.check_output(want, got, doctest.ELLIPSIS):
             example = doctest.Example(command, want)
             difference = checker.output_difference(example, got, doctest.ELLIPSIS)
             remedy = "where the program is right, copy what it printed, with ... for what varies"
-            said = f"`$ {command}` (exit status {done.returncode}) differs; {remedy}"
+            said = f"`$ {command}` (exit status {code}) differs; {remedy}"
             fail(block, f"{said}\n{difference}")
 
 

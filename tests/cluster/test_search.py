@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from happysim import ClusterError, ScenarioError, bfs, check, explore, reachable
 from happysim.cluster import search, tasks
 from happysim.kernel.switch import VARIABLE
+from properties.sizes import sized
 from tests.kernel.test_kernels_agree import drawn, on, some_options
 from tests.oracles.models.two_phase import managers_agree, messages
 from tests.oracles.test_naive_agrees import cases
@@ -37,7 +38,7 @@ class AtOnce(Executor):
         return future
 
 
-@pytest.mark.parametrize("examples", [25, pytest.param(600, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("examples", [sized(10, 25), pytest.param(600, marks=pytest.mark.slow)])
 def test_it_agrees_with_the_reference_on_random_protocols(examples, monkeypatch):
     @drawn(examples)
     @given(cases(), some_options(), st.integers(1, 3), st.integers(1, 4))

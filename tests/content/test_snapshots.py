@@ -22,6 +22,7 @@ from hypothesis import strategies as st
 
 from happysim import DeterminismError, FreezeError
 from happysim.content.snapshots.snapshot import Snapshot
+from properties.sizes import sized
 
 
 class Box:
@@ -159,7 +160,7 @@ def shape(root):
 GRAPHS = st.lists(st.lists(st.integers(0, 2), max_size=2), min_size=3, max_size=3)
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=sized(25, 60), deadline=None)
 @given(GRAPHS, GRAPHS)
 def test_graphs_have_one_snapshot_exactly_where_they_are_alike(one, other):
     roots = []

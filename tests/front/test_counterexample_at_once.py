@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+from typing import Any
+
 import pytest
 
+from happysim import Report, explore
 from happysim.front import check_command, turns
 from tests.support.project import Project
 
@@ -31,8 +35,15 @@ AFTER = "\n@always(other)\ndef broken(world):\n    return world['c'].ticks < 1\n
 BESIDE = "\n@always(endless)\ndef broken(world):\n    return world['a'].ticks < 1\n"
 
 
+def explore_by_worlds(*judged: Any, seconds: float, **options: Any) -> Report:
+    """A search to which a second is so many worlds, however busy the machine is."""
+    report = explore(*judged, **{**options, "max_worlds": round(30_000 * seconds)})
+    return replace(report, stopped="seconds") if report.stopped == "worlds" else report
+
+
 @pytest.fixture(autouse=True)
 def _in_a_hurry(monkeypatch: pytest.MonkeyPatch, _no_hurry: None) -> None:
+    monkeypatch.setattr(check_command, "explore", explore_by_worlds)
     monkeypatch.setattr(turns, "FIRST_SECONDS", 0.05)
     monkeypatch.setattr(check_command, "_PATIENCE", 0.0)
     monkeypatch.setattr(check_command, "_GROWTH_AFTER", 0.0)

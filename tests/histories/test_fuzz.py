@@ -17,6 +17,7 @@ from happysim.histories.recording import FileError
 from happysim.spec.linearizability import linearize
 from happysim.spec.objects import Read, Register, Write
 from happysim.worlds.history import History
+from properties.sizes import sized
 from tests.histories.recorded import table
 from tests.histories.test_events import FORMS
 
@@ -34,13 +35,13 @@ def in_edn(value: Any) -> str:
     return json.dumps(value, ensure_ascii=False)
 
 
-@settings(max_examples=60)
+@settings(max_examples=sized(20, 60))
 @given(st.lists(VALUES, max_size=4))
 def test_edn_reads_back_what_was_written(values: list[Any]) -> None:
     assert read_edn(" ; \n".join([*map(in_edn, values), ""])) == values
 
 
-@settings(max_examples=150)
+@settings(max_examples=sized(50, 150))
 @given(
     st.sampled_from([*FORMS.values(), table(), table(";")]),
     st.lists(st.tuples(st.floats(0, 1), st.integers(0, 3), st.text(max_size=3)), max_size=3),
@@ -64,7 +65,7 @@ CALLS = st.lists(
 )
 
 
-@settings(max_examples=60)
+@settings(max_examples=sized(20, 60))
 @given(CALLS, st.sampled_from([",", ";", "\t"]), st.booleans())
 def test_a_table_has_the_verdict_of_its_calls(
     drawn: list[tuple[int, bool, int, int, int]], separator: str, has_comma: bool

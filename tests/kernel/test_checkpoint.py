@@ -22,6 +22,7 @@ from happysim.kernel.switch import VARIABLE, kernel
 from happysim.search.bfs import Bfs
 from happysim.search.judge import PropertyJudge
 from happysim.worlds.tables import Tables
+from properties.sizes import sized
 from tests.kernel.test_kernels_agree import (
     BOUNDS,
     Options,
@@ -97,7 +98,7 @@ def outcome(case: Case, options: Options, by: Bfs) -> Any:
     return verdicts, counts, report.warnings
 
 
-@pytest.mark.parametrize("examples", [25, pytest.param(2000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("examples", [sized(10, 25), pytest.param(2000, marks=pytest.mark.slow)])
 def test_interrupts_anywhere_change_nothing(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, examples: int
 ) -> None:
@@ -185,7 +186,7 @@ def test_an_interrupt_ends_a_search_on_several_threads_where_it_ends_one(
         ways = [made.path(at) for at in range(0, made.worlds, 7)]
         return made.stopped, made.worlds, made.steps, made.waiting, ways
 
-    for left in range(1, 390, 13):
+    for left in range(1, 390, sized(52, 13)):
         wanted = found(1, left)
         assert wanted[0] == "interrupt"
         assert found(3, left) == wanted

@@ -38,6 +38,7 @@ from happysim.search.judge import PropertyJudge
 from happysim.search.pct import pct
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, Sort
+from properties.sizes import sized
 from tests.kernel.test_reference import start
 from tests.oracles.test_naive_agrees import Case, cases, properties
 from tests.support.kernels import needs_native
@@ -146,7 +147,7 @@ def drawn(examples: int) -> settings:
     )
 
 
-FEW_AND_MANY = [80, pytest.param(4000, marks=pytest.mark.slow)]
+FEW_AND_MANY = [sized(25, 80), pytest.param(4000, marks=pytest.mark.slow)]
 
 
 @pytest.mark.parametrize("examples", FEW_AND_MANY)
@@ -169,7 +170,7 @@ def some_runs() -> st.SearchStrategy[Policy]:
     return st.one_of(st.builds(uniform, seeds, few, steps), *deep)
 
 
-@pytest.mark.parametrize("examples", [100, pytest.param(3000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("examples", [sized(25, 100), pytest.param(3000, marks=pytest.mark.slow)])
 def test_random_runs_are_the_same_choice_by_choice(
     monkeypatch: pytest.MonkeyPatch, examples: int
 ) -> None:
@@ -279,7 +280,7 @@ def test_a_step_to_a_world_met_before_is_judged_whatever_the_number_of_threads()
         assert found(kernel_named("native"), threads) == wanted
 
 
-@pytest.mark.parametrize("examples", [40, pytest.param(3000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("examples", [sized(15, 40), pytest.param(3000, marks=pytest.mark.slow)])
 def test_worlds_on_a_disk_have_the_same_numbers_and_paths(examples: int, tmp_path: Path) -> None:
     native = kernel_named("native")
 
@@ -321,7 +322,7 @@ def test_the_built_kernel_is_of_this_version() -> None:
     assert kernel_named("native").CONTRACT == contract.VERSION
 
 
-@settings(max_examples=20, suppress_health_check=list(HealthCheck))
+@settings(max_examples=sized(10, 20), suppress_health_check=list(HealthCheck))
 @given(cases(), st.booleans(), st.none() | st.integers(1, 9))
 def test_both_kernels_leave_out_the_same_dead_messages(
     case: Case, depth_first: bool, max_depth: int | None

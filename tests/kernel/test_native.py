@@ -7,6 +7,7 @@ import signal
 import subprocess
 import sys
 import threading
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +18,7 @@ from happysim.kernel import contract, reference, switch
 from happysim.kernel.switch import VARIABLE, kernel
 from happysim.model.choice import Choice, Kind
 from happysim.worlds.rows import Effect
+from properties.sizes import sized
 from tests.support.kernels import needs_native
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -81,6 +83,7 @@ class Wide:
         return ()
 
 
+@cache
 def effect(state: int, cost: int = 0) -> Effect:
     return Effect(state, (), (), 0, cost, Choice(Kind.ACT), None, False)
 
@@ -107,9 +110,10 @@ def test_worlds_of_any_width_are_counted(
     # The two that count cross some powers of two, so that the worlds are packed anew.
     starts = [(0,) * (processes + 2)]
     plan = contract.Plan(**memory)
-    found = kernel().explore(Wide(places, 50), starts, Silent(), plan)
-    assert (found.worlds, found.steps, found.depth) == (51 * 51, 2 * 50 * 51, 101)
-    assert found.path(51 * 51 - 1)[-1] == (50, 50, *starts[0][2:])
+    n = sized(9, 50) if places > 1 else 50
+    found = kernel().explore(Wide(places, n), starts, Silent(), plan)
+    assert (found.worlds, found.steps, found.depth) == ((n + 1) ** 2, 2 * n * (n + 1), 2 * n + 1)
+    assert found.path(found.worlds - 1)[-1] == (n, n, *starts[0][2:])
 
 
 @needs_native

@@ -31,11 +31,12 @@ from happysim.search.judge import PropertyJudge
 from happysim.search.schedule import follow
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property
+from properties.sizes import sized
 from tests.oracles.models import two_phase
 from tests.oracles.models.members import Member, renamings, some_world, told
 
 WORLDS_MAX = 25
-CASES = 10
+CASES = sized(4, 10)
 
 
 class Slow(NamedTuple):
@@ -101,7 +102,12 @@ def two_phase_commit(managers: int) -> World:
 
 @pytest.mark.parametrize(
     ("managers", "orbits", "worlds", "depth"),
-    [(3, 80, 288, 11), (4, 166, 1_568, 14), (5, 314, 8_832, 17), (6, 553, 50_816, 20)],
+    [
+        (3, 80, 288, 11),
+        (4, 166, 1_568, 14),
+        (5, 314, 8_832, 17),
+        pytest.param(6, 553, 50_816, 20, marks=pytest.mark.slow),
+    ],
 )
 def test_two_phase_commit_has_as_many_orbits_as_others_count(
     managers: int, orbits: int, worlds: int, depth: int

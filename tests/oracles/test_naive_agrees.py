@@ -7,8 +7,10 @@ search runs the same node classes and shares no code with the engine; see benchm
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import cache
 from typing import Any, NamedTuple
 
+import pytest
 from hypothesis import HealthCheck, Phase, event, example, given, settings
 from hypothesis import strategies as st
 
@@ -32,7 +34,10 @@ from happysim import (
     unlimited,
     unordered,
 )
+from happysim.kernel.switch import VARIABLE
+from properties.sizes import sized
 from tests.oracles.models.tabled import Blue, Grant, Red, Rule, Tabled, asks
+from tests.support.kernels import NATIVE_IS_BUILT, one_kernel
 
 # A larger space is compared up to the last depth that fits.
 WORLDS_MAX = 120
@@ -144,14 +149,13 @@ def favourites(theme: str, effect: Any, sent: Any) -> st.SearchStrategy[tuple[Ru
     return st.just(())
 
 
-@st.composite
-def cases(draw: Any) -> Case:
-    theme = draw(st.sampled_from(THEMES))
-    nodes, states = draw(st.integers(2, 3)), draw(st.integers(2, 4))
-    faults = draw(some_faults(theme))
+@cache
+def parts_of(theme: str, states: int) -> tuple[Any, Any, Any, Any]:
+    """Messages, effects, rules and favourites. To make strategies takes longer than to draw."""
     # Few messages in one case, so that most that are sent find a rule.
-    pool = draw(st.lists(st.sampled_from(MESSAGES), min_size=2, max_size=3, unique_by=repr))
-    sent = st.sampled_from(pool)
+    pool = st.lists(st.sampled_from(MESSAGES), min_size=2, max_size=3, unique_by=repr)
+    shared = st.shared(pool)
+    sent = st.composite(lambda draw: (few := draw(shared))[draw(st.integers(0, len(few) - 1))])()
     step = steps_of(theme, states, sent)
     effect = st.lists(step, min_size=1, max_size=4 if theme == "disk" else 3).map(tuple)
     # A first start that raises would leave no world at all; a later handler may raise.
@@ -159,11 +163,20 @@ def cases(draw: Any) -> Case:
     later = st.integers(0, 15).flatmap(lambda die: effect if die else failing)
     trigger = st.one_of(st.sampled_from(TRIGGERS), sent.map(repr))
     rule = st.builds(Rule, trigger, st.integers(0, states - 1), later)
+    return sent, effect, rule, favourites(theme, effect, sent)
+
+
+@st.composite
+def cases(draw: Any) -> Case:
+    theme = draw(st.sampled_from(THEMES))
+    nodes, states = draw(st.integers(2, 3)), draw(st.integers(2, 4))
+    faults = draw(some_faults(theme))
+    sent, effect, rule, favourite = parts_of(theme, states)
     processes: list[Node | Script] = []
     for name in NAMES[:nodes]:
         start = Rule("start", 0, draw(effect))
         rules = draw(st.lists(rule, min_size=2, max_size=7))
-        processes.append(Tabled(name, (*draw(favourites(theme, effect, sent)), start, *rules)))
+        processes.append(Tabled(name, (*draw(favourite), start, *rules)))
     how = st.sampled_from(["call", "call", "try", "try", "post", "sleep"])
     request = st.tuples(st.sampled_from(NAMES[:nodes]), sent, how)
     clients = draw(st.integers(1, 2)) if theme == "clients" else 0
@@ -245,8 +258,9 @@ ONE_DOWN = Case(IDLE, Faults(crashes=2, down_max=1), unordered(), (1, 1, 1, 1), 
 
 
 # Without the phase that explains a failure: it runs for a minute.
+@one_kernel
 @settings(
-    max_examples=120,
+    max_examples=sized(30, 120),
     suppress_health_check=list(HealthCheck),
     phases=[Phase.explicit, Phase.reuse, Phase.generate, Phase.shrink],
 )
@@ -271,14 +285,21 @@ def test_engine_and_naive_search_agree_on_random_protocols(case: Case) -> None:
     # What is judged at rest, and what reads messages in flight, sees that they are used up.
     wanted = naive.explore(start, **options)
     wanted.broken = naive.explore(start, *judged, uses_up=True, **options).broken
+    raised = wanted.broken.pop("no_handler_raises", None)
+    for kernel in ["reference", "native"] if NATIVE_IS_BUILT else ["reference"]:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv(VARIABLE, kernel)
+            assert_finds(case, options, wanted, raised)
 
+
+def assert_finds(case: Case, options: dict[str, Any], wanted: Any, raised: int | None) -> None:
+    first, judged = case.scenario(), properties(case)
     counted = explore(first, by=bfs(), **options)
     assert (counted.worlds, counted.steps, counted.depth) == (
         wanted.worlds,
         wanted.steps,
         wanted.depth,
     )
-    raised = wanted.broken.pop("no_handler_raises", None)
     assert choices_found(counted).get("no_handler_raises") == raised
 
     deep = explore(first, by=dfs(), **options)

@@ -7,11 +7,12 @@ from hypothesis import assume, given
 
 from happysim import bfs, explore, replay
 from happysim.search.portfolio import Portfolio
+from properties.sizes import sized
 from tests.kernel.test_kernels_agree import drawn
 from tests.oracles.test_naive_agrees import Case, cases, properties
 
 
-@pytest.mark.parametrize("examples", [30, pytest.param(1000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("examples", [sized(10, 30), pytest.param(1000, marks=pytest.mark.slow)])
 def test_verdicts_are_those_of_a_search_and_schedules_replay(examples: int) -> None:
     drew = []
 

@@ -59,9 +59,12 @@ class Row:
     history: bool = True
     within: Callable[[World], bool] | None = None
     large: bool = False  # minutes and gigabytes on the reference kernel
+    holds: tuple[Property, ...] = ()  # judged in the same search
 
     def explored(self, by: Policy) -> Report:
-        return explore(self.scenario.afresh(), by=by, history=self.history, within=self.within)
+        return explore(
+            self.scenario.afresh(), *self.holds, by=by, history=self.history, within=self.within
+        )
 
 
 def row(
@@ -97,10 +100,17 @@ slow = pytest.mark.slow
 
 ROWS = [
     row(two_phase.raw, {"managers": 3}, 288, 1_146, 11),
-    row(two_phase.raw, {"managers": 5}, 8_832, 58_146, 17),
+    row(two_phase.raw, {"managers": 5}, 8_832, 58_146, 17, marks=slow),
     row(two_phase.messages, {"managers": 3}, 288, steps_of_messages(3, 1_146), 11),
     row(two_phase.messages, {"managers": 5}, 8_832, steps_of_messages(5, 58_146), 17),
-    row(two_phase.messages, {"managers": 7}, 296_448, steps_of_messages(7, 2_744_706), 23),
+    row(
+        two_phase.messages,
+        {"managers": 7},
+        296_448,
+        steps_of_messages(7, 2_744_706),
+        23,
+        marks=slow,
+    ),
     row(
         two_phase.messages,
         {"managers": 8},
@@ -121,7 +131,7 @@ ROWS = [
     row(counters.increment, {"threads": 2}, 13),
     row(counters.increment, {"threads": 3}, 84),
     row(counters.increment, {"threads": 4}, 755),
-    row(counters.increment, {"threads": 5}, 8_638),
+    row(counters.increment, {"threads": 5}, 8_638, marks=slow),
     row(counters.locked_increment, {"threads": 2}, 17),
     row(counters.locked_increment, {"threads": 3}, 61),
     row(counters.locked_increment, {"threads": 4}, 257),
@@ -133,7 +143,7 @@ ROWS = [
     # in all but as many.
     row(puzzles.token_ring, {"machines": 4}, 4**4, 4**4 + 4**3 + 3 * (4**4 - 4**3), 1),
     row(allocator.allocator, {"clients": 3}, 17_701, 64_414, 16),
-    row(links.mutual_exclusion, {}, 10_209, 31_491, 31),
+    row(links.mutual_exclusion, {}, 10_209, 31_491, 31, holds=(links.one_at_a_time,)),
     row(
         links.mutual_exclusion,
         {},
@@ -145,7 +155,7 @@ ROWS = [
         marks=slow,
     ),
     row(links.alternating_bit, {}, 216, 908, 9, within=links.links_at_most(2)),
-    row(mc_paxos.mc_paxos_tiny, {}, 3_921, None, 17),
+    row(mc_paxos.mc_paxos_tiny, {}, 3_921, None, 17, holds=(mc_paxos.one_value_is_chosen,)),
     row(register.single_copy, {"servers": 1, "clients": 2}, 93, 121, 9),
     row(register.single_copy, {"servers": 1, "clients": 2}, 49, history=False),
     row(register.single_copy, {"servers": 1, "clients": 3}, 4_243, 6_778, 13),
@@ -203,6 +213,7 @@ def test_counts_are_the_published_ones(known: Row, by: Policy, kernel: str) -> N
         pytest.skip("a search for the native kernel")
     report = known.explored(by)
     assert report.complete
+    assert all(report[prop].holds for prop in known.holds)
     assert report.worlds == known.unique
     assert known.generated in (None, report.generated)
     if by == bfs():
@@ -239,9 +250,7 @@ def over(scenario: Callable[..., World], **arguments: Any) -> Property:
         two_phase.raw_managers_agree,
         rings.termination_is_detected_rightly,
         rings.the_smallest_initiator_alone_wins,
-        mc_paxos.one_value_is_chosen,
         puzzles.privileges_never_grow,
-        links.one_at_a_time,
         allocator.no_two_hold_one_resource,
         over(register.single_copy, servers=1, clients=2),
         over(register.single_copy, servers=1, clients=3),

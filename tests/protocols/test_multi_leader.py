@@ -29,6 +29,7 @@ from happysim.protocols.multi_leader.messages import Compare, Leaf, Push
 from happysim.protocols.multi_leader.records import NOTHING, joined, newest, written
 from properties.multi_leader import leaders_and_clients
 from properties.raft import along
+from properties.sizes import sized
 from tests.support.hosts import Noting, noting
 
 # -- records --------------------------------------------------------------------------------------
@@ -74,7 +75,7 @@ def test_who_has_read_at_two_leaders_overwrites_what_both_had(read: Context) -> 
 
 
 @pytest.mark.parametrize("resolver", [Siblings(), LastWriterWins()])
-@settings(max_examples=150, deadline=None, derandomize=True)
+@settings(max_examples=sized(50, 150), deadline=None, derandomize=True)
 @given(steps=STEPS, order=st.permutations(range(3)))
 def test_leaders_that_know_the_same_have_the_same(
     resolver: Any, steps: list[Any], order: list[int]
@@ -125,7 +126,7 @@ def test_of_two_writes_the_newer_one_wins_whoever_made_it() -> None:
 
 
 @given(st.dictionaries(st.text(max_size=3), st.text(max_size=2)), st.integers(0, 4))
-@settings(max_examples=60, deadline=None, derandomize=True)
+@settings(max_examples=sized(20, 60), deadline=None, derandomize=True)
 def test_a_tree_differs_exactly_on_the_paths_to_a_key_that_differs(
     contents: dict[str, str], depth: int
 ) -> None:

@@ -12,6 +12,7 @@ from properties.broken.swim import (
     NeverRaises,
     PingsTheDelegate,
 )
+from properties.sizes import sized
 from properties.swim import both_ways, every_rule, every_step, wrong_views
 
 
@@ -40,14 +41,16 @@ def refutations(simulation: Simulation) -> int:
 
 @pytest.mark.parametrize("size", [2, 5, 10, 20, pytest.param(40, marks=pytest.mark.slow)])
 def test_nobody_is_suspected_where_nothing_fails(size: int) -> None:
-    """A suspicion would be refuted or end in death: neither is there after 300 s."""
-    simulation = group(size).run(300)
+    """A suspicion would be refuted or end in death: neither is there in the end."""
+    simulation = group(size).run(sized(60, 300))
     assert wrong_views(simulation.world) == ""
     assert refutations(simulation) == 0
-    assert all(each.sequence >= 299 for each in simulation.world.nodes(MembershipProtocol))
+    assert all(
+        each.sequence >= sized(59, 299) for each in simulation.world.nodes(MembershipProtocol)
+    )
 
 
-@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("seed", sized([1], [1, 2, 3]))
 @pytest.mark.parametrize("size", [2, 3, 5, 10, 20, pytest.param(40, marks=pytest.mark.slow)])
 def test_a_crash_is_known_to_all_within_the_bound(size: int, seed: int) -> None:
     """2n - 1 periods until someone probes it, the suspicion, and the time to spread."""
@@ -83,7 +86,7 @@ def test_a_cut_link_condemns_nobody() -> None:
     assert refutations(simulation) == 0
 
 
-@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("seed", sized([1], [1, 2, 3]))
 def test_after_a_minute_apart_everyone_comes_back(seed: int) -> None:
     across = sorted(both_ways(("m1", "m2"), ("m3", "m4", "m5")))
     simulation = group(5, seed)
@@ -96,7 +99,7 @@ def test_after_a_minute_apart_everyone_comes_back(seed: int) -> None:
     assert wrong_views(simulation.world) == ""
 
 
-@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("seed", sized([1], [1, 2, 3]))
 def test_losses_are_made_up_for(seed: int) -> None:
     """With one message in ten lost there are suspicions, and all of them are refuted in time."""
     lossy = Link(constant(0.01), loss=0.1)

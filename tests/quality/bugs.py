@@ -6,7 +6,11 @@ from collections.abc import Iterable
 from types import ModuleType
 from typing import Any
 
-from happysim import Choice, Kind, Property, check, simulate
+import pytest
+
+from happysim import Choice, Kind, Property, check, explore, simulate
+from happysim.front.property_items import PropertyItem
+from happysim.front.shared_searches import searches_of
 from happysim.search.shrink import shrink
 from happysim.spec.property import Sort
 from happysim.trace.record import home_of
@@ -18,6 +22,20 @@ ADD_LENGTH = (
 )
 # For a mistake that is not caught any more. Each takes a few at most, but the machine may be busy.
 _SECONDS_MAX = 120
+# The mistakes that this run of pytest judges as properties, too.
+_ITEMS: dict[Property, PropertyItem] = {}
+
+
+def share_searches(items: list[pytest.Item]) -> None:
+    """Put each test of a `bug` behind the file of that property: one worker searches for both."""
+    _ITEMS.update((each.prop, each) for each in items if isinstance(each, PropertyItem))
+    ends = {each.path: at for at, each in enumerate(items)}
+    places = {each: (at, False) for at, each in enumerate(items)}
+    for each in items:
+        bug = each.callspec.params.get("bug") if hasattr(each, "callspec") else None
+        if isinstance(bug, Property) and bug in _ITEMS:
+            places[each] = ends[_ITEMS[bug].path], True
+    items.sort(key=places.__getitem__)
 
 
 def listed(*modules: ModuleType) -> list[Property]:
@@ -43,10 +61,13 @@ def counterexample(prop: Property) -> tuple[Choice, ...]:
 
     What a demand on runs in time waited for in vain is not shrunk.
     """
-    verdict = check(prop, seconds=_SECONDS_MAX)
+    if item := _ITEMS.get(prop):
+        verdict = searches_of(item.session).report(item)[prop]
+    else:
+        verdict = check(prop, seconds=_SECONDS_MAX)
     assert verdict.broken, verdict
     shrunk = verdict if prop.sort is Sort.EVENTUALLY else shrink(verdict)
-    prop.scenario.renew()  # or its module keeps every step of the search
+    verdict.of.scenario.renew()  # or its module keeps every step of the search
     return tuple(shrunk.schedule)
 
 
@@ -57,8 +78,9 @@ def steps(schedule: Iterable[Choice]) -> list[Choice]:
 
 def assert_keeps(bug: Property, theorems: Iterable[Property]) -> None:
     """A bug breaks none of these, as far as a short search sees: it is caught for its own sake."""
-    for theorem in theorems:
-        verdict = check(theorem.over(bug.scenario.afresh()), max_worlds=10_000)
+    scenario = bug.scenario.afresh()
+    report = explore(scenario, *(each.over(scenario) for each in theorems), max_worlds=10_000)
+    for verdict in report.verdicts.values():
         assert not verdict.broken, verdict
 
 

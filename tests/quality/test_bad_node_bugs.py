@@ -11,9 +11,10 @@ from properties import bad_clocks, bad_nodes
 from properties.bad_clocks import buffering, reading, stamping, watching
 from properties.bad_nodes import MENU, UNTIL, asking, logging
 from properties.broken import bad_nodes as broken
+from properties.sizes import sized
 from tests.quality.bugs import broken_by, variants
 
-SEEDS = range(1, 4)
+SEEDS = range(1, sized(2, 4))
 
 # Each mistake: its scenario and the argument that is wrong, the property that it breaks, and the
 # fault that shows it.

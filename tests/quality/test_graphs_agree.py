@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from happysim import bfs, eventually, explore, leads_to, patient, quiescent, shrink, weakly_fair
 from happysim.kernel.switch import VARIABLE
+from properties.sizes import sized
 from tests.oracles.test_naive_agrees import BOUNDS, Case, cases
 from tests.support.kernels import needs_native
 
@@ -17,7 +18,12 @@ RULES = ["weak", "strong", patient(), [weakly_fair("restart", "heal"), patient("
 
 
 @needs_native
-@settings(max_examples=40, derandomize=True, deadline=None, suppress_health_check=list(HealthCheck))
+@settings(
+    max_examples=sized(15, 40),
+    derandomize=True,
+    deadline=None,
+    suppress_health_check=list(HealthCheck),
+)
 @given(case=cases(), fair=st.sampled_from(RULES))
 def test_verdicts_lassos_and_counts_are_those_of_the_reference(case: Case, fair: Any) -> None:
     def scenario() -> Any:

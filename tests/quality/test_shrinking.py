@@ -31,6 +31,7 @@ from happysim.content.prng import Random
 from happysim.search.schedule import first_world, follow
 from happysim.search.shrink import measure
 from properties.broken import crdt, lock, raft
+from properties.sizes import sized
 
 # -- mistakes found at random --------------------------------------------------------------------
 
@@ -174,7 +175,7 @@ def followed(monkeypatch: pytest.MonkeyPatch) -> list[tuple[Choice, ...]]:
     return found
 
 
-@pytest.mark.parametrize("seed", [0, 5])
+@pytest.mark.parametrize("seed", sized([0], [0, 5]))
 def test_six_choices_are_found_among_hundreds(
     seed: int, followed: list[tuple[Choice, ...]]
 ) -> None:
@@ -185,7 +186,7 @@ def test_six_choices_are_found_among_hundreds(
     assert sum(map(len, followed)) < 12 * length(broken)
 
 
-@pytest.mark.parametrize("seed", [0, 4])
+@pytest.mark.parametrize("seed", sized([0], [0, 4]))
 def test_a_long_counterexample_takes_no_more_than_a_second_or_so(
     seed: int, followed: list[tuple[Choice, ...]]
 ) -> None:

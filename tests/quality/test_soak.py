@@ -24,6 +24,7 @@ from happysim.search.check import group_by_scenario
 from happysim.sim.swarm import Swarm
 from happysim.spec.property import Sort
 from properties.blackout import Blackout
+from properties.sizes import sized
 
 RUNS = int(os.environ.get("SOAK_RUNS", "1000"))
 
@@ -147,7 +148,7 @@ def test_a_thousand_runs_break_nothing(protocol: str) -> None:
 
 @pytest.mark.parametrize("protocol", LOADS)
 def test_a_few_runs_break_nothing_and_judge_everything(protocol: str) -> None:
-    reports = soak(protocol, 2)
+    reports = soak(protocol, sized(1, 2))
     assert reports
     assert broken(reports) == []
     assert all(report.handler_calls > 0 and report.warnings == () for report in reports)

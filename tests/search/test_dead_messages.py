@@ -29,6 +29,7 @@ from happysim import (
     replay,
     step_always,
 )
+from properties.sizes import sized
 from tests.oracles.models import two_phase
 from tests.oracles.models.two_phase import managers_agree
 from tests.oracles.test_naive_agrees import Case, cases, choices_found, properties
@@ -151,7 +152,7 @@ def agrees(case: Case) -> None:
 
 
 @settings(
-    max_examples=20,
+    max_examples=sized(8, 20),
     suppress_health_check=list(HealthCheck),
     phases=[Phase.explicit, Phase.reuse, Phase.generate, Phase.shrink],
 )

@@ -22,6 +22,7 @@ from happysim import (
     uniform,
 )
 from happysim.spec.policy import Policy
+from properties.sizes import sized
 
 
 class Clock(Node):
@@ -70,11 +71,18 @@ class Listener:
 def test_it_tells_at_once_what_it_tells_at_its_end(by: Policy, symmetry: bool) -> None:
     listener = Listener()
     report = explore(
-        clocks, small, met, fine, by=by, symmetry=symmetry, max_worlds=6_000, progress=listener
+        clocks,
+        small,
+        met,
+        fine,
+        by=by,
+        symmetry=symmetry,
+        max_worlds=sized(2_500, 6_000),
+        progress=listener,
     )
     found = {prop for prop in (small, met) if not report[prop].unknown}
     assert small in found
     assert listener.heard == {prop: report[prop] for prop in found}
-    assert listener.worlds_then < 6_000
+    assert listener.worlds_then < sized(2_500, 6_000)
     if met in found:
         assert isinstance(listener.heard[met], Holds)

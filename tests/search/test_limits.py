@@ -75,6 +75,14 @@ def in_time(prop: Property, **options: Any) -> str:
     return str(verdict)
 
 
+def ended_in(what: str, prop: Property, **options: Any) -> str:
+    """The same, with time enough to get to `what`: on a busy machine that is more."""
+    for seconds in (0.1, 0.5, 3, 15):
+        if what in (said := in_time(prop, seconds=seconds, **options)):
+            return said
+    pytest.fail(f"{what!r} is not named: {said}")
+
+
 POLICIES: list[Policy | None] = [
     None,
     uniform(seed=1),
@@ -87,9 +95,7 @@ POLICIES: list[Policy | None] = [
 @pytest.mark.parametrize("by", POLICIES)
 @pytest.mark.parametrize("habit", ["spin", "sleep"])
 def test_a_handler_that_never_returns_is_ended_and_named(habit: str, by: Policy | None) -> None:
-    said = in_time(fine(habit), by=by, seconds=0.5)
-    if "Stubborn" not in said:  # on a busy machine the time may be over before it is called
-        said = in_time(fine(habit), by=by, seconds=5)
+    said = ended_in("Stubborn", fine(habit), by=by)
     assert "the time ran out" in said
     assert "Stubborn.tick of n1 (test_limits.py, line " in said
 
@@ -102,7 +108,7 @@ def test_a_property_that_never_returns_is_ended_and_named(by: Policy | None) -> 
             pass
         return True
 
-    assert "while property undecided (test_limits.py" in in_time(undecided, by=by, seconds=0.5)
+    assert "while property undecided (test_limits.py" in ended_in("property", undecided, by=by)
 
 
 class Buried:
@@ -124,8 +130,8 @@ def test_what_python_swallows_is_raised_again(monkeypatch: pytest.MonkeyPatch) -
         while True:
             pass
 
-    said: list[str] = [in_time(burying, seconds=0.3)]
-    thread = threading.Thread(target=lambda: said.append(in_time(burying, seconds=0.3)))
+    said: list[str] = [ended_in("property", burying)]
+    thread = threading.Thread(target=lambda: said.append(ended_in("property", burying)))
     thread.start()
     thread.join(ENOUGH_SECONDS)
     assert ["property burying" in each for each in said] == [True, True]
@@ -134,14 +140,14 @@ def test_what_python_swallows_is_raised_again(monkeypatch: pytest.MonkeyPatch) -
 
 
 def test_a_timer_without_delay_is_ended_and_named() -> None:
-    said = in_time(fine("hurry"), by=simulated(until=1), seconds=1)
+    said = ended_in("n1 has taken ", fine("hurry"), by=simulated(until=1))
     assert "n1 has taken " in said
     assert "no time passes" in said
 
 
 @pytest.mark.parametrize("by", [None, simulated(until=1e6)])
 def test_what_grows_is_ended_by_a_memory_budget(by: Policy | None) -> None:
-    budget = watch.used_mib() + 150
+    budget = watch.used_mib() + 50
     assert "the memory budget ran out" in in_time(fine("hoard"), by=by, memory_mib=budget)
 
 
@@ -157,13 +163,13 @@ def test_judging_a_history_is_ended_too() -> None:
     def judged(world: World) -> bool:
         return linearize(History.timed([("a", Write(1), 0, 1, None)]), Slow()).holds
 
-    assert "property judged (test_limits.py" in in_time(judged, seconds=0.5)
+    assert "property judged (test_limits.py" in ended_in("property", judged)
     assert linearizable(lone, Slow(), habit="").name == "linearizable_Slow"
 
 
 def test_a_thread_that_is_not_the_main_one_is_ended_as_well() -> None:
     said: list[str] = []
-    thread = threading.Thread(target=lambda: said.append(in_time(fine("spin"), seconds=0.5)))
+    thread = threading.Thread(target=lambda: said.append(ended_in("Stubborn", fine("spin"))))
     thread.start()
     thread.join(ENOUGH_SECONDS)
     assert "Stubborn.tick of n1" in said[0]
@@ -173,11 +179,11 @@ def test_without_a_limit_what_runs_for_long_is_named_and_goes_on(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setattr(watch, "_NAMED_AFTER", 0.3)
-    until = time.perf_counter() + 1.5
+    until, logged = time.perf_counter() + ENOUGH_SECONDS, caplog.records
 
     @always(lone, habit="")
     def thorough(world: World) -> bool:
-        while time.perf_counter() < until:
+        while not logged and time.perf_counter() < until:
             pass
         return True
 

@@ -9,6 +9,7 @@ import pytest
 from happysim import Host, Node, ScenarioError, World, action, check, on, reachable, uniform
 from happysim.search.pct import pct
 from happysim.spec.policy import Policy
+from tests.support.kernels import one_kernel
 from tests.support.nodes import Ping
 
 STEPS = 9
@@ -48,6 +49,7 @@ def hits(policy: Any) -> int:
     return sum(check(met_after_eight_steps, by=policy(seed)).holds for seed in range(RUNS))
 
 
+@one_kernel
 def test_a_bug_of_depth_two_is_found_as_often_as_the_paper_says() -> None:
     # Two strands of 10 steps in all. The walker's comes first in 1/2 of all runs, and it falls
     # behind right after its eighth step in 1/10 of those: 1 / (n k^(d-1)) = 1/20, 30 of 600.
@@ -58,6 +60,7 @@ def test_a_bug_of_depth_two_is_found_as_often_as_the_paper_says() -> None:
     assert hits(lambda seed: uniform(seed, runs=1, steps=STEPS + 1)) <= 5
 
 
+@one_kernel
 def test_a_run_without_changes_keeps_to_its_priorities() -> None:
     # Depth 1: the message comes before the first step or after the last.
     assert hits(lambda seed: pct(seed, runs=1, depth=1, steps=STEPS + 1)) == 0

@@ -39,6 +39,7 @@ from happysim.search.portfolio import Portfolio
 from happysim.sim.declared_swarm import DeclaredSwarm
 from happysim.spec.scenario import Bounds
 from properties.broken import craq, raft
+from tests.support.kernels import one_kernel
 
 EAGER = Portfolio(head_start=100)
 
@@ -100,6 +101,7 @@ def test_a_shortest_schedule_replaces_that_of_a_run_where_the_search_goes_on() -
 
 @pytest.mark.parametrize("tick", [7, 10**9])
 @pytest.mark.parametrize("limits", [(2, 9), (5, 6), (2, 9, 2000)])
+@one_kernel
 def test_no_result_depends_on_the_kernel_or_on_when_it_tells_its_progress(
     monkeypatch: pytest.MonkeyPatch, tick: int, limits: tuple[int, ...]
 ) -> None:

@@ -54,6 +54,7 @@ from happysim.content.prng import Random
 from happysim.search.schedule import Run, first_world, follow
 from happysim.search.shrink import _Shrinker, measure
 from happysim.spec.property import no_handler_raises
+from tests.support.kernels import one_kernel
 
 # -- protocols that can do everything ------------------------------------------------------------
 
@@ -218,6 +219,7 @@ def assert_is_minimal(broken: Broken) -> None:
 
 
 @pytest.mark.parametrize("prop", EVERY)
+@one_kernel
 def test_the_result_breaks_the_property_and_no_choice_can_be_left_out(prop: Property) -> None:
     for broken in long_ones(prop, 2):
         small = shrink(broken, prove_worlds=0)
@@ -323,6 +325,7 @@ def test_what_raises_goes_on_raising_in_the_same_handler() -> None:
 
 
 @pytest.mark.parametrize("prop", [EVERY[3], EVERY[-2]])
+@one_kernel
 def test_progress_is_told_and_never_gets_worse(prop: Property) -> None:
     told: list[tuple[Choice, ...]] = []
     (broken,) = long_ones(prop)
@@ -350,6 +353,7 @@ for prop in [never(Kind.DELIVER), never(Kind.HEAL), never(Kind.CRASH)]:
 """
 
 
+@one_kernel
 def test_the_result_is_the_same_in_every_process() -> None:
     outs = [
         subprocess.run(

@@ -31,6 +31,7 @@ from happysim import (
     simulate,
 )
 from happysim.sim.agenda import NS
+from properties.sizes import sized
 from tests.sim.models import Alarm, Ask, Counter, Tick, asking, ticking
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -207,7 +208,7 @@ def test_what_is_sent_where_its_kind_was_sent_before_is_looked_at_all_the_same()
     assert set(heard) == {"uvwxyz"}
 
 
-@pytest.mark.parametrize("seed", ["0", "1", "4242"])
+@pytest.mark.parametrize("seed", sized(["1"], ["0", "1", "4242"]))
 def test_a_run_is_the_same_under_every_hash_seed(seed: str) -> None:
     program = (
         "from tests.sim.test_live import Gatherer\n"

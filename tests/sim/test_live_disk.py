@@ -46,6 +46,7 @@ from happysim.worlds.renumber import loosened, renumber
 from happysim.worlds.world import World
 from properties import faults as protocols
 from properties.broken import faults as broken
+from properties.sizes import sized
 
 EVERYTHING = Faults(
     crashes=unlimited,
@@ -348,7 +349,7 @@ ALL = [
 
 
 @pytest.mark.parametrize("network", [unordered, ordered])
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", range(sized(2, 8)))
 def test_a_run_under_disk_faults_replays_without_time_to_the_same_fields(
     seed: int, network: Any
 ) -> None:

@@ -30,6 +30,7 @@ from happysim.search.schedule import follow
 from happysim.sim.nemesis import At
 from happysim.sim.scripted import replay_in_time
 from happysim.spec.scenario import scenario_of
+from properties.sizes import sized
 from tests.oracles.test_naive_agrees import Case, cases
 from tests.sim.models import ticking, wild_run
 from tests.support.kernels import needs_native
@@ -52,7 +53,7 @@ def loosened(world: World) -> World:
 
 
 @settings(
-    max_examples=80,
+    max_examples=sized(25, 80),
     suppress_health_check=list(HealthCheck),
     phases=[Phase.explicit, Phase.reuse, Phase.generate, Phase.shrink],
 )
@@ -93,7 +94,9 @@ SAID = {
 }
 
 
-@settings(max_examples=30, suppress_health_check=list(HealthCheck), phases=[Phase.generate])
+@settings(
+    max_examples=sized(12, 30), suppress_health_check=list(HealthCheck), phases=[Phase.generate]
+)
 @given(cases(), st.integers(0, 1000), st.sampled_from(sorted(SAID)))
 def test_a_run_is_judged_as_its_schedule_is(case: Case, seed: int, what: str) -> None:
     """Broken in the same step, though a run asks only where something has changed."""
@@ -110,7 +113,9 @@ def test_a_run_is_judged_as_its_schedule_is(case: Case, seed: int, what: str) ->
         assert not is_broken or found.schedule[-1:] == tuple(steps[-1:])
 
 
-@settings(max_examples=20, suppress_health_check=list(HealthCheck), phases=[Phase.generate])
+@settings(
+    max_examples=sized(8, 20), suppress_health_check=list(HealthCheck), phases=[Phase.generate]
+)
 @given(cases(), st.integers(0, 1000))
 def test_the_same_seed_gives_the_same_run(case: Case, seed: int) -> None:
     def told() -> list[str]:
@@ -121,7 +126,7 @@ def test_the_same_seed_gives_the_same_run(case: Case, seed: int) -> None:
 
 @needs_native
 @settings(
-    max_examples=30,
+    max_examples=sized(12, 30),
     suppress_health_check=list(HealthCheck),
     phases=[Phase.explicit, Phase.reuse, Phase.generate, Phase.shrink],
 )

@@ -60,6 +60,7 @@ from happysim.sim.net_faults import Echo
 from happysim.sim.scripted import replay_in_time
 from happysim.spec.scenario import scenario_of
 from properties.raft_in_time import every_command_gets_through, five_in_time
+from properties.sizes import sized
 from tests.oracles.test_naive_agrees import Case, cases
 from tests.sim.models import Alarm, Ask, Counter, ticking, wild_run
 from tests.sim.test_live_disk import EVERYTHING, Store
@@ -95,7 +96,7 @@ def told(simulation: Simulation) -> list[str]:
 
 
 @settings(
-    max_examples=80,
+    max_examples=sized(25, 80),
     suppress_health_check=list(HealthCheck),
     phases=[Phase.explicit, Phase.reuse, Phase.generate, Phase.shrink],
 )
@@ -125,7 +126,7 @@ def happens_again(run: Simulation, **options: Any) -> Simulation:
     return again
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", range(sized(3, 8)))
 def test_what_befell_disks_befalls_them_again(seed: int) -> None:
     faults: list[Any] = [
         randomly(Crash(), every=6.0, lasting=0.7),

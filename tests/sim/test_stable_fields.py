@@ -16,6 +16,7 @@ from happysim.content.prng import Random
 from happysim.content.stable_set import StableFrozenSet, StableSet
 from happysim.sim.stable_fields import FieldsWithSets, StableFields
 from happysim.sim.values import SHARED, is_set_free, looked_at, promise_of
+from properties.sizes import sized
 from tests.support.kernels import kernel
 
 __all__ = ["kernel"]
@@ -159,7 +160,7 @@ def test_no_built_in_set_is_left_after_any_sequence_of_changes() -> None:
     random = Random(1)
     changes = [change for name, change in CHANGES.items() if name != "an item of a list"]
     made, node, values = held()
-    for _ in range(3_000):
+    for _ in range(sized(1_000, 3_000)):
         if not random.below(10):
             made, node, values = held()
         for _ in range(1 + random.below(3)):

@@ -24,6 +24,7 @@ from properties.lock_in_time import (
     lock_under_load,
     only_time_takes_a_lock_from_its_holder,
 )
+from properties.sizes import sized
 from tests.sim.clubs import a_majority_meets, club, nobody_greets_for_ever, nobody_greets_long
 
 ROOT = Path(__file__).parents[2]
@@ -91,7 +92,7 @@ def test_the_hash_seed_changes_no_result() -> None:
             text=True,
             check=True,
         ).stdout
-        for seed in ("0", "1", "2")
+        for seed in sized(("1",), ("0", "1", "2"))
     }
     assert said == {"\n".join(map(str, told(2))) + "\n"}
 

@@ -8,6 +8,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 
 from happysim import Broken, HappysimError, Verdict, bfs, explore, smt
+from properties.sizes import sized
 from tests.oracles.test_naive_agrees import Case, cases
 from tests.oracles.test_naive_agrees import properties as every_sort
 from tests.smt.random_protocols import all_pairs, properties
@@ -83,7 +84,7 @@ def test_five_hundred_random_protocols_are_judged_as_by_exhaustive_search(
     assert runs >= 1_100
 
 
-@settings(max_examples=25, suppress_health_check=list(HealthCheck))
+@settings(max_examples=sized(10, 25), suppress_health_check=list(HealthCheck))
 @given(cases())
 def test_no_verdict_on_a_protocol_of_any_kind_differs_from_that_of_a_search(case: Case) -> None:
     """Timers set anew, clients that give up, partitions, full disks: proved and refuted alike."""

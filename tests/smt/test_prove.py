@@ -90,7 +90,7 @@ def test_a_property_with_too_many_judgements_is_asked_in_turns(
     decided = 0
     for seed in range(SEEDS):
         prop = properties(seed, "duplicating")[1]
-        solved, searched = check(prop, by=smt(seconds=2)), check(prop, by=bfs())
+        solved, searched = check(prop, by=smt(effort=2_000_000)), check(prop, by=bfs())
         if solved.unknown:
             continue
         decided += 1

@@ -24,6 +24,7 @@ from happysim.smt.quorums import (
     weights,
 )
 from happysim.smt.solver import load_z3
+from properties.sizes import sized
 
 NODES = ("a", "b", "c", "d", "e", "f")
 
@@ -57,7 +58,7 @@ def drawn(random: Random, depth: int = 2) -> Quorums:
     return Quorums(1 + random.below(sum(weight for _, weight in parts)), tuple(parts))
 
 
-@pytest.mark.parametrize("seed", range(16))
+@pytest.mark.parametrize("seed", range(sized(6, 16)))
 def test_any_two_systems_are_judged_as_by_brute_force(seed: int) -> None:
     random = Random(seed)
     one, other = drawn(random), drawn(random)

@@ -16,6 +16,7 @@ from happysim.spec.objects import Cas, CasRegister, Get, KeyValue, Put, Read, Re
 from happysim.worlds.history import History
 from happysim.worlds.history_table import HistoryTable
 from happysim.worlds.rows import Numbering
+from properties.sizes import sized
 
 _value = st.sampled_from([0, 1, True])
 _registers = st.builds(Read) | st.builds(Write, _value)
@@ -32,7 +33,7 @@ def is_linearizable(history: History, object: Any) -> bool:
 
 
 @pytest.mark.parametrize(("object", "operations"), OBJECTS)
-@settings(max_examples=60)
+@settings(max_examples=sized(20, 60))
 @given(data=st.data())
 def test_every_history_on_the_way_is_judged_as_the_checker_does(object, operations, data) -> None:
     frontiers, history = Frontiers(object), History()

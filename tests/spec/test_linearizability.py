@@ -27,6 +27,7 @@ from happysim.spec.objects import (
     Write,
 )
 from happysim.worlds.history import Call, History, HistoryError
+from properties.sizes import sized
 from tests.support.histories import KINDS, RECORDED, Bare, compare
 
 
@@ -229,9 +230,9 @@ def test_textbook_histories(outcome: Outcome, object: SequentialObject, history:
 
 
 def test_random_histories_have_the_verdict_of_all_their_orders() -> None:
-    found = compare(seed=1, count=2_000)
+    found = compare(seed=1, count=sized(600, 2_000))
 
-    assert min(found.values()) > 500
+    assert min(found.values()) > sized(150, 500)
 
 
 # --- histories recorded from real systems ---

@@ -25,6 +25,7 @@ from happysim.content.prng import Random
 from happysim.kernel.switch import VARIABLE
 from happysim.spec.linearizability import Linearization
 from happysim.spec.orders.parts import parts_of
+from properties.sizes import sized
 from tests.support.histories import KINDS, as_if_long, check_witness, some_calls
 from tests.support.kernels import needs_native
 
@@ -50,7 +51,7 @@ def everything(found: Linearization) -> Any:
 @needs_native
 def test_both_searches_find_the_same_order_and_the_same_dead_end(monkeypatch, rules) -> None:
     random = Random(3, "searches")
-    for number in range(300):
+    for number in range(sized(100, 300)):
         kind = KINDS[[*KINDS][number % len(KINDS)]]
         calls = some_calls(random, kind, 30)
         options = {"budget": random.choice((None, None, 20)), "late_effects": random.below(3) > 0}

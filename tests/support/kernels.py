@@ -22,3 +22,9 @@ def kernel(request: pytest.FixtureRequest) -> Iterator[str]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv(VARIABLE, request.param)
         yield request.param
+
+
+# For a test in such a folder to which the kernel is all the same, or which compares the two itself.
+one_kernel = pytest.mark.parametrize(
+    "kernel", ["native" if NATIVE_IS_BUILT else "reference"], indirect=True, scope="module"
+)

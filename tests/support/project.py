@@ -119,17 +119,19 @@ def counting(name="a"):
 def fresh_imports(root: Path) -> Iterator[None]:
     """Forget at the end what was imported from below a folder: a changed file is read again."""
     path, folder = list(sys.path), f"{root}{os.sep}"
+    before = dict(sys.modules)
     importlib.invalidate_caches()
     try:
         yield
     finally:
-        for name in [name for name, module in sys.modules.items() if _is_below(folder, module)]:
+        new = [name for name, module in sys.modules.items() if before.get(name) is not module]
+        for name in [name for name in new if _is_below(folder, sys.modules[name])]:
             del sys.modules[name]
         sys.path[:] = path
 
 
 def _is_below(folder: str, module: ModuleType) -> bool:
-    # As texts, and past any `__getattr__`: thousands of modules are asked after each command.
+    # Past any `__getattr__`, which might import more.
     known = getattr(module, "__dict__", {})
     if file := known.get("__file__"):
         return str(file).startswith(folder)

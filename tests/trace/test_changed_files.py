@@ -18,6 +18,7 @@ from happysim.trace.format import TraceError, dumps
 from happysim.trace.reading import loads
 from happysim.trace.record import trace_of
 from happysim.trace.replay import replay
+from properties.sizes import sized
 from tests.support.project import LOCK, fresh_imports
 
 
@@ -70,7 +71,7 @@ def changes_of_text(draw: st.DrawFn) -> tuple[int, int, str]:
 
 @given(change=changes_of_text())
 @example(change=(0, 0, "\ufeff"))
-@settings(max_examples=400, derandomize=True, deadline=None)
+@settings(max_examples=sized(100, 400), derandomize=True, deadline=None)
 def test_no_change_of_a_few_characters_passes_for_a_mended_mistake(
     saved: Saved, change: tuple[int, int, str]
 ) -> None:
@@ -81,7 +82,7 @@ def test_no_change_of_a_few_characters_passes_for_a_mended_mistake(
 
 
 @given(place=st.integers(0, 2000), byte=st.integers(0, 255))
-@settings(max_examples=150, derandomize=True, deadline=None)
+@settings(max_examples=sized(50, 150), derandomize=True, deadline=None)
 def test_no_changed_byte_does(saved: Saved, place: int, byte: int) -> None:
     content = bytearray(saved.text.encode())
     content[place % len(content)] = byte

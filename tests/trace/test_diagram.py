@@ -45,6 +45,7 @@ from happysim.trace.changes import Change, changes, raised, replaced, sent_at, t
 from happysim.trace.diagram import diagram
 from happysim.worlds.renumber import renumber
 from happysim.worlds.tables import Tables
+from properties.sizes import sized
 
 GOLDEN = Path(__file__).parent / "golden"
 
@@ -393,7 +394,7 @@ def test_a_run_looks_like_its_golden_file(name: str) -> None:
 
 # -- every picture ---------------------------------------------------------------------------------
 
-EXAMPLES = settings(max_examples=40)
+EXAMPLES = settings(max_examples=sized(15, 40))
 
 
 def number_of(line: str, run: Run) -> int | None:

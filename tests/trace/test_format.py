@@ -20,6 +20,7 @@ from happysim.spec.verdict import Course
 from happysim.trace.format import ClassName, Step, Trace, TraceError, dumps
 from happysim.trace.reading import loads
 from happysim.trace.record import record
+from properties.sizes import sized
 
 # What could be taken for a part of the format, or does not stand on one line.
 NASTY = [
@@ -99,7 +100,7 @@ def meeting(lines: tuple[str, ...]) -> World:
     ),
     reason=texts,
 )
-@settings(max_examples=150)
+@settings(max_examples=sized(50, 150))
 def test_what_is_written_reads_back(
     lines: tuple[str, ...], picks: list[int], argument: Any, reason: str
 ) -> None:

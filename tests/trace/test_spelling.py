@@ -15,6 +15,7 @@ from happysim.content.describe import describe
 from happysim.content.freeze import freeze
 from happysim.trace.content_texts import as_described, message_as_described
 from happysim.trace.spelling import as_meant, is_choice, odd_character
+from properties.sizes import sized
 
 
 class Role(enum.Enum):
@@ -63,7 +64,7 @@ values = hashable | st.lists(hashable, max_size=3).flatmap(
 
 
 @given(values)
-@settings(max_examples=300)
+@settings(max_examples=sized(100, 300))
 def test_the_text_of_any_content_is_known_for_one(value: Any) -> None:
     text = describe(freeze(value))
     assert as_described(text) == text

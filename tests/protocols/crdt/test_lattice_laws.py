@@ -19,6 +19,7 @@ from hypothesis import strategies as st
 
 from happysim.protocols.crdt import GCounter, LWWRegister, MVRegister, ORSet, PNCounter
 from happysim.protocols.crdt.replica import Replica
+from properties.sizes import sized
 
 NAMES = ("a", "b", "c")
 LOOKALIKES = [1, True, 1.0, "1"]
@@ -171,7 +172,7 @@ def law(test: Callable[[Run, Any], None]) -> Any:
     """Try `test` on many runs of each type, with `pick` to draw states of the run."""
 
     @pytest.mark.parametrize("kind", CRDTS)
-    @settings(max_examples=60, deadline=None, derandomize=True)
+    @settings(max_examples=sized(15, 60), deadline=None, derandomize=True)
     @given(data=st.data())
     def examine(kind: str, data: st.DataObject) -> None:
         run = data.draw(runs(CRDTS[kind]))
@@ -274,7 +275,7 @@ def test_a_delta_brings_what_the_state_would(run: Run, pick: Any) -> None:
 
 
 @pytest.mark.parametrize("kind", CRDTS)
-@settings(max_examples=60, deadline=None, derandomize=True)
+@settings(max_examples=sized(15, 60), deadline=None, derandomize=True)
 @given(data=st.data())
 def test_deltas_of_single_changes_converge_in_any_order(kind: str, data: st.DataObject) -> None:
     """One that comes too early changes nothing, and is joined when it comes again."""

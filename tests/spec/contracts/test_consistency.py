@@ -34,6 +34,7 @@ from happysim import (
     simulated,
 )
 from happysim.spec.contracts.contract import GUARANTEES
+from properties.sizes import sized
 from tests.spec.contracts.brute_force import compare
 from tests.support.histories import lagging_reads
 
@@ -62,9 +63,9 @@ STORE_BUFFER = "a x=1, b y=1, a y?0, b x?0"
 
 
 def test_brute_force_agrees() -> None:
-    found = compare(seed=1, count=2_000)
+    found = compare(seed=1, count=sized(800, 2_000))
     assert len(found) == 2 * 16
-    assert min(found.values()) > 5
+    assert min(found.values()) > sized(1, 5)
 
 
 @pytest.mark.parametrize("guarantee", GUARANTEES)

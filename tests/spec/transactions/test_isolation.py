@@ -19,6 +19,7 @@ from typing import Any
 import pytest
 
 from happysim import HistoryError, Transaction, isolation
+from properties.sizes import sized
 from tests.spec.transactions import brute_force
 from tests.spec.transactions.histories import served, transactions
 
@@ -367,7 +368,7 @@ def disagreements(seeds: range, largest: int) -> list[int]:
 
 
 def test_brute_force_agrees() -> None:
-    assert not disagreements(range(2000), largest=8)
+    assert not disagreements(range(sized(400, 2000)), largest=8)
 
 
 @pytest.mark.slow

@@ -1,0 +1,59 @@
+"""Commands of `happysim`, each in a process of its own, forked from one that has imported it.
+
+To start Python and import takes several times as long as most commands of the docs.
+"""
+
+from __future__ import annotations
+
+import gc
+import json
+import math
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from tempfile import NamedTemporaryFile
+
+from happysim.front import check_command, cli
+
+# From the folder and the arguments to the exit code and all that was printed.
+Command = Callable[[Path, list[str]], tuple[int, str]]
+
+
+@contextmanager
+def commands(environment: dict[str, str], seconds_max: int) -> Iterator[Command]:
+    """What runs a command, until the block ends."""
+    program, pipe = [sys.executable, "-P", __file__], subprocess.PIPE
+    with subprocess.Popen(program, env=environment, stdin=pipe, stdout=pipe, text=True) as server:
+
+        def run(folder: Path, arguments: list[str]) -> tuple[int, str]:
+            with NamedTemporaryFile("r", encoding="utf-8") as output:
+                asked = json.dumps([str(folder), arguments, output.name, seconds_max])
+                print(asked, file=server.stdin, flush=True)
+                return int(server.stdout.readline()), output.read()
+
+        yield run
+
+
+def _serve() -> None:
+    # Where a search takes long, its counterexamples come before the table. Not here: how long it
+    # takes depends on the machine.
+    check_command._PATIENCE = check_command._LONG = math.inf
+    gc.freeze()
+    for line in sys.stdin:
+        folder, arguments, output, seconds_max = json.loads(line)
+        if not (child := os.fork()):
+            signal.alarm(seconds_max)
+            os.chdir(folder)
+            os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
+            os.dup2(os.open(output, os.O_WRONLY), 1)
+            os.dup2(1, 2)
+            sys.exit(cli.main(arguments))
+        os.write(1, b"%d\n" % os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
+
+
+if __name__ == "__main__":
+    _serve()
