@@ -93,6 +93,18 @@ def a_snapshot_is_late(kind: type[RaftNode] = RaftNode) -> Story:
     return tell(cast(*servers, **writers(a="n1", b="n1", c="n1")), plot)
 
 
+@story
+def a_snapshot_meets_a_stale_entry(kind: type[RaftNode] = GoesFarBack) -> Story:
+    """n1 alone has c's command. n3 leads, has not committed yet, and sends an older snapshot."""
+    settings = RAFT | {"pre_vote": False, "snapshot_entries": 2}
+    plot = """
+        fire n1 election; n1 n2 n3; ask a; n1 n2 n3; ask b; n1 n2 n3; ask c; lose
+        fire n2 election; n2 n3; lose; fire n3 election; n3 > n2; n2 > n3; n1 n3
+    """
+    servers = [kind(name, **settings) for name in names_of(3)]
+    return tell(cast(*servers, **writers(a="n1", b="n1", c="n1")), plot)
+
+
 def is_of_an_older_term(node: Any, message: Any) -> bool:
     term = getattr(message, "term", node.current_term)
     return bool(term - isinstance(message, PreVoteGranted) < node.current_term)
@@ -112,6 +124,8 @@ def keeps_its_books(choice: Choice, before: World, after: World) -> Iterator[str
         yield "what was applied is undone"
     if any(each.round <= old.round for each in new.reads if each not in old.reads):
         yield "a read is to be confirmed by a question from before it"
+    if new.pending.keys() != {each.operation for each in new.log.behind(new.commit_index)} - {None}:
+        yield f"pending are {list(new.pending)}, and the log says otherwise"
     if max(new.rounds.values(), default=0) > new.round:
         yield "a question counts as answered before it is asked"
     for peer, index in new.match_index.items():
@@ -128,7 +142,7 @@ def keeps_its_books(choice: Choice, before: World, after: World) -> Iterator[str
         yield f"the members are {new.configuration}, and {new.snapshot.configuration} in a snapshot"
 
 
-@always(a_log_is_overwritten, snapshots=3)
+@always(a_snapshot_meets_a_stale_entry)
 def replies_are_true(world: World) -> bool | str:
     for each in world.in_flight:
         reply = each.message
@@ -207,13 +221,14 @@ def a_ballot_is_overtaken(kind: type[MultiPaxosNode] = MultiPaxosNode) -> Story:
     """n2 alone accepts n1's command. n5 has two others chosen, and n1 proposes them again."""
     plot = """
         fire n1 election; n1 n2 n3; ask a; n1 > n2; lose
-        fire n5 election; n3 n4 n5; ask b; ask c; n3 n4 n5; lose; fire n5 heartbeat; n5 > n2
+        fire n5 election; n3 n4 n5; ask b; ask c; n3 n4 n5; ask d; lose
+        fire n5 heartbeat; n5 > n2
         deliver n5 -> n1 Prepare; fire n1 election; n1 n3 n4; fire n1 heartbeat
         deliver n1 -> n5 Prepare(ballot=Ballot(2
         deliver n1 -> n5 Accept(slot=1, entry=Entry(ballot=Ballot(2; n2 n5
     """
     servers = [kind(name, Text()) for name in names_of(5)]
-    return tell(cast(*servers, **writers(a="n1", b="n5", c="n5")), plot)
+    return tell(cast(*servers, **writers(a="n1", b="n5", c="n5", d="n5")), plot)
 
 
 def is_of_a_lower_ballot(node: Any, message: Any) -> bool:
@@ -228,7 +243,7 @@ def gives_way(choice: Choice, before: World, after: World) -> Iterator[str]:
 
 @always(a_ballot_is_overtaken)
 def no_step_misleads_multi_paxos(world: World) -> bool | str:
-    agreement = keeps(multi_paxos.state_machine_safety)
+    agreement = keeps(multi_paxos.state_machine_safety, multi_paxos.chosen_is_on_a_quorum)
     return every_step(world, ignores(is_of_a_lower_ballot), gives_way, agreement)
 
 
@@ -252,10 +267,20 @@ def answers_another_attempt(node: Any, message: Any) -> bool:
     return isinstance(message, Promise | Accepted) and message.ballot != node.ballot
 
 
+def later_rounds_keep_the_choice(world: World) -> bool | str:
+    later = {each.value for each in world.nodes(PaxosNode) if each.ballot.round > 1}
+    return later <= {None, 2} or "the value of n1 is proposed after that of n2 was chosen"
+
+
 @always(two_propose_twice)
 def no_step_misleads_paxos(world: World) -> bool | str:
     synced = has_synced("promised accepted chosen")
-    return every_step(world, ignores(answers_another_attempt), synced, keeps(paxos.every_theorem))
+    return every_step(
+        world,
+        ignores(answers_another_attempt),
+        synced,
+        keeps(paxos.every_theorem, later_rounds_keep_the_choice),
+    )
 
 
 @reachable(two_propose_twice)

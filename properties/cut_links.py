@@ -49,7 +49,10 @@ def the_other_stays_out_meanwhile(world: World) -> bool:
 
 @reachable(a_link_is_cut_and_mended)
 def the_other_is_back_with_the_command(world: World) -> bool:
-    return bool(world["n2"].sessions and world.history.completed)
+    """And stays: one change took it out, and one put it back."""
+    other = world["n2"]
+    epoch = other.chain.epoch if hasattr(other, "chain") else other.view.epoch
+    return world.now > 11.5 * 10**9 and bool(other.sessions) and epoch == 3
 
 
 also_by_a_primary = the_command_is_done_meanwhile.over(

@@ -16,7 +16,7 @@ from happysim import (
 from happysim.model.choice import Choice, Kind
 from happysim.protocols.swim import Leave
 from properties.phi_accrual import Process, Watcher
-from properties.stories import Story, arriving, cast, every_step, has_synced, story, tell
+from properties.stories import CRASHES, Story, arriving, cast, every_step, has_synced, story, tell
 
 IN_VAIN = "fire m1 probe; fire m1 period"
 
@@ -53,8 +53,8 @@ def goes_by_what_is_new(choice: Choice, before: World, after: World) -> Iterator
     if not hasattr(new, "claims") or not (old.is_up and new.is_up):
         return
     if new.has_left:
-        if old.served:
-            yield "a request to leave is obeyed a second time"
+        if before.faults_left["crashes"] < CRASHES:
+            yield "a request to leave is obeyed again after a restart"
         return
     if set(new.suspicions) != set(new.suspected_members):
         yield f"time runs for {list(new.suspicions)}, and suspected are {new.suspected_members}"
@@ -65,6 +65,13 @@ def goes_by_what_is_new(choice: Choice, before: World, after: World) -> Iterator
             and new.gossip.get(name, 2) > 1
         ):
             yield f"news of {name} does not go round as often as it should"
+    if (
+        choice.what == "period"
+        and new.probe
+        and not new.probe.is_indirect
+        and new.sequence <= old.sequence
+    ):
+        yield "a probe has the number of an earlier one"
     if choice.kind is Kind.DELIVER:
         age = old.sequence - getattr(arriving(choice, before), "sequence", old.sequence)
         if age > 0 and old.probe != new.probe:
@@ -85,6 +92,11 @@ nor_a_watcher = no_step_misleads_a_member.over(a_watched_node_falls_silent)
 @reachable(a_member_is_suspected_twice)
 def it_is_alive_in_its_fourth_incarnation(world: World) -> bool:
     return world["m1"].claims["m2"].incarnation == 3 and "m2" in world["m1"].alive_members
+
+
+@reachable(a_member_is_suspected_twice)
+def it_is_buried_in_between(world: World) -> bool:
+    return "m2" in world["m1"].dead_members
 
 
 @reachable(members_join_and_restart)

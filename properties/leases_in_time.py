@@ -228,3 +228,15 @@ def it_may_answer_again(world: World) -> bool:
 @always(a_tail_restarts_after_a_ping)
 def it_still_needs_leases(world: World) -> bool:
     return all(each.has_leases or each.life < 2 for each in world.nodes(ChainServer))
+
+
+@lasting(1.0, at(0.0, Partition(["n1"], ["master"]), lasting=0.4))
+def a_query_comes_before_the_lease() -> World:
+    tail = ChainServer("n1", first_chain("n1"), machine=Text(), has_leases=True)
+    keeper = ChainMaster("master", ("n1",), check_seconds=1.0)
+    return World.of(tail, keeper, Script("a", paced, "n1", 0.1, Query(READ)))
+
+
+@reachable(a_query_comes_before_the_lease)
+def it_is_answered_with_the_next_ping(world: World) -> bool:
+    return [each.result for each in world.history.completed] == [""]

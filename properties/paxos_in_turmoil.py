@@ -157,6 +157,12 @@ class clients_see_one_text(turmoil.ClientsSeeOneText):
 
 @eventually(many_ballots)
 def all_is_written_everywhere(world: World) -> bool | str:
+    """And all name one leader."""
+    if (
+        len(named := {each.status().leader for each in world.nodes(MultiPaxosNode)}) > 1
+        or None in named
+    ):
+        return "the servers do not agree who leads"
     return turmoil.all_is_written(world, MultiPaxosNode)
 
 

@@ -34,7 +34,10 @@ def many_views(
 class what_is_counted_is_of_this_epoch(turmoil.Audit):
     """Confirmations and seals; and what was answered is in every later view."""
 
-    FIELDS = "epoch joined view last state sessions is_primary is_settled confirmed answered mode"
+    FIELDS = (
+        "epoch joined view base log last state sessions is_primary is_settled confirmed answered "
+        "mode is_resending"
+    )
 
     def __init__(self) -> None:
         super().__init__()
@@ -76,6 +79,10 @@ class what_is_counted_is_of_this_epoch(turmoil.Audit):
             yield f"goes back from {before.last} in epoch {before.epoch}"
         if now.last != before.last and now.joined != now.epoch:
             yield f"obeys a primary from before epoch {now.epoch}"
+        if now.base[1] + len(now.log) != now.last[1]:
+            yield f"has {len(now.log)} entries between {now.base} and {now.last}"
+        if now.is_resending != ("resend" in now.timers):
+            yield "is wrong about its timer, and so would put it off, or never set it"
         self.reached[now.name, now.joined] = now.last
         results = {name: (each.operation, each.result) for name, each in now.sessions.items()}
         if self.states.setdefault(now.last, (now.state, results)) != (now.state, results):

@@ -58,6 +58,8 @@ class what_servers_believe_is_true(turmoil.Audit):
             yield from self.of_leader(world, now)
         elif now.reads or now.timers != ("election",):
             yield f"does not lead, and has the reads {now.reads} and the timers {now.timers}"
+        elif now.heard or now.match_index or now.rounds or now.lease_until:
+            yield "does not lead, and keeps answers or a lease for its next term in office"
 
     def of_votes(self, before: Any, now: Any) -> Iterator[str]:
         term, end = now.current_term, (now.log.last_term, now.log.last_index)

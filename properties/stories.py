@@ -19,13 +19,14 @@ Story = dict[str, World]
 # Of a step, by its choice and the worlds before and after it: what is wrong with it.
 Rule = Callable[[Choice, World, World], Iterator[str]]
 
+CRASHES = 3
 story = bounded(by=bfs(), max_depth=1)
 
 
 def cast(*nodes: Node, **clients: tuple[str, Any]) -> World:
     """Nodes that may crash, and clients with one request each: (server, request)."""
     scripts = [Script(name, asks, plan) for name, plan in clients.items()]
-    faults = Faults(crashes=3, unsynced_loss=True)
+    faults = Faults(crashes=CRASHES, unsynced_loss=True)
     return World.of(*nodes, *scripts, faults=faults, network=duplicating())
 
 

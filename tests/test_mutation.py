@@ -284,7 +284,7 @@ def test_a_survivor_is_reported_until_it_has_a_reason(
 
 def test_every_reason_is_about_a_mutant_that_there_is_and_admits_no_harm() -> None:
     for file, explained in mutation.reasons().items():
-        there = {each.name for each in mutants((ROOT / file).read_text())}
+        there = {each.name for each in mutants((ROOT / file).read_text(), assignments=True)}
         assert not explained.keys() - there, f"{file}: take these out of benchmarks/survivors.toml"
         for why in explained.values():
             assert why.startswith(("Equivalent: ", "Harmless: ")), "write a property for it"

@@ -126,26 +126,29 @@ class Bench:
     # -- trials ------------------------------------------------------------------------------------
 
     def _ranked(self, candidate: Candidate) -> list[Measure]:
-        """What caught it last; then what is cheap, and has caught changes near it."""
+        """What caught it last; then what is cheap, is named after the file, or caught near it."""
         file, mutant = candidate.file, candidate.mutant
         last = self.state.trial(file, mutant.name)
         marks = {marks_of(self.root / file)[line] for line in mutant.lines}
-        folder = file.rpartition("/")[0]
+        folder, stem = file.rpartition("/")[0], Path(file).stem
         merit: Counter[str] = Counter()
         for other, trials in self.state.trials.items():
-            for trial in trials.values() if other.startswith(folder) else ():
+            for trial in trials.values() if other.rpartition("/")[0] == folder else ():
                 merit[trial.by] += 0.1 + (other == file) * 20 / (1 + abs(trial.line - mutant.line))
+        measures = [self.state.measures[name] for name in self.names]
+        running = {
+            each.check for each in measures if not marks.isdisjoint(each.marks.get(file, ()))
+        }
         costs: dict[str, float] = {}
-        for name in self.names:
-            measure = self.state.measures[name]
-            cost = measure.seconds / (1 + merit[name])
+        for name, measure in zip(self.names, measures, strict=True):
+            cost = measure.seconds / (1 + merit[name]) / (10 if stem in path_of(name) else 1)
             if last is not None and last.by == name:
                 costs[name] = 0
-            elif not marks.isdisjoint(measure.marks.get(file, ())):
+            elif name in running:
                 costs[name] = cost
             elif file in measure.marks:
                 # It may get there all the same: after its cut, or since it was measured.
-                costs[name] = cost * (1 if mutant.on_import else 3 if measure.is_cut else 1000)
+                costs[name] = cost * (1 if not running else 3 if measure.is_cut else 1000)
             elif mutant.on_import and any(each.startswith(folder) for each in measure.marks):
                 costs[name] = 3 * cost
         # The checks of one file tend to miss the same: each makes the next less promising.

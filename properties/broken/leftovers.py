@@ -113,9 +113,7 @@ class FollowsAnyLeader(LeaderElection):
 an_old_confirmation_counts = breaks(
     consensus_stories.nor_who_leads_again, kind=TakesAnyConfirmation
 )
-a_stale_suffix_is_confirmed = breaks(
-    consensus_stories.replies_are_true, kind=ConfirmsOneTooMany, snapshots=None
-)
+a_stale_suffix_is_confirmed = breaks(consensus_stories.replies_are_true, kind=ConfirmsOneTooMany)
 an_old_configuration_is_used = breaks(
     consensus_stories.the_newest_configuration_is_used_and_follows_a_committed_one,
     kind=UsesWhatIsCommitted,

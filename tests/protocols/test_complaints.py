@@ -8,7 +8,7 @@ import pytest
 
 from happysim import ChainMaster, ChainServer, PrimaryBackupServer, Simulation, ViewService, World
 from happysim.model.script import Operation
-from happysim.protocols.chain.messages import Alive, Hello, Lease, Ping, first_chain
+from happysim.protocols.chain.messages import Ack, Alive, Hello, Lease, Ping, first_chain
 from happysim.protocols.links import Reached, Unreachable, to_blame
 from happysim.protocols.primary_backup import Confirm, Mode, NotPrimary, Sealed, View, first_view
 from tests.support.handlers import NAMES, SECOND, host_of, sent
@@ -98,6 +98,8 @@ def test_a_primary_goes_if_it_reaches_no_backup_and_they_will_do(
     service.sealed = dict.fromkeys(sealing, Sealed(2, 1, (0, 0), Mode.SYNC))
     service.check(host)
     assert (service.view.epoch, service.view.members) == (2, members)
+    service.check(host)
+    assert (service.epoch, service.to_replace) == (2, None), "and that is the end of it"
 
 
 @pytest.mark.parametrize(("sealing", "is_enough"), [("n1", True), ("n2", False)])
@@ -111,3 +113,19 @@ def test_a_deposed_primary_sends_nobody_to_itself(name: str, named: str | None) 
     server, host = PrimaryBackupServer(name, first_view(*NAMES), epoch=2), host_of(name)
     server.take(host, Operation("c", 1), "x")
     assert host.respond.call_args.args == (NotPrimary(named),)
+
+
+def test_a_successor_that_answers_has_all_of_its_time_again() -> None:
+    head = ChainServer("n1", first_chain(*NAMES), has_leases=True, silent_since=0)
+    head.take_ack(host_of(), "n2", Ack(1, 0, 0))
+    head.lose_patience(host := host_of(now=9 * SECOND))
+    assert not sent(host)
+
+
+def test_a_master_that_restarts_takes_nobody_out_before_a_round_is_over() -> None:
+    """Leases of its last life may still run."""
+    master, host = ChainMaster("master", NAMES, check_seconds=1.0), host_of()
+    master.on_start(host)
+    master.grant(host, "n1", Alive(0))
+    master.check(host)
+    assert master.chain.servers == NAMES

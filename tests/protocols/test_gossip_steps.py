@@ -57,3 +57,11 @@ def test_a_delta_that_gives_a_known_dot_another_value_is_refused() -> None:
 def test_a_value_that_cannot_be_read_is_refused_when_it_arrives() -> None:
     with pytest.raises(ValueError, match="no such tag"):
         dots.unpack(((("a", 1), ("no such tag", 1)),), "values")
+
+
+def test_a_write_is_later_than_all_that_its_leader_has_heard_of() -> None:
+    one, other, host = MultiLeaderNode("n1", clock=7), MultiLeaderNode("n2"), host_of()
+    one.serve_without_context(host, "c", Put("a", 1))
+    other.take_push(host, "n1", sent(host)[0][1])
+    other.serve_without_context(host, "c", Put("b", 1))
+    assert other.clock > one.clock

@@ -77,3 +77,20 @@ def test_a_client_is_told_when_its_own_slot_is_given_away(slot: int) -> None:
     server = MultiPaxosNode("n1", log=[multi_paxos.Entry(LOW, "x", ASKED, 1)])
     server.keep(host := host_of(), slot, multi_paxos.Entry(HIGH))
     assert host.respond.called is (slot == 1)
+
+
+def test_a_restart_applies_nothing_behind_a_record_that_the_disk_has_lost() -> None:
+    log = [multi_paxos.Entry(LOW, "a"), None, multi_paxos.Entry(LOW, "c")]
+    server = MultiPaxosNode("n1", log=log, chosen=3)
+    server.on_start(host_of())
+    assert (server.chosen, server.state) == (1, ("a",))
+
+
+def test_a_decision_ends_the_attempt_under_way() -> None:
+    node = PaxosNode("n1", "x")
+    node.on_start(host_of())
+    promise, host = paxos.Promise(node.ballot, None), host_of()
+    node.learn(host, "y")
+    for peer in host.peers:
+        node.take_promise(host, peer, promise)
+    assert not sent(host)
