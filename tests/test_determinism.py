@@ -14,6 +14,7 @@ ROOT = Path(__file__).resolve().parents[1]
 
 PROGRAM = '''
 from happysim import *
+from properties.sizes import sized
 
 
 @message
@@ -79,8 +80,8 @@ def few(world):
     return len(world.in_flight) <= 2 and world["lock"].token <= 2
 
 
-for policy in (bfs(), dfs(), uniform(7, runs=40, steps=25)):
-    report = explore(lock, tokens_are_used_once, by=policy, within=few, max_worlds=3000)
+for policy in (bfs(), dfs(), uniform(7, runs=sized(10, 40), steps=25)):
+    report = explore(lock, tokens_are_used_once, by=policy, within=few, max_worlds=sized(600, 3000))
     verdict = report[tokens_are_used_once]
     print(policy, report.worlds, report.steps, report.depth, report.handler_calls, verdict)
     for choice in verdict.schedule or ():

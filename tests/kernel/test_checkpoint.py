@@ -38,6 +38,12 @@ from tests.support.kernels import needs_native
 pytestmark = needs_native
 
 
+@pytest.fixture
+def _same_code(monkeypatch: pytest.MonkeyPatch) -> None:
+    """For a test of many checkpoints: each would look at the thousands of files of this process."""
+    monkeypatch.setattr("happysim.search.checkpoint.digests_of_modules", dict)
+
+
 @pytest.fixture(name="kernel", scope="module", autouse=True)
 def native_kernel() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
@@ -99,6 +105,7 @@ def outcome(case: Case, options: Options, by: Bfs) -> Any:
 
 
 @pytest.mark.parametrize("examples", [sized(10, 25), pytest.param(2000, marks=pytest.mark.slow)])
+@pytest.mark.usefixtures("_same_code")
 def test_interrupts_anywhere_change_nothing(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, examples: int
 ) -> None:
@@ -208,6 +215,7 @@ def inside(world: World) -> bool:
 
 
 @pytest.mark.parametrize("within", [inside, None], ids=["bounded", "not bounded"])
+@pytest.mark.usefixtures("_same_code")
 def test_an_interrupt_within_a_world_counts_no_step_twice(
     tmp_path: Path, within: Callable[[World], bool] | None
 ) -> None:

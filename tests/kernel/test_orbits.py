@@ -114,7 +114,7 @@ def test_two_phase_commit_has_as_many_orbits_as_others_count(
 ) -> None:
     start = two_phase_commit(managers)
     for by in (bfs(), dfs(), bfs("fingerprint"), bfs("fingerprint without traces")):
-        if managers == 6 and by != bfs():
+        if managers >= sized(5, 6) and by != bfs():
             continue
         found = explore(start, by=by)
         assert (found.worlds, found.in_full) == (orbits, worlds)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cache
 from itertools import product
 from typing import Any
 
@@ -144,6 +145,13 @@ FAULTS = {
 SHAPES = list(product([unordered, ordered, duplicating], FAULTS))
 
 
+@cache
+def counted_once(network: Any, faults: str, histories: bool) -> tuple[int, int, int, int]:
+    """For both kernels."""
+    declared, depth = FAULTS[faults]
+    return naive(start(network, declared), histories, depth, uses_up=True)
+
+
 @pytest.mark.parametrize(("network", "faults"), SHAPES)
 @pytest.mark.parametrize("histories", [False, True], ids=["", "histories"])
 def test_the_kernel_counts_what_a_search_by_the_rules_counts(
@@ -151,7 +159,7 @@ def test_the_kernel_counts_what_a_search_by_the_rules_counts(
 ) -> None:
     declared, depth = FAULTS[faults]
     world = start(network, declared)
-    expected = naive(world, histories, depth, uses_up=True)
+    expected = counted_once(network, faults, histories)
 
     @quiescent(world)
     def at_rest(world: World) -> bool:

@@ -27,6 +27,7 @@ from happysim.kernel import reference
 from happysim.kernel.contract import Plan
 from happysim.kernel.switch import VARIABLE
 from happysim.search.judge import PropertyJudge
+from properties.sizes import sized
 from tests.kernel.test_kernels_agree import kernel_named
 from tests.support.kernels import needs_native
 
@@ -112,7 +113,7 @@ def found_by(kernel, plan, properties=(holds,), within=None, raises=False, ticks
             raise KeyboardInterrupt
 
     found = kernel.explore(first.tables, [first.numbers], judge, plan, tick)
-    sampled = [found.path(at)[-2:] for at in range(found.worlds - 1, 0, -97)]
+    sampled = [found.path(at)[-2:] for at in range(found.worlds - 1, 0, -sized(397, 97))]
     return {
         "counts": replace(found, path=None, fingerprint_bits=None),
         "paths": [[str(judge.world_of(world)) for world in path] for path in sampled],

@@ -260,7 +260,7 @@ ONE_DOWN = Case(IDLE, Faults(crashes=2, down_max=1), unordered(), (1, 1, 1, 1), 
 # Without the phase that explains a failure: it runs for a minute.
 @one_kernel
 @settings(
-    max_examples=sized(30, 120),
+    max_examples=sized(25, 120),
     suppress_health_check=list(HealthCheck),
     phases=[Phase.explicit, Phase.reuse, Phase.generate, Phase.shrink],
 )

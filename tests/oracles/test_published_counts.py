@@ -13,8 +13,9 @@ the number here is that of a search in plain Python.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from itertools import product
 from typing import Any
 
 import pytest
@@ -46,6 +47,7 @@ from tests.oracles.models import (
     small,
     two_phase,
 )
+from tests.support.kernels import NATIVE_IS_BUILT, needs_native
 
 
 @dataclass(frozen=True)
@@ -109,7 +111,6 @@ ROWS = [
         296_448,
         steps_of_messages(7, 2_744_706),
         23,
-        marks=slow,
     ),
     row(
         two_phase.messages,
@@ -206,8 +207,17 @@ ROWS = [
 ]
 
 
-@pytest.mark.parametrize("by", [bfs(), dfs()], ids=["bfs", "dfs"])
-@pytest.mark.parametrize("known", ROWS)
+def ways_to_count() -> Iterator[Any]:
+    """Each row by each kernel and policy. Of a large row, all ways but the quickest are slow."""
+    quickest = "native" if NATIVE_IS_BUILT else "reference", bfs
+    for kernel, each, by in product(("reference", "native"), ROWS, (bfs, dfs)):
+        (known,) = each.values
+        marks = [*each.marks, *[needs_native] * (kernel == "native")]
+        marks += [slow] * (known.unique > 3_000 and (kernel, by) != quickest)
+        yield pytest.param(kernel, known, by(), marks=marks, id=f"{kernel}-{each.id}-{by.__name__}")
+
+
+@pytest.mark.parametrize(("kernel", "known", "by"), [*ways_to_count()], indirect=["kernel"])
 def test_counts_are_the_published_ones(known: Row, by: Policy, kernel: str) -> None:
     if known.large and kernel == "reference":
         pytest.skip("a search for the native kernel")
@@ -253,7 +263,7 @@ def over(scenario: Callable[..., World], **arguments: Any) -> Property:
         puzzles.privileges_never_grow,
         allocator.no_two_hold_one_resource,
         over(register.single_copy, servers=1, clients=2),
-        over(register.single_copy, servers=1, clients=3),
+        pytest.param(over(register.single_copy, servers=1, clients=3), marks=slow),
         over(register.abd),
         over(paxos.paxos),
     ],

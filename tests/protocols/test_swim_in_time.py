@@ -66,7 +66,7 @@ def test_a_crash_is_known_to_all_within_the_bound(size: int, seed: int) -> None:
 def test_a_crash_is_usually_found_within_a_few_periods() -> None:
     """Section 3: the expected time to the first detection is e / (e - 1) periods, whatever n."""
     waits = []
-    for seed in range(20):
+    for seed in range(sized(8, 20)):
         simulation = group(10, seed).run(10)
         simulation.crash("m1")
         start = simulation.now

@@ -50,7 +50,7 @@ MISTAKES = [
 def test_a_mistake_found_at_random_shrinks_to_what_a_full_search_finds(prop: Property) -> None:
     best = check(prop, by=bfs())
     assert isinstance(best, Broken)
-    found = [check(prop, by=uniform(seed, runs=300, steps=60)) for seed in range(6)]
+    found = [check(prop, by=uniform(seed, runs=300, steps=60)) for seed in range(sized(3, 6))]
     broken = [each for each in found if isinstance(each, Broken)]
     assert len(broken) > 1
     assert max(length(each) for each in broken) > length(best)

@@ -35,6 +35,13 @@ from happysim.worlds.history import History
 ENOUGH_SECONDS = 60.0
 
 
+@pytest.fixture(autouse=True)
+def _impatient(monkeypatch: pytest.MonkeyPatch) -> None:
+    """What spins takes a processor for as long as the watch waits."""
+    monkeypatch.setattr(watch, "_EVERY", 0.01)
+    monkeypatch.setattr(watch, "_LONG", 0.03)
+
+
 class Stubborn(Node):
     """Its timer rings once, or again and again, and then does what it is told."""
 
@@ -77,7 +84,7 @@ def in_time(prop: Property, **options: Any) -> str:
 
 def ended_in(what: str, prop: Property, **options: Any) -> str:
     """The same, with time enough to get to `what`: on a busy machine that is more."""
-    for seconds in (0.1, 0.5, 3, 15):
+    for seconds in (0.05, 0.5, 3, 15):
         if what in (said := in_time(prop, seconds=seconds, **options)):
             return said
     pytest.fail(f"{what!r} is not named: {said}")
@@ -147,7 +154,7 @@ def test_a_timer_without_delay_is_ended_and_named() -> None:
 
 @pytest.mark.parametrize("by", [None, simulated(until=1e6)])
 def test_what_grows_is_ended_by_a_memory_budget(by: Policy | None) -> None:
-    budget = watch.used_mib() + 50
+    budget = watch.used_mib() + 10
     assert "the memory budget ran out" in in_time(fine("hoard"), by=by, memory_mib=budget)
 
 
@@ -178,7 +185,7 @@ def test_a_thread_that_is_not_the_main_one_is_ended_as_well() -> None:
 def test_without_a_limit_what_runs_for_long_is_named_and_goes_on(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(watch, "_NAMED_AFTER", 0.3)
+    monkeypatch.setattr(watch, "_NAMED_AFTER", 0.05)
     until, logged = time.perf_counter() + ENOUGH_SECONDS, caplog.records
 
     @always(lone, habit="")

@@ -9,6 +9,7 @@ import pytest
 from happysim import Host, Node, ScenarioError, World, action, check, on, reachable, uniform
 from happysim.search.pct import pct
 from happysim.spec.policy import Policy
+from properties.sizes import sized
 from tests.support.kernels import one_kernel
 from tests.support.nodes import Ping
 
@@ -45,8 +46,8 @@ def met_after_eight_steps(world: World) -> bool:
     return bool(world["walker"].met_at == STEPS - 1)
 
 
-def hits(policy: Any) -> int:
-    return sum(check(met_after_eight_steps, by=policy(seed)).holds for seed in range(RUNS))
+def hits(policy: Any, runs: int = RUNS) -> int:
+    return sum(check(met_after_eight_steps, by=policy(seed)).holds for seed in range(runs))
 
 
 @one_kernel
@@ -63,7 +64,7 @@ def test_a_bug_of_depth_two_is_found_as_often_as_the_paper_says() -> None:
 @one_kernel
 def test_a_run_without_changes_keeps_to_its_priorities() -> None:
     # Depth 1: the message comes before the first step or after the last.
-    assert hits(lambda seed: pct(seed, runs=1, depth=1, steps=STEPS + 1)) == 0
+    assert hits(lambda seed: pct(seed, runs=1, depth=1, steps=STEPS + 1), sized(150, RUNS)) == 0
 
 
 def test_a_run_that_is_bound_to_its_first_world_has_nothing_to_change() -> None:

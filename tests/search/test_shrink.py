@@ -54,6 +54,7 @@ from happysim.content.prng import Random
 from happysim.search.schedule import Run, first_world, follow
 from happysim.search.shrink import _Shrinker, measure
 from happysim.spec.property import no_handler_raises
+from properties.sizes import sized
 from tests.support.kernels import one_kernel
 
 # -- protocols that can do everything ------------------------------------------------------------
@@ -221,7 +222,7 @@ def assert_is_minimal(broken: Broken) -> None:
 @pytest.mark.parametrize("prop", EVERY)
 @one_kernel
 def test_the_result_breaks_the_property_and_no_choice_can_be_left_out(prop: Property) -> None:
-    for broken in long_ones(prop, 2):
+    for broken in long_ones(prop, sized(1, 2)):
         small = shrink(broken, prove_worlds=0)
         assert small.minimal
         assert_is_minimal(small)

@@ -47,12 +47,13 @@ from happysim.smt.solver import SolverMissingError
 from happysim.spec.property import Sort
 from properties import lock, raft
 from properties.broken.lock import TrustsStaleWriters
+from properties.sizes import sized
 from tests.smt.random_protocols import NETWORKS, properties
 from tests.support.nodes import Counter, Ping, one_node
 
 # -- agreement with exhaustive search -------------------------------------------------------------
 
-SEEDS = 25
+SEEDS = sized(12, 25)
 
 
 def by_name(verdicts: Any) -> dict[str, Any]:
@@ -80,7 +81,7 @@ def test_random_protocols_are_judged_as_by_exhaustive_search(network: str, clock
             if isinstance(verdict, Broken) and verdict.shortest and name != "no_handler_raises":
                 assert len(verdict.schedule or ()) == len(expected.schedule)
     # An ordered network is covered in part: what a copying network refutes may not replay there.
-    assert decided >= (60 if network == "ordered" else 100)
+    assert decided >= (sized(28, 60) if network == "ordered" else sized(48, 100))
 
 
 def test_a_property_with_too_many_judgements_is_asked_in_turns(
@@ -95,7 +96,7 @@ def test_a_property_with_too_many_judgements_is_asked_in_turns(
             continue
         decided += 1
         assert type(solved) is type(searched), (seed, solved, searched)
-    assert decided >= SEEDS - 5
+    assert decided >= SEEDS - sized(2, 5)
 
 
 # -- Raft and the lock ----------------------------------------------------------------------------

@@ -51,7 +51,9 @@ def _serve() -> None:
             os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
             os.dup2(os.open(output, os.O_WRONLY), 1)
             os.dup2(1, 2)
-            sys.exit(cli.main(arguments))
+            code = cli.main(arguments)
+            sys.stdout.flush()
+            os._exit(code)  # To take its modules apart would copy them all.
         os.write(1, b"%d\n" % os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
 
 

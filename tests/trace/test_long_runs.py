@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 
-from happysim import Host, Node, World, message, on, simulate
+from happysim import Host, Node, Simulation, World, message, on
 from happysim.search.schedule import follow
 from happysim.spec.scenario import scenario_of
 from happysim.trace.changes import sent_at
@@ -32,7 +32,9 @@ def game() -> World:
 
 
 def test_a_sender_is_looked_for_among_the_messages_in_flight() -> None:
-    run = simulate(game, until=60, trace=True)
+    run = Simulation(game(), trace=True)
+    while len(run.schedule) < 4000:
+        run.run(1)
     schedule = run.schedule[:4000]
     assert len(schedule) == 4000
     followed = follow(scenario_of(game).worlds[""], schedule)
