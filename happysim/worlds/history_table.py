@@ -7,6 +7,7 @@ history is found by the numbers of its lanes, and what an event makes of a lane 
 from __future__ import annotations
 
 from bisect import bisect_left
+from typing import Any
 
 from happysim.worlds.history import History, Lane, Record, SharedRecord
 from happysim.worlds.rows import Numbering
@@ -14,6 +15,17 @@ from happysim.worlds.rows import Numbering
 # The numbers of the lanes of a history, in order of client.
 _Key = tuple[int, ...]
 _NO_LANE = -1
+_HASHED = 8
+
+
+class _LaneKey(tuple[Any, ...]):
+    """A lane that is hashed by its last calls: in one long run it grows with every event."""
+
+    __slots__ = ()
+
+    def __hash__(self) -> int:
+        client, calls = self
+        return hash((client, len(calls), calls[-_HASHED:]))
 
 
 class HistoryTable:
@@ -22,7 +34,8 @@ class HistoryTable:
     def __init__(self, batches: Numbering) -> None:
         self.values = [History()]
         self._keys = Numbering(())
-        self._lanes = Numbering()
+        self._lane_keys = Numbering()
+        self._lanes: dict[int, Lane] = {}
         # By lane: its client; and that with how many of its calls have returned, if any has.
         self._clients: dict[int, str] = {}
         self._returned: dict[int, tuple[str, int] | None] = {}
@@ -76,10 +89,11 @@ class HistoryTable:
         return History(self._lanes_of(key)).recorded(*record, None)
 
     def _lanes_of(self, key: _Key) -> tuple[Lane, ...]:
-        return tuple(map(self._lanes.values.__getitem__, key))
+        return tuple(map(self._lanes.__getitem__, key))
 
     def _lane_number(self, lane: Lane) -> int:
-        (client, calls), number = lane, self._lanes.number(lane)
+        (client, calls), number = lane, self._lane_keys.number(_LaneKey(lane))
+        self._lanes.setdefault(number, lane)
         count = len(calls) - (not calls[-1].done)
         self._clients[number], self._returned[number] = client, (client, count) if count else None
         return number
