@@ -213,11 +213,14 @@ _imports_once = cache(imports_of)
 MODULES = modules_of(ROOT)
 
 
-@pytest.mark.parametrize("name", MODULES)
-def test_imports_follow_the_arrows(name: str) -> None:
-    broken = broken_rules(name, imports_of_file(name, MODULES[name], MODULES))
-    file = MODULES[name].relative_to(ROOT).as_posix()
-    assert not broken, "\n".join([*(f"{file}:{line}" for line in broken), REMEDY])
+def test_imports_follow_the_arrows() -> None:
+    broken = [
+        f"{path.relative_to(ROOT).as_posix()}:{line}"
+        for name, path in MODULES.items()
+        for line in broken_rules(name, imports_of_file(name, path, MODULES))
+    ]
+    assert MODULES
+    assert not broken, "\n".join([*broken, REMEDY])
 
 
 def test_no_modules_import_each_other_in_a_ring() -> None:
