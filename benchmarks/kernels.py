@@ -80,12 +80,12 @@ def judged(case: str) -> Property:
 def one(case: str) -> None:
     """Search one case here and print what it took."""
     prop = judged(case)
-    began = time.process_time()
+    began, began_at = time.process_time(), time.perf_counter()
     report = explore(prop.scenario, prop, by=bfs())
-    taken = time.process_time() - began
+    taken, passed = time.process_time() - began, time.perf_counter() - began_at
     assert report[prop].holds, report
     assert report.worlds == CASES[case][3], report
-    print(json.dumps({"seconds": report.seconds, "cpu": taken}))
+    print(json.dumps({"seconds": passed, "cpu": taken}))
 
 
 def best(command: list[str], processors: int, runs: int, **environment: str) -> dict[str, Any]:
