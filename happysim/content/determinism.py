@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import builtins
 import os
+import sys
 import threading
 from collections.abc import Callable
 from functools import lru_cache
@@ -40,12 +41,21 @@ def _others(
     def stat(*where: Any, **how: Any) -> Any:
         return _other_stat(real_stat, *where, **how) if salt() else real_stat(*where, **how)
 
-    return {
-        "id": lambda thing: real_id(thing) ^ salt(),
-        # Only a direct hash(text): the hashes that sets and dicts use must stay consistent.
-        "hash": lambda thing: real_hash(thing) ^ (salt() if type(thing) in _SALTED else 0),
-        "stat": stat,
-    }
+    hashed = 0
+
+    def shifted(number: int) -> int:
+        """Not in a `__hash__`, as that of an enum: a dict that is there must find its keys."""
+        nonlocal hashed
+        if salt() and sys._getframe(2).f_code.co_name == "__hash__":
+            hashed += 1
+            return number
+        return number ^ salt()
+
+    def other_hash(thing: Any) -> int:
+        before, number = hashed, real_hash(thing)
+        return shifted(number) if type(thing) in _SALTED or hashed > before else number
+
+    return {"id": lambda thing: shifted(real_id(thing)), "hash": other_hash, "stat": stat}
 
 
 def _other_stat(real: Callable[..., Any], *where: Any, **how: Any) -> os.stat_result:

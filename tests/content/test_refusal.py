@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import datetime
+import enum
 import gc
 import logging
 import os
@@ -200,7 +201,7 @@ def test_what_depends_on_nothing_outside_is_free(
         log.warning("from %s", host.name)
         import this  # noqa: F401, PLC0415 - any module that no other test loads
 
-        draws = random.Random(7)
+        draws, database = random.Random(7), sqlite3.connect(":memory:")
         node.value = (
             int((tmp_path / "settings").read_text()),
             draws.random(),
@@ -208,8 +209,9 @@ def test_what_depends_on_nothing_outside_is_free(
             time.strftime("%Y", time.gmtime(0)),
             str(uuid.uuid5(uuid.NAMESPACE_DNS, "n")),
             str(datetime.datetime(2020, 1, 1)),
-            sqlite3.connect(":memory:").execute("select 1").fetchone(),
+            database.execute("select 1").fetchone(),
         )
+        database.close()
 
     world = one_node(body).step("act n act")
     assert world["n"].value[:1] == (5,)
@@ -327,3 +329,32 @@ def test_a_callback_of_the_collector_may_read_the_clock_in_the_midst_of_a_handle
     finally:
         gc.callbacks.pop()
     assert times
+
+
+class Level(enum.Enum):
+    LOW = 1
+
+
+class Token:
+    def __hash__(self):
+        return id(self)
+
+
+TOKEN = Token()
+WEIGHTS = {Level.LOW: 1, Path("log"): 2, TOKEN: 4}
+
+
+def test_a_handler_may_look_up_keys_that_are_hashed_by_text_or_address() -> None:
+    class Weighs(Node):
+        total: int = 0
+
+        def on_start(self, host: Host) -> None:
+            self.total = WEIGHTS[Level.LOW] + WEIGHTS[Path("log")] + WEIGHTS[TOKEN]
+
+    assert World.of(Weighs("n"))["n"].total == 7
+
+
+@pytest.mark.parametrize("key", [Level.LOW, TOKEN], ids=["text", "address"])
+def test_it_may_not_keep_such_a_hash(key) -> None:
+    with pytest.raises(DeterminismError, match="not deterministic"):
+        one_node(lambda node, host: setattr(node, "value", hash(key) % 2)).choices()
