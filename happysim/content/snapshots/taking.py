@@ -13,7 +13,9 @@ import sys
 import types
 import warnings
 import weakref
+from ast import literal_eval
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from functools import lru_cache
 from typing import Any
 
@@ -271,6 +273,9 @@ def _reduce(value: Any) -> Any:
         return restoring.lock, (value.locked(),)
     if kind is _thread.RLock and not value._is_owned():
         return kind, ()
+    if kind is itertools.count and sys.version_info >= (3, 14):  # which pickles none
+        with suppress(ValueError):  # it counts in other numbers than the built-in ones
+            return kind, literal_eval(f"({repr(value)[6:-1]},)")
     if kind is struct.Struct:
         return kind, (value.format,)
     if isinstance(value, BaseException):
