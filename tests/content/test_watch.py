@@ -34,11 +34,14 @@ _TRACED = """
 import sys, threading
 from happysim.content import watch
 
+def spin(seconds):  # In Python 3.13.0 a loop's jump back lies outside the `try` around it.
+    while not seconds:
+        pass
+
 def watched(seconds):
     try:
         with watch.Watch(seconds, None), watch.ended_by_the_watch():
-            while not seconds:
-                pass
+            spin(seconds)
     except watch.OutOfBudget:
         print("ended")
 
