@@ -37,8 +37,12 @@ impl Field {
     #[inline(always)]
     pub fn change<const W: usize>(&self, key: &mut Key<W>, from: u32, to: u32) {
         let change = (to as u64).wrapping_sub(from as u64) << self.shift;
-        let word = &mut key[self.word::<W>()];
-        *word = word.wrapping_add(change);
+        if W <= 4 {
+            // So the key stays in registers: to write one word and then read all of them stalls.
+            *key = std::array::from_fn(|at| key[at].wrapping_add(change * (at == self.word::<W>()) as u64));
+        } else {
+            key[self.word] = key[self.word].wrapping_add(change);
+        }
     }
 }
 

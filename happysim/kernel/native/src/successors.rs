@@ -101,12 +101,14 @@ impl<const W: usize> Batch<W> {
             }
         }
         let asleep = if tables.crossed { NOBODY } else { asleep };
-        let (mut moving, mut special) = (false, false);
+        let (mut moving, mut special) = (false, tables.slots..0);
         for slot in 0..tables.slots {
             let cell = self.numbers[slot];
             let row = tables.row(slot, cell)?;
             moving |= row.plain != row.faults;
-            special |= row.other != row.end;
+            if row.other != row.end {
+                special = special.start.min(slot)..slot + 1;
+            }
             if asleep & bit(slot) != 0 {
                 self.slept += row.other - row.plain;
                 continue;
@@ -121,8 +123,8 @@ impl<const W: usize> Batch<W> {
                 self.send(on, start, after, mix, step, asleep, (fine, false))?;
             }
         }
-        if special {
-            self.special(on, start, key, mix)?;
+        if !special.is_empty() {
+            self.special(on, start, key, mix, special)?;
         }
         for &ledger_after in tables.ledger_moves(ledger)? {
             let mut after = *key;
@@ -135,18 +137,20 @@ impl<const W: usize> Batch<W> {
         Ok(())
     }
 
-    /// Steps that look at the ledger or the history, or raise.
+    /// Steps that look at the ledger or the history, or raise: only those `slots` have any.
+    #[inline(always)]
     fn special<E: Entry<W>>(
         &mut self,
         on: Inputs<'_, W, E>,
         start: u32,
         key: &Key<W>,
         mix: u64,
+        slots: std::ops::Range<usize>,
     ) -> Result<(), Miss> {
         let Inputs { tables, layout, .. } = on;
         let (at_ledger, at_history) = (tables.slots, tables.slots + 1);
         let (ledger, history) = (self.numbers[at_ledger], self.numbers[at_history]);
-        for slot in 0..tables.slots {
+        for slot in slots {
             let cell = self.numbers[slot];
             let row = tables.row(slot, cell)?;
             for step in &tables.moves[row.other as usize..row.end as usize] {
