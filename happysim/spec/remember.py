@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
+from happysim.content.codec import native_part
 from happysim.spec.asked_again import STATELESS, AskedAgain
 from happysim.spec.property import Property, PropertyError
 from happysim.worlds.world import World
@@ -38,18 +39,55 @@ def are_local(reads: Iterable[tuple[Any, ...]]) -> bool:
     return _WIDE.isdisjoint([read[1] for read in reads])
 
 
-class _Branching:
-    """A read: of which world, of what part; and what was below it for each content found."""
+_Keys = tuple[tuple[Any, ...], ...]
 
-    __slots__ = ("branches", "depth", "field", "keys", "part", "slot", "which")
 
-    def __init__(self, keys: tuple[tuple[Any, ...], ...], depth: int) -> None:
-        # The first so many keys are read on the way here, that of this read last.
-        self.keys, self.depth, key = keys, depth, keys[depth - 1]
-        self.which, self.part = key[0], key[1:]
-        # Of the commonest read, that of a field of the first world.
-        self.slot, self.field = key[2:] if key[:2] == (0, "field") else (0, None)
-        self.branches: dict[Any, _Branching | Judgement] = {}
+class _Read(NamedTuple):
+    """A read at a branching, and all that was read up to it.
+
+    The commonest is that of a field of the first world: a slot, and the index of the field. Any
+    other is the place of a world, and the key of a part.
+    """
+
+    place: int
+    part: int | tuple[Any, ...]
+    keys: _Keys
+    depth: int
+
+
+# A read, and what is below it for each content found: a branching, or a judgement.
+_Branching = tuple[_Read, dict[Any, Any]]
+
+
+def _reads(keys: _Keys) -> list[_Read]:
+    return [
+        _Read(key[2], key[3], keys, depth)
+        if key[:2] == (0, "field")
+        else _Read(key[0], key[1:], keys, depth)
+        for depth, key in enumerate(keys, 1)
+    ]
+
+
+def _content(read: _Read, worlds: tuple[World, ...]) -> Any:
+    place, part, _, _ = read
+    if isinstance(part, tuple):
+        return worlds[place].mark(part)
+    return worlds[0].tables.fields_by_cell[place][worlds[0].cells[place]][part]
+
+
+def _descend(at: Any, worlds: tuple[World, ...]) -> tuple[Judgement | None, _Branching | None, Any]:
+    """The judgement, if any; the last branching on the way, and the content found there."""
+    last, content = None, None
+    fields, cells = worlds[0].tables.fields_by_cell, worlds[0].cells
+    while type(at) is tuple:
+        last = (place, part, _, _), branches = at
+        is_field = type(part) is int
+        content = fields[place][cells[place]][part] if is_field else worlds[place].mark(part)
+        at = branches.get(content)
+    return at, last, content
+
+
+_find = native_part("descend") or _descend
 
 
 class _Log:
@@ -70,6 +108,7 @@ class Remembered:
         self.root: _Branching | Judgement | None = None
         # Of what was read, as it was read: the judgement that all is well.
         self._well: dict[tuple[tuple[Any, ...], ...], Judgement] = {}
+        self._reads: dict[_Keys, list[_Read]] = {}
         self.evaluations = 0
         self.again = AskedAgain(name, judge)
 
@@ -86,18 +125,11 @@ class Remembered:
         self.again.ask_at_end()
 
     def __call__(self, *worlds: World) -> Judgement:
-        at, last, content = self.root, None, None
-        fields, cells = worlds[0].tables.fields_by_cell, worlds[0].cells
-        while type(at) is _Branching:
-            if at.field is None:
-                content = worlds[at.which].mark(at.part)
-            else:
-                content = fields[at.slot][cells[at.slot]][at.field]
-            last, at = at, at.branches.get(content)
+        at, last, content = _find(self.root, worlds)
         if at is None:
             at = self._evaluate(worlds)
             self._insert(worlds, at, last, content)
-        return at  # type: ignore[return-value]
+        return at
 
     def _evaluate(self, worlds: tuple[World, ...]) -> Judgement:
         self.evaluations += 1
@@ -123,8 +155,9 @@ class Remembered:
         self, worlds: tuple[World, ...], made: Judgement, last: _Branching | None, content: Any
     ) -> None:
         """Put a judgement where it was missing: below the last branching passed, if any."""
-        keys, before = made.reads, () if last is None else last.keys[: last.depth]
-        if before != keys[: len(before)]:
+        keys = made.reads
+        _, _, before, depth = (0, 0, keys, 0) if last is None else last[0]
+        if before is not keys and (before := before[:depth]) != keys[:depth]:
             if not _covers(keys, before):
                 raise PropertyError(
                     f"property {self.name} read other parts of equal worlds in two runs; "
@@ -132,12 +165,12 @@ class Remembered:
                 )
             keys = (*before, *[key for key in keys if key not in before])
         below: _Branching | Judgement = made
-        for depth in range(len(keys), len(before), -1):
-            above = _Branching(keys, depth)
-            above.branches[worlds[above.which].mark(above.part)] = below
-            below = above
+        if depth < len(keys):
+            reads = self._reads.get(keys) or self._reads.setdefault(keys, _reads(keys))
+            for read in reversed(reads[depth:]):
+                below = read, {_content(read, worlds): below}
         if last is not None:
-            last.branches[content] = below
+            last[1][content] = below
         else:
             self.root = below
 

@@ -59,7 +59,7 @@ use tables::{Exports, Tables};
 use parents::Parents;
 
 /// The version of the contract that this kernel was built for; see `contract.VERSION`.
-const CONTRACT: u32 = 13;
+const CONTRACT: u32 = 14;
 
 /// Worlds of any width, kept whole (`W`) or as fingerprints (`F`).
 macro_rules! worlds {
@@ -362,6 +362,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(order_search::numbering::group_rows, module)?)?;
     module.add_function(wrap_pyfunction!(order_search::numbering::number_calls, module)?)?;
     module.add_function(wrap_pyfunction!(views::make_views, module)?)?;
+    module.add_function(wrap_pyfunction!(views::descend, module)?)?;
     module.add_class::<views::FieldReader>()?;
     module.add_class::<Paths>()?;
     cluster::register(module)?;

@@ -1,10 +1,17 @@
 //! Making the views of nodes and reading their fields, as `happysim/worlds/view.py` does it: that is
-//! half of the time of a simple property.
+//! half of the time of a simple property. And finding what one has said before.
 
 use pyo3::ffi;
 use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList, PyTuple, PyType};
+
+/// The contents of the fields of a node.
+fn fields_of<'py>(fields_by_cell: &Bound<'py, PyList>, cells: &Bound<'py, PyTuple>, slot: usize) -> PyResult<Bound<'py, PyAny>> {
+    let (by_cell, cell) = (fields_by_cell.get_item(slot)?, cells.get_borrowed_item(slot)?);
+    // The subscript of a subclass is slow: it is for the cells that are missing.
+    by_cell.cast::<PyDict>()?.get_item(cell)?.map_or_else(|| by_cell.get_item(cell), Ok)
+}
 
 /// As `_make_views`.
 #[pyfunction]
@@ -16,13 +23,13 @@ pub fn make_views<'py>(
     fields_by_cell: &Bound<'py, PyList>,
 ) -> PyResult<Bound<'py, PyTuple>> {
     let py = world.py();
-    let cells = world.getattr(intern!(py, "cells"))?;
+    let cells = world.getattr(intern!(py, "cells"))?.cast_into()?;
     let view_of = |slot: Borrowed<'_, 'py, PyAny>| {
         if let Some(view) = views.get_item(slot)? {
             return Ok(view);
         }
         let place = slot.extract()?;
-        let fields = fields_by_cell.get_item(place)?.get_item(cells.get_item(slot)?)?;
+        let fields = fields_of(fields_by_cell, &cells, place)?;
         let at = PyTuple::new(py, [world, &slot, &fields])?;
         let class = classes.get_item(place)?.cast_into::<PyType>()?;
         // SAFETY: as `object.__new__` of a class that was defined in Python; or null with an error set.
@@ -74,4 +81,27 @@ impl FieldReader {
         }
         if frozen.is_exact_instance_of::<PyTuple>() { thaw.bind(py).call1((frozen,)) } else { Ok(frozen) }
     }
+}
+
+/// As `_descend` of `happysim/spec/remember.py`.
+#[pyfunction]
+pub fn descend<'py>(mut at: Bound<'py, PyAny>, worlds: &Bound<'py, PyTuple>) -> PyResult<Bound<'py, PyTuple>> {
+    let (py, first) = (at.py(), worlds.get_borrowed_item(0)?);
+    let fields = first.getattr(intern!(py, "tables"))?.getattr(intern!(py, "fields_by_cell"))?;
+    let cells = first.getattr(intern!(py, "cells"))?;
+    let (fields, cells) = (fields.cast::<PyList>()?, cells.cast::<PyTuple>()?);
+    let none = || py.None().into_bound(py);
+    let (mut last, mut content) = (none(), none());
+    while let Ok(branching) = at.cast_exact::<PyTuple>() {
+        let read = branching.get_item(0)?.cast_into::<PyTuple>()?;
+        let (place, part) = (read.get_borrowed_item(0)?.extract()?, read.get_borrowed_item(1)?);
+        content = if part.is_exact_instance_of::<PyTuple>() {
+            worlds.get_borrowed_item(place)?.call_method1(intern!(py, "mark"), (part,))?
+        } else {
+            fields_of(fields, cells, place)?.get_item(part)?
+        };
+        let below = branching.get_borrowed_item(1)?.cast::<PyDict>()?.get_item(&content)?;
+        last = std::mem::replace(&mut at, below.unwrap_or_else(none));
+    }
+    PyTuple::new(py, [at, last, content])
 }
