@@ -55,10 +55,15 @@ def freeze_plain(value: Any) -> Frozen:
     return NotImplemented if _CODEC is None else _CODEC.freeze_plain(value)
 
 
-def freeze_attributes(values: dict[str, Any], names: tuple[str, ...]) -> tuple[Frozen, ...] | None:
-    """The contents of those values, in order; None where one has none, or two share a part."""
+def freeze_attributes(
+    values: dict[str, Any], names: tuple[str, ...], before: tuple[Frozen, ...] = ()
+) -> tuple[Frozen, ...] | None:
+    """The contents of those values, in order; None where one has none, or two share a part.
+
+    `before`, what they were thawed from, only saves time and memory.
+    """
     if _CODEC is not None:
-        made = _CODEC.freeze_fields(values, names)
+        made = _CODEC.freeze_fields(values, names, before)
         if made is not NotImplemented:
             return made  # type: ignore[no-any-return]
     entered: set[int] = set()

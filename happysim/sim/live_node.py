@@ -25,7 +25,8 @@ from happysim.sim.route import Route
 from happysim.sim.stable_fields import FieldsWithSets
 from happysim.step.guard_error import GuardError
 from happysim.step.local_step import DOWN, FAILING, NEW, UP, NodeState, raised_by
-from happysim.step.process import NodeProcess, check_fields, freeze_fields, unknown_message
+from happysim.step.node_fields import check_fields, freeze_fields
+from happysim.step.process import NodeProcess, unknown_message
 
 # Receives each step once it is done: what kind, of whom, from whom, about what.
 Observer = Callable[[Kind, Any, str, Any, Operation | None], None]

@@ -7,6 +7,7 @@ world allow, and what it makes of the state of a node.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import compress
 
 from happysim.content.freeze import Frozen
 from happysim.model.choice import Faults
@@ -37,8 +38,7 @@ class NodeDisk:
     ) -> None:
         self.made_with, self.site, self.faults = made_with, site, faults
         self.durable = kind.happysim_durable
-        pairs = zip(kind.happysim_fields, self.durable, strict=True)
-        self.names = tuple(name for name, keep in pairs if keep)
+        self.names = tuple(compress(kind.happysim_fields, self.durable))
         self.made = Image(self._values(made_with))
         self.budgets = [name for name in AT_RESTART if getattr(faults, name)]
         # No fault looks at what was on the disk before: it is what the fields hold.
@@ -127,7 +127,7 @@ class NodeDisk:
         return state._replace(fields=fields, unsynced=(), bad_records=image.bad_records)
 
     def _values(self, fields: tuple[Frozen, ...]) -> tuple[Frozen, ...]:
-        return tuple(field for field, keep in zip(fields, self.durable, strict=True) if keep)
+        return tuple(compress(fields, self.durable))
 
 
 def in_atlas(atlas: Atlas | None, site: Site, fault: DiskFault) -> bool:

@@ -17,8 +17,6 @@ from happysim.content.errors import DeterminismError, DiskFull, HappysimError, P
 from happysim.content.freeze import (
     Frozen,
     freeze,
-    freeze_attributes,
-    have_content,
     thaw,
     thaw_attributes,
 )
@@ -46,6 +44,7 @@ from happysim.step.local_step import (
     raised_by,
 )
 from happysim.step.node_disk import NodeDisk
+from happysim.step.node_fields import freeze_fields
 from happysim.step.script_process import ScriptProcess
 
 # A handler's first runs are all checked for determinism, then one in so many.
@@ -304,7 +303,7 @@ class NodeProcess:
         host._readings, host._bad_records, host._disk_is_full = readings, bad_records, is_full
         node = self._thaw(before)
         synced: list[tuple[Frozen, ...]] = []
-        host._on_sync = lambda: synced.append(freeze_fields(node, self.name, where))
+        host._on_sync = lambda: synced.append(freeze_fields(node, self.name, where, before))
         raised, fails = None, False
         try:
             if kind == "deliver":
@@ -327,7 +326,7 @@ class NodeProcess:
         if raised is not None:
             return Outcome(None, choosing=chosen, raised=raised), host._options, used
         # What a handler that let out DiskFull has not synced is undone; a crash follows.
-        fields = freeze_fields(node, self.name, where)
+        fields = freeze_fields(node, self.name, where, before)
         if fails:
             fields = synced[-1] if synced else before
         set_timers = tuple(sorted(host._timers)) if host._timers and not fails else ()
@@ -339,7 +338,8 @@ class NodeProcess:
                 after = _new(NodeState, parts)
         else:
             after = self.disk.written(state, fields, synced)
-            after = after._replace(status=status, timers=set_timers)
+            if status != was or set_timers != timers:
+                after = after._replace(status=status, timers=set_timers)
         delays = _in_order(host._delays) if host._delays else ()
         content = after, tuple(host._sends), host._events, chosen, None, delays, host._forged
         outcome = _new(Outcome, content)
@@ -409,45 +409,6 @@ def unknown_message(kind: type[Node], name: str, message: type) -> ProtocolError
         f"{name} runs {kind.__name__}, which does not handle {message.__name__}; add a handler, or "
         "let such messages be dropped with Faults(ignores_unknown=True)"
     )
-
-
-def freeze_fields(node: Node, name: str, where: str) -> tuple[Frozen, ...]:
-    """The content of a node's fields, in order of declaration, without its name."""
-    kind, values = type(node), node.__dict__
-    if len(values) != len(kind.happysim_fields) + 1 or values.get("name") != name:
-        _check_names(kind, values, name, where)
-    # Frozen together, so that two fields that hold one list are noticed.
-    frozen = freeze_attributes(values, kind.happysim_fields)
-    if frozen is not None:
-        return frozen
-    for field in kind.happysim_fields:
-        freeze(values[field], f"{where}: {name}.{field}")
-    raise ProtocolError(
-        f"{where}: two fields of {name} hold the same list, dict or set; "
-        "each field must own its value, so store a copy"
-    )
-
-
-def check_fields(node: Node, name: str, where: str) -> None:
-    """Raise what `freeze_fields` raises, where it does."""
-    values, kind = vars(node), type(node)
-    _check_names(kind, values, name, where)
-    if not have_content(values, kind.happysim_fields):
-        freeze_fields(node, name, where)
-
-
-def _check_names(kind: type[Node], values: dict[str, Any], name: str, where: str) -> None:
-    if len(values) == len(kind.happysim_fields) + 1 and values.get("name") == name:
-        return
-    if values.get("name") != name:
-        raise ProtocolError(f"{where}: a node's name is fixed ({name!r}); leave it alone")
-    for extra in sorted(set(values) - {"name", *kind.happysim_fields}):
-        raise ProtocolError(
-            f"{where}: {name}.{extra} is not a declared field of {kind.__name__}; "
-            f"declare it in the class with a type: `{extra}: ... = ...`"
-        )
-    for missing in sorted(set(kind.happysim_fields) - set(values)):
-        raise ProtocolError(f"{where}: {name}.{missing} was deleted; set it to None instead")
 
 
 Process = NodeProcess | ScriptProcess

@@ -17,7 +17,8 @@ from happysim.model.node import ONE_NODE, SEARCHED, Node
 from happysim.model.script import Script
 from happysim.model.site import Site
 from happysim.model.topology import Network
-from happysim.step.process import NodeProcess, Process, freeze_fields
+from happysim.step.node_fields import freeze_fields
+from happysim.step.process import NodeProcess, Process
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.joint import JointProcess, JointTables
 from happysim.worlds.tables import Tables

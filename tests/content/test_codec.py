@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections import deque
+from dataclasses import dataclass
+from itertools import product
 from typing import Any
 
 import pytest
@@ -94,13 +96,49 @@ def test_both_freeze_and_thaw_the_fields_of_a_node_alike(pair: tuple[Any, Any]) 
     frozen = freeze_attributes(fields, names)
 
     assert frozen == in_python(freeze_attributes, fields, names)
-    known = module._CODEC.freeze_fields(fields, names) is not NotImplemented
+    known = module._CODEC.freeze_fields(fields, names, ()) is not NotImplemented
     assert module._CODEC.can_freeze_fields(fields, names) == known
     assert have_content(fields, names) == (frozen is not None)
     if frozen is not None:
         made: dict[str, Any] = {}
         thaw_attributes(made, names, frozen)
         assert made == fields
+
+
+@dataclass(frozen=True, eq=False)
+class Token:
+    number: int
+
+
+def test_what_a_field_held_before_makes_no_difference_to_its_content() -> None:
+    alike = [0, 1, False, True, 0.0, -0.0, 1.0, "a", Name("a"), None, (), (1,), (1, 1), Label(1)]
+    every = [*alike, [], {}, StableSet(), {1: 1, 2: 2}, {2: 2, 1: 1}, StableSet(range(17))]
+    every += [StableSet({Token(1), Token(number)}) for number in (1, 2)]
+    for each in alike:
+        every += [(each,), [each], [1, each], {each: 1}, {1: each}, StableSet({each, 1})]
+        every += [Box(each), Slotted(each), Pair(1, each), StableFrozenSet({each, 1})]
+
+    for before, after in product(map(freeze, every), repeat=2):
+        assert freeze_attributes({"a": thaw(after)}, ("a",), (before,)) == (after,)
+
+
+def test_a_field_that_was_left_alone_shares_its_content() -> None:
+    before = freeze([Box({"k": {(1, True), (2, None)}}), Pair(0.5, "text")])
+
+    assert freeze_attributes({"a": thaw(before)}, ("a",), (before,))[0] is before
+
+
+@pytest.mark.parametrize("value", [[1], {1: 2}, {1}, set(), Box(1), ([],)])
+def test_equal_fields_that_have_become_one_object_are_refused(value) -> None:
+    before = freeze(value)
+
+    assert freeze_attributes(dict.fromkeys("ab", thaw(before)), ("a", "b"), (before,) * 2) is None
+
+
+def test_names_are_put_in_order_whatever_order_they_had() -> None:
+    before = (dict, (Name, "b"), 1, (Name, "a"), 2)
+
+    assert freeze_attributes({"a": thaw(before)}, ("a",), (before,)) == (freeze(thaw(before)),)
 
 
 def deep(levels: int) -> Any:

@@ -25,7 +25,7 @@ from happysim import (
     simulate,
 )
 from happysim.step.local_step import UP, Event
-from happysim.step.process import check_fields, freeze_fields
+from happysim.step.node_fields import check_fields, freeze_fields
 from tests.support.nodes import Body, Ping, one_node
 
 

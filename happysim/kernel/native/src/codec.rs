@@ -18,6 +18,7 @@ use crate::classes::Classes;
 mod freezing;
 mod text;
 mod thawing;
+mod unchanged;
 
 /// Values nested deeper, and values with more mutable parts, are left to Python.
 const DEPTH_MAX: u32 = 100;
@@ -120,6 +121,17 @@ fn enter(value: &Bound<'_, PyAny>, entered: &mut Entered) -> Done<()> {
     Ok(())
 }
 
+/// Enters a dataclass, which may have no attributes but its fields.
+fn enter_fields(value: &Bound<'_, PyAny>, held: usize, mutable: bool, entered: &mut Entered) -> Done<()> {
+    if mutable {
+        enter(value, entered)?;
+    }
+    if held > 0 && value.getattr(intern!(value.py(), "__dict__"))?.cast::<PyDict>()?.len() != held {
+        return Err(Pass::ToPython);
+    }
+    Ok(())
+}
+
 fn is_tuple(class: usize) -> bool {
     class == &raw mut ffi::PyTuple_Type as usize
 }
@@ -198,20 +210,26 @@ impl Codec {
         or_not_implemented(value.py(), made)
     }
 
-    /// The contents of those attributes, none of which may share a part with another.
+    /// The contents of those attributes, none of which may share a part with another. `before` has
+    /// what they are likely to be, or nothing.
     fn freeze_fields<'py>(
         &self,
         values: &Bound<'py, PyDict>,
         names: &Bound<'py, PyTuple>,
+        before: &Bound<'py, PyTuple>,
     ) -> PyResult<Bound<'py, PyAny>> {
         let py = values.py();
         let made = (|| -> Done<_> {
-            let (mut entered, mut fields) = (Entered::new(), Vec::with_capacity(names.len()));
+            let (mut entered, mut fields) = (Entered::new(), Parts::new(py, names.len())?);
+            let mut before = before.iter_borrowed();
             for name in names.iter_borrowed() {
                 let value = values.get_item(name)?.ok_or(Pass::ToPython)?;
-                fields.push(self.frozen(&value, &mut entered, DEPTH_MAX)?);
+                fields.push(match before.next() {
+                    Some(before) => self.frozen_again(&value, &before, &mut entered)?,
+                    None => self.frozen(&value, &mut entered, DEPTH_MAX)?,
+                });
             }
-            Ok(PyTuple::new(py, fields)?.into_any())
+            Ok(fields.tuple)
         })();
         or_not_implemented(py, made)
     }

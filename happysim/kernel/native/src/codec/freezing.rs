@@ -56,15 +56,7 @@ impl Codec {
                 self.elements(self.each_of_frozenset.bind(py).call1((value,))?, entered, depth, &mut made)?;
             }
             Kind::Fields { names, held, mutable } => {
-                if *mutable {
-                    enter(value, entered)?;
-                }
-                if *held > 0 {
-                    let own = value.getattr(intern!(py, "__dict__"))?;
-                    if own.cast::<PyDict>()?.len() != *held {
-                        return Err(Pass::ToPython);
-                    }
-                }
+                enter_fields(value, *held, *mutable, entered)?;
                 let mut parts = Parts::new(py, names.len() + 1)?;
                 parts.push(class.into_any());
                 for name in names {
@@ -93,7 +85,7 @@ impl Codec {
     }
 
     /// As `frozen`, of a float. Most are timeouts, the same at each step, and their text is slow to make.
-    fn frozen_float<'py>(&self, value: &Bound<'py, PyAny>) -> Done<Bound<'py, PyAny>> {
+    pub(super) fn frozen_float<'py>(&self, value: &Bound<'py, PyAny>) -> Done<Bound<'py, PyAny>> {
         let (py, bits) = (value.py(), value.extract::<f64>()?.to_bits());
         let place = &self.floats[crate::flat::fold(bits, 0x9e37_79b9_7f4a_7c15) as usize % FLOATS];
         let lock = || place.lock().unwrap_or_else(PoisonError::into_inner);
@@ -153,12 +145,7 @@ impl Codec {
                 }
             }
             Kind::Fields { names, held, mutable } => {
-                if *mutable {
-                    enter(value, entered)?;
-                }
-                if *held > 0 && value.getattr(intern!(py, "__dict__"))?.cast::<PyDict>()?.len() != *held {
-                    return Err(Pass::ToPython);
-                }
+                enter_fields(value, *held, *mutable, entered)?;
                 for name in names {
                     self.check(&value.getattr(name.bind(py))?, entered, depth)?;
                 }
@@ -207,7 +194,7 @@ impl Codec {
     }
 
     /// As `holds_name` of `names.py`.
-    fn holds_name(&self, frozen: &Bound<'_, PyAny>) -> bool {
+    pub(super) fn holds_name(&self, frozen: &Bound<'_, PyAny>) -> bool {
         let Ok(parts) = frozen.cast_exact::<PyTuple>() else { return frozen.is(&self.name) };
         parts.iter_borrowed().any(|part| self.holds_name(&part))
     }

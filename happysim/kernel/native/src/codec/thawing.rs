@@ -31,8 +31,14 @@ impl Codec {
                 }
                 made.into_any()
             }
-            Kind::Set if frozen.len() == 1 => self.stable_set.bind(py).call0()?,
-            Kind::Set => self.stable_set.bind(py).call1((PyList::new(py, all()?)?,))?,
+            Kind::Set => {
+                let made = self.stable_set.bind(py).call0()?;
+                let set = made.cast::<pyo3::types::PySet>()?;
+                for item in items() {
+                    set.add(self.thawed(&item, depth)?)?;
+                }
+                made
+            }
             Kind::FrozenSet => self.stable_frozenset.bind(py).call1((PyList::new(py, all()?)?,))?,
             Kind::NamedTuple => class.call1(PyTuple::new(py, all()?)?)?,
             Kind::Fields { names, .. } => {

@@ -1,0 +1,50 @@
+"""The fields of a live node as content, and the errors for those that have none."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from happysim.content.errors import ProtocolError
+from happysim.content.freeze import Frozen, freeze, freeze_attributes, have_content
+from happysim.model.node import Node
+
+
+def freeze_fields(
+    node: Node, name: str, where: str, before: tuple[Frozen, ...] = ()
+) -> tuple[Frozen, ...]:
+    """The content of a node's fields, in order of declaration, without its name."""
+    kind, values = type(node), node.__dict__
+    if len(values) != len(kind.happysim_fields) + 1 or values.get("name") != name:
+        _check_names(kind, values, name, where)
+    # Frozen together, so that two fields that hold one list are noticed.
+    frozen = freeze_attributes(values, kind.happysim_fields, before)
+    if frozen is not None:
+        return frozen
+    for field in kind.happysim_fields:
+        freeze(values[field], f"{where}: {name}.{field}")
+    raise ProtocolError(
+        f"{where}: two fields of {name} hold the same list, dict or set; "
+        "each field must own its value, so store a copy"
+    )
+
+
+def check_fields(node: Node, name: str, where: str) -> None:
+    """Raise what `freeze_fields` raises, where it does."""
+    values, kind = vars(node), type(node)
+    _check_names(kind, values, name, where)
+    if not have_content(values, kind.happysim_fields):
+        freeze_fields(node, name, where)
+
+
+def _check_names(kind: type[Node], values: dict[str, Any], name: str, where: str) -> None:
+    if len(values) == len(kind.happysim_fields) + 1 and values.get("name") == name:
+        return
+    if values.get("name") != name:
+        raise ProtocolError(f"{where}: a node's name is fixed ({name!r}); leave it alone")
+    for extra in sorted(set(values) - {"name", *kind.happysim_fields}):
+        raise ProtocolError(
+            f"{where}: {name}.{extra} is not a declared field of {kind.__name__}; "
+            f"declare it in the class with a type: `{extra}: ... = ...`"
+        )
+    for missing in sorted(set(kind.happysim_fields) - set(values)):
+        raise ProtocolError(f"{where}: {name}.{missing} was deleted; set it to None instead")
