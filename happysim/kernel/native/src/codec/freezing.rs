@@ -194,7 +194,7 @@ impl Codec {
     }
 
     /// As `holds_name` of `names.py`.
-    pub(super) fn holds_name(&self, frozen: &Bound<'_, PyAny>) -> bool {
+    fn holds_name(&self, frozen: &Bound<'_, PyAny>) -> bool {
         let Ok(parts) = frozen.cast_exact::<PyTuple>() else { return frozen.is(&self.name) };
         parts.iter_borrowed().any(|part| self.holds_name(&part))
     }

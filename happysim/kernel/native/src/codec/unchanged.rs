@@ -57,8 +57,7 @@ impl Codec {
                 enter(value, entered)?;
                 all(&mut value.cast_exact::<PyList>()?.iter().map(Ok), entered)
             }
-            // One with names is put in order, which a damaged record need not be in.
-            Kind::Dict if !before.iter_borrowed().skip(1).step_by(2).any(|key| self.holds_name(&key)) => {
+            Kind::Dict => {
                 enter(value, entered)?;
                 all(&mut value.cast_exact::<PyDict>()?.iter().flat_map(|(key, item)| [Ok(key), Ok(item)]), entered)
             }
@@ -66,6 +65,7 @@ impl Codec {
                 enter_fields(value, *held, *mutable, entered)?;
                 all(&mut names.iter().map(|name| value.getattr(name.bind(py))), entered)
             }
+            // Not names: a dict of them is put in order, which a damaged record need not be in.
             _ => Ok(false),
         }
     }
