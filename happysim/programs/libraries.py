@@ -14,7 +14,7 @@ from functools import partial, reduce
 from typing import Any
 
 from happysim.content.outside import surrounded
-from happysim.programs import patches, tls
+from happysim.programs import captures, patches, tls
 from happysim.programs.databases import Connection, is_busy, noted
 from happysim.programs.frames import own_caller
 from happysim.programs.loop import OWN_LOOP, Loop, settle
@@ -81,12 +81,6 @@ def _blocks(around: Around, real: Any, *args: Any, **how: Any) -> Any:
             "a job runs at once and alone; let a coroutine do the waiting",
         )
     return real(*args, **how)
-
-
-def _log(around: Around, real: Any, logger: Any, record: Any) -> None:
-    """A step that is made again has logged already, and to leave a run is no step."""
-    if not around.is_replayed and not around.loop.is_over:
-        real(logger, record)
 
 
 def _signal(around: Around, real: Any, number: int, handler: Any) -> Any:
@@ -205,7 +199,7 @@ _STAND_INS: dict[str, dict[str, Callable[..., Any]]] = {
         ),
         "socket:gethostname": lambda around, real: around.loop.start.name,
         "select:poll": lambda around, real: _Poll(around.loop.network),
-        "logging:Logger.handle": _log,
+        **captures.STAND_INS,
         "random:SystemRandom._randbelow": _secret_draw,
         "signal:signal": _signal,
         "ssl:SSLContext.load_cert_chain": _no_certificates,

@@ -8,6 +8,7 @@ from itertools import groupby
 from typing import Any, NamedTuple
 from weakref import ref
 
+from happysim.programs.captures import heard
 from happysim.programs.connections import Numbering
 from happysim.programs.content import Walk, digest, with_walk
 from happysim.programs.errors import Stuck
@@ -120,6 +121,8 @@ class Content:
             walk.all((around.folder and around.folder.descriptors(), around.identified))
             walk.tell([network.bound[key] for key in sorted(network.bound, key=repr)])
             walk.all((*running.given_to_loop(), *around.patches.parts()))
+            if around.listeners:
+                walk.all(heard(around))
             if loop.mail is not None:
                 walk.tell(loop.mail)
             numbering = self._tell_connections(walk) if network.ends else {}

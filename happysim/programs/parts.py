@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import io
 import re
 import sys
 from collections.abc import Callable
@@ -55,6 +56,14 @@ def cancel_messages(held: list[Any]) -> list[Any]:
     ]
 
 
+def _of_redirection(made: Any) -> Any:
+    # The first is mostly the real stream.
+    older = made._old_targets
+    return made._new_target, older[1:] if older and isinstance(
+        older[0], io.TextIOWrapper
+    ) else older
+
+
 def _of_buffer(buffer: Any) -> Any:
     if buffer.pending:
         raise Opaque("ssl.MemoryBIO")
@@ -69,6 +78,7 @@ def tell_parts() -> None:
         "happysim.programs.surroundings.ProgramSurroundings",
         "happysim.programs.running.Running",
         "functools._lru_list_elem",
+        "_pytest.logging.LogCaptureFixture",
         "_pytest.monkeypatch.MonkeyPatch",
         "ssl.SSLContext",
         "pydantic_core._pydantic_core.SchemaValidator",
@@ -89,6 +99,7 @@ def tell_parts() -> None:
             "_struct.Struct": lambda form: form.format,
             "_thread.RLock": lambda lock: lock._is_owned(),
             "_thread._local": lambda local: local.__dict__,
+            "contextlib._RedirectStream": _of_redirection,
             "functools._lru_cache_wrapper": gc.get_referents,
             "itertools.count": repr,
             "pathlib.PurePath": str,

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import dis
 from collections.abc import Callable, Iterator
+from logging import Logger
 from pkgutil import resolve_name
 from types import CodeType, ModuleType
 from typing import Any, Protocol
@@ -27,6 +28,8 @@ class OneAttribute(Place):
         if not isinstance(self.owner, type):
             space = vars(self.owner)
             space.update({self.name: held[0]}) if held else space.pop(self.name, None)
+            if isinstance(self.owner, Logger):
+                self.owner.manager._clear_cache()  # type: ignore[attr-defined]
         elif held:
             type.__setattr__(self.owner, self.name, held[0])
         else:

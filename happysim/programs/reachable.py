@@ -45,6 +45,7 @@ _WRAPPERS = (
     *(types.BuiltinFunctionType, types.MethodWrapperType, types.MappingProxyType),
 )
 _PLAIN = (object, dict, list, set, deque, bytearray, types.SimpleNamespace, BaseException)
+_CAPTURES = ("LogCaptureFixture", "CaptureFixture", "WarningsRecorder")
 _Found = Iterator[tuple[str, Any]]
 
 
@@ -69,6 +70,8 @@ class Reachable:
         self.call_id: set[int] = set()
         # Attributes of libraries that it assigns to.
         self.assigned: list[tuple[Any, str]] = []
+        # Fixtures of pytest that hear what is logged, printed or warned of.
+        self.captures: list[Any] = []
         self._kept: list[Any] = []
         self._taken: set[str] = set()
         waiting = deque(roots.items())
@@ -76,6 +79,9 @@ class Reachable:
             name, value = waiting.popleft()
             if type(value) in (tuple, frozenset):
                 waiting += _numbered(name, value)
+            elif type(value).__name__ in _CAPTURES and not is_followed(type(value).__module__):
+                self.captures.append(value)
+                waiting.append(("caplog.records", getattr(value, "records", None)))
             elif _may_change(value) and (name := self._named(name, value)):
                 waiting += self._inside(name, value)
 
@@ -161,6 +167,8 @@ class Reachable:
             words += [each for each in function.__globals__ if each[:2] != "__"]
         spaces = [function.__globals__, *map(vars, _imported(function))]
         for space in spaces:
+            if "-packages" not in code.co_filename and not is_followed(space.get("__name__")):
+                yield from _containers(space, words)
             for key, held in self._in_module(space, words):
                 # Of a module only that counts which is named, as in `config.limit`.
                 if not isinstance(held, types.ModuleType) or "getattr" in words:
@@ -174,6 +182,14 @@ class Reachable:
             if name := self._named(module, space):
                 self.places.append(Entries(name, space, is_namespace=True))
             yield from ((word, space[word]) for word in words if word in space)
+
+
+def _containers(space: dict[str, Any], words: list[str]) -> _Found:
+    """Those that the author names in a module of Python or of a framework, as `sys.path`."""
+    for word in words:
+        held = space.get(word)
+        if type(held) in (dict, list, set) and held is not sys.modules and word[:2] != "__":
+            yield f"{space.get('__name__')}.{word}", held
 
 
 def _may_change(value: Any) -> bool:

@@ -13,6 +13,7 @@ from itertools import filterfalse, islice
 from typing import Any, TypeVar
 
 from happysim.content.outside import here, surrounded
+from happysim.programs.captures import take_over
 from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.files import Disk, Folder
 from happysim.programs.frames import own_frame, place, place_of_error
@@ -141,6 +142,8 @@ class Running:
         start = self.start
         if start.folder:
             self.surroundings.folder = surrounded(None, Folder, self.loop, disk)
+        for fixture in self.isolation.reachable.captures:
+            take_over(self.surroundings, fixture)
         context = self.isolation.context.copy()
         self.main = self.loop.create_task(
             start.main(*start.arguments), name=start.name, context=context

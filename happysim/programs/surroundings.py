@@ -54,6 +54,8 @@ class ProgramSurroundings(Surroundings):
         self.folder: Folder | None = None
         self.is_replayed = False
         self.patches = Patches()
+        # The handlers of `logging` that keep its lines where it can read them.
+        self.listeners: list[Any] = []
         self.uniques = self.wide_draws = 0
         # The objects whose `id` the program has asked for, in order.
         self.identified: list[Any] = []

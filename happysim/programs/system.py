@@ -211,7 +211,7 @@ class System:
         ]
         found += [f"the faults declare {each}, but none befell a program" for each in unused]
         found += unending([*map(self._start, self.states)], self.known, self._steps)
-        return [*found, *sorted(self.remarks.fixed)]
+        return [*found, *sorted(self.remarks.fixed), _SHARED]
 
     def close(self) -> None:
         """Let go of the runs that are alive."""
@@ -219,6 +219,7 @@ class System:
             each.close()
 
 
+_SHARED = "what Python's own modules and frameworks keep for themselves was no part of a state"
 _BUDGETS = ("crashes", "partitions", "drops", "duplicates", "fills", *DISK_BUDGETS)
 
 

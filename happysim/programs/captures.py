@@ -1,0 +1,114 @@
+"""What a program captures of its own log lines, output and warnings belongs to its run.
+
+Else a test would find there what another run has written. Lines that only go to a screen or a file
+are no part of a state, and are written once.
+"""
+
+from __future__ import annotations
+
+import copy
+import io
+import logging
+import sys
+import warnings
+from collections.abc import Callable
+from typing import Any
+
+from happysim.programs.reachable import is_followed
+from happysim.programs.surroundings import BEGAN, is_aside
+from happysim.programs.surroundings import ProgramSurroundings as Around
+
+_STAMP = {"created": BEGAN, "msecs": 0, "relativeCreated": 0, "process": 0, "thread": 0}
+_UNTOLD = ("lock", "formatter")
+_INSTEAD = {
+    "CaptureFixture": ("is given capsys or capfd", "contextlib.redirect_stdout(io.StringIO())"),
+    "WarningsRecorder": ("is given recwarn", "pytest.warns(...)"),
+}
+
+
+def take_over(around: Around, fixture: Any) -> None:
+    """Let a run have pytest's `caplog` for itself. Raises `ProgramError` for other captures."""
+    if refused := _INSTEAD.get(type(fixture).__name__):
+        around.loop.refuse(f"{refused[0]}, which hears all runs", f"write `with {refused[1]}`")
+    handler = fixture.handler
+    _own(around, handler, "stream", "level", "filters")
+    _listen(around, handler)
+
+
+def heard(around: Around) -> list[Any]:
+    """The content of the handlers that keep what the run logs."""
+    return [
+        (type(each), {name: held for name, held in vars(each).items() if name not in _UNTOLD})
+        for each in around.listeners
+    ]
+
+
+def _own(around: Around, owner: Any, *names: str) -> None:
+    for name in names:
+        if around.patches.follow(owner, name):
+            setattr(owner, name, copy.copy(getattr(owner, name)))
+
+
+def _listen(around: Around, handler: logging.Handler) -> None:
+    if handler not in around.listeners:
+        around.listeners.append(handler)
+        around.loop.note("log lines that are captured all have one time")
+
+
+def _is_called_by_author() -> bool:
+    """Or by `caplog`. What `basicConfig` or a framework sets up is meant to last."""
+    # Behind the stand-in and its gate.
+    module = sys._getframe(3).f_globals.get("__name__")
+    return (is_followed(module) or module == "_pytest.logging") and not is_aside()
+
+
+def _log(around: Around, real: Any, logger: Any, record: Any) -> None:
+    """A step that is made again has logged already, and to leave a run is no step."""
+    if around.listeners:
+        vars(record).update(_STAMP)
+    if (around.listeners or not around.is_replayed) and not around.loop.is_over:
+        real(logger, record)
+
+
+def _handle(around: Around, real: Any, handler: Any, record: Any) -> Any:
+    if not around.listeners or handler in around.listeners:
+        return real(handler, record)
+    # To format a record adds to it.
+    return not around.is_replayed and real(handler, copy.copy(record))
+
+
+def _set_level(around: Around, real: Any, logger: Any, level: Any) -> None:
+    if _is_called_by_author():
+        around.patches.follow(logger, "level")
+    real(logger, level)
+
+
+def _add_handler(around: Around, real: Any, logger: Any, hdlr: Any) -> None:
+    if _is_called_by_author():
+        _own(around, logger, "handlers")
+        kind, stream = type(hdlr), getattr(hdlr, "stream", None)
+        is_own = is_followed(kind.__module__) and stream is None
+        if is_own or isinstance(stream, io.StringIO) or vars(hdlr).keys() & {"buffer", "queue"}:
+            _listen(around, hdlr)
+    real(logger, hdlr)
+
+
+def _redirect(around: Around, real: Any, redirection: Any) -> Any:
+    around.patches.follow(sys, redirection._stream)
+    return real(redirection)
+
+
+def _catch_warnings(around: Around, real: Any, catcher: Any) -> Any:
+    for name in ("filters", "showwarning", "_showwarnmsg_impl"):
+        around.patches.follow(warnings, name)
+    return real(catcher)
+
+
+STAND_INS: dict[str, Callable[..., Any]] = {
+    "contextlib:_RedirectStream.__enter__": _redirect,
+    "logging:Handler.handle": _handle,
+    "logging:Logger.addHandler": _add_handler,
+    "logging:Logger.handle": _log,
+    "logging:Logger.setLevel": _set_level,
+    "warnings:catch_warnings.__enter__": _catch_warnings,
+}
