@@ -108,8 +108,8 @@ class Walk:
         self.seen: dict[int, int] = {}
         # Objects made on the way must not give their address to others.
         self.kept: list[Any] = []
-        # Of each set, the order of a loop over it. That is no content.
-        self.orders: list[list[int]] = []
+        # Of each set, the order of a loop over it. That is no content. A tuple is a set that waits.
+        self.orders: list[list[int] | tuple[Any, ...]] = []
 
     def _text(self, tag: bytes, text: str) -> None:
         data = text.encode("utf-8", "surrogatepass")
@@ -182,7 +182,15 @@ class Walk:
 
     # -- for both kernels ------------------------------------------------------------------------
 
+    def finish(self) -> None:
+        """Tell the sets that have waited: whoever holds one of their elements has met it by now."""
+        for at, waiting in enumerate(self.orders):
+            if type(waiting) is tuple:
+                self.orders[at] = []
+                self.unordered(waiting, may_wait=False)
+
     def digest(self) -> str:
+        self.finish()
         return blake2b(self.out, digest_size=16).hexdigest()
 
     def in_order(self, values: list[_T]) -> list[_T]:
@@ -236,11 +244,17 @@ class Walk:
         if type(value) is not dict:
             self.attributes(value)
 
-    def unordered(self, value: Any) -> None:
+    def unordered(self, value: Any, may_wait: bool = True) -> None:
         held = list(value)
         if len(held) > 1:
             texts = list(map(repr if _ATOMS.issuperset(map(type, held)) else self.alone, held))
             order = sorted(range(len(held)), key=texts.__getitem__)  # type: ignore[arg-type]
+            if may_wait and len(set(texts)) < len(held) and not any(map(asyncio.isfuture, held)):
+                # Of equal objects, their addresses would say which comes first.
+                self.say("later")
+                self.all([texts[at] for at in order])
+                self.orders.append(tuple(held))
+                return
             self.orders.append(order)
             held = [held[at] for at in order]
         self.all(held)

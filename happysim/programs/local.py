@@ -131,6 +131,7 @@ class Content:
             walk.tell(walk.in_order(running.failed))
             # Those that only a weak reference leads to.
             walk.all(walk.in_order([each for each in loop.tasks if not walk.has_met(each)]))
+            walk.finish()
             if around.of_sqlite:  # Garbage, too, may hold a lock.
                 lost = [
                     each for each in around.of_sqlite if each.may_lock and not walk.has_met(each)

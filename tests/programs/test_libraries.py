@@ -121,6 +121,20 @@ def test_aiohttp_serves_and_asks() -> None:
     assert "assert 42 == 43" in str(verdict_on(server, program("ann", aiohttp_client, 43, **QUICK)))
 
 
+async def asks_twice_at_once():
+    async def ask(number):
+        async with session.post("http://doubler:8080/", json=number) as answer:
+            return await answer.json()
+
+    async with aiohttp.ClientSession() as session:
+        assert await asyncio.gather(ask(1), ask(2)) == [2, 4]
+
+
+def test_a_session_of_aiohttp_has_two_connections() -> None:
+    server = program("doubler", aiohttp_server, **QUICK)
+    assert_holds(verdict_on(server, program("ann", asks_twice_at_once, **QUICK)))
+
+
 async def adds_in_sqlite(begin):
     async def add():
         async with aiosqlite.connect("counts.db", isolation_level=None) as db:

@@ -104,3 +104,18 @@ def test_no_state_is_overlooked_in_private_slots_or_in_c():
     assert content.digest(Slotted(1))[0] != content.digest(Slotted(2))[0]
     with pytest.raises(content.Opaque):
         content.digest(hashlib.sha256(b"a"))
+
+
+class Twin:
+    pass
+
+
+def test_equal_objects_in_a_set_are_told_apart_by_who_holds_them() -> None:
+    one, other, third = Twin(), Twin(), Twin()
+
+    def told(*parts):
+        return content.digest({one, other}, *parts)[0]
+
+    assert told(one, other) == told(other, one)
+    assert told({one, third}, one) == told({other, third}, other) != told({one, third}, other)
+    assert len({told(one), told(third), told({one, other}), told({one, third})}) == 4
