@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import inspect
+from unittest import TestCase
 
 import pytest
 
+from happysim.front.async_fixtures import with_fixtures
 from happysim.front.counterexamples import show, shrink_and_prove
 from happysim.front.errors_as_text import error_as_text
 from happysim.front.pytest_settings import search_settings
 from happysim.programs.program import program
+from happysim.programs.running import GIVEN_UP
 from happysim.programs.unending import NEVER_ENDS
 from happysim.search.until_raised import until_raised
-from happysim.spec.verdict import Broken, Holds
+from happysim.spec.verdict import Broken, Holds, Verdict
 from happysim.worlds.world import World
 
 MARK = "every_order"
@@ -20,16 +23,17 @@ MARK = "every_order"
 
 def judge(item: pytest.Function, mark: pytest.Mark) -> None:
     """Search all that may happen to a test; it fails with the shortest run that breaks it."""
+    if isinstance(item.instance, TestCase):
+        pytest.fail(f"{item.name}: {MARK} runs no unittest.TestCase; use fixtures", pytrace=False)
     if not inspect.iscoroutinefunction(item.obj):
         pytest.fail(f"{item.name}: only an `async def` test runs in {MARK}", pytrace=False)
-    given = inspect.signature(item.obj).parameters
-    arguments = [item.funcargs[name] for name in given if name in item.funcargs]
-    options = dict(mark.kwargs)
+    main = with_fixtures(item)
+    options = {"folder": item.funcargs.get("tmp_path"), **mark.kwargs}
     own = {name: options.pop(name) for name in program.__kwdefaults__ or () if name in options}
     world = {name: options.pop(name) for name in ("faults", "allows") if name in options}
 
     def scenario() -> World:
-        return World.of(program(item.originalname, item.obj, *arguments, **own), **world)
+        return World.of(program(item.originalname, main, **own), **world)
 
     try:
         verdict, _ = until_raised(scenario, **{**search_settings(item.config), **options})
@@ -39,6 +43,10 @@ def judge(item: pytest.Function, mark: pytest.Mark) -> None:
         refused = ""
     if refused:
         pytest.fail(refused, pytrace=False)
+    _conclude(item, verdict)
+
+
+def _conclude(item: pytest.Function, verdict: Verdict) -> None:
     if isinstance(verdict, Broken):
         pytest.fail(show(shrink_and_prove(verdict)), pytrace=False)
     if not isinstance(verdict, Holds):
@@ -46,3 +54,7 @@ def judge(item: pytest.Function, mark: pytest.Mark) -> None:
     for note in verdict.notes:
         if NEVER_ENDS in note:
             pytest.fail(f"{note}\nWhere that is meant, write {MARK}(daemon=True)", pytrace=False)
+    for note in verdict.notes:
+        if note.startswith(GIVEN_UP):
+            how, _, reason = note.removeprefix(GIVEN_UP).partition(": ")
+            getattr(pytest, how)(reason)

@@ -16,6 +16,7 @@ come where there is a file for them.
 from __future__ import annotations
 
 import sys
+from collections.abc import Generator
 from importlib import import_module
 from pathlib import Path
 from typing import Any
@@ -163,13 +164,22 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 @pytest.hookimpl(tryfirst=True)
-def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
-    """Run a test that has the mark."""
-    mark = pyfuncitem.get_closest_marker("every_order")
-    if mark is None:
-        return None
-    _loaded("program_tests").judge(pyfuncitem, mark)
-    return True
+def pytest_runtest_call(item: pytest.Item) -> None:
+    """Take a test that has the mark, before another plugin for async tests runs it once."""
+    mark = item.get_closest_marker("every_order")
+    if mark is not None and isinstance(item, pytest.Function):
+        vars(item)["runtest"] = lambda: _loaded("program_tests").judge(item, mark)
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_fixture_setup(
+    fixturedef: Any, request: pytest.FixtureRequest
+) -> Generator[None, object, object]:
+    """Leave the async fixtures of such a test to its runs."""
+    if fixturedef.scope != "function" or not request.node.get_closest_marker("every_order"):
+        return (yield)
+    with _loaded("async_fixtures").deferring(fixturedef, request):
+        return (yield)
 
 
 def pytest_sessionstart(session: pytest.Session) -> None:

@@ -27,7 +27,7 @@ from happysim.programs.content import Opaque, digest
 from happysim.programs.databases import Connection, image
 from happysim.programs.errors import ProgramError
 from happysim.programs.places import Held, Place
-from happysim.programs.reachable import Reachable, is_followed
+from happysim.programs.reachable import ITERATORS, Reachable, is_followed
 from happysim.programs.start import Start
 from happysim.programs.surroundings import program_id
 
@@ -37,7 +37,7 @@ _COPIES: dict[type, Callable[[Any], Any]] = {
     itertools.count: lambda made: itertools.count(*literal_eval(f"[{repr(made)[6:-1]}]")),
     _CACHED: lambda made: functools.lru_cache(**made.cache_parameters())(made.__wrapped__),
     sqlite3.Connection: Connection.copy_of,
-    **dict.fromkeys((random.Random, array.array, io.StringIO, io.BytesIO), copy.copy),
+    **dict.fromkeys((random.Random, array.array, io.StringIO, io.BytesIO, *ITERATORS), copy.copy),
 }
 _INSTEAD = "let the program make it when it begins"
 
@@ -139,5 +139,7 @@ def _mark(value: Any) -> Any:
         return value.total_changes, image(value)
     if type(value) is _CACHED:
         return value.cache_info()
+    if type(value) in ITERATORS:  # How far it is: what it goes over has places of its own.
+        return [value.__length_hint__()]
     with warnings.catch_warnings(action="ignore"):
         return value.getstate() if type(value) is random.Random else digest(value)[0]

@@ -200,6 +200,8 @@ _STAND_INS: dict[str, dict[str, Callable[..., Any]]] = {
         "socket:gethostname": lambda around, real: around.loop.start.name,
         "select:poll": lambda around, real: _Poll(around.loop.network),
         **captures.STAND_INS,
+        "os:_Environ.__setitem__": patches.change_variable,
+        "os:_Environ.__delitem__": patches.change_variable,
         "random:SystemRandom._randbelow": _secret_draw,
         "signal:signal": _signal,
         "ssl:SSLContext.load_cert_chain": _no_certificates,
@@ -216,9 +218,13 @@ _STAND_INS: dict[str, dict[str, Callable[..., Any]]] = {
         "unittest.mock:_patch.get_original": patches.mock_patch,
         "unittest.mock:_patch.start": patches.mock_start,
     },
-    "pytest": dict.fromkeys(
-        ("pytest:MonkeyPatch.setattr", "pytest:MonkeyPatch.delattr"), patches.monkeypatch
-    ),
+    "pytest": {
+        "pytest:MonkeyPatch.setattr": patches.monkeypatch,
+        "pytest:MonkeyPatch.delattr": patches.monkeypatch,
+        "pytest:MonkeyPatch.setitem": patches.monkeypatch_else,
+        "pytest:MonkeyPatch.delitem": patches.monkeypatch_else,
+        "pytest:MonkeyPatch.undo": patches.monkeypatch_else,
+    },
     "uvloop": dict.fromkeys(("uvloop:run", "uvloop:install", "uvloop:new_event_loop"), _own_loop),
     "anyio": {
         "anyio._backends._asyncio:AsyncIOBackend.run_sync_in_worker_thread": _anyio_job,

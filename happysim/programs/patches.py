@@ -8,12 +8,15 @@ replace, and those that its code assigns to, as in `httpx.get = fake`.
 from __future__ import annotations
 
 import dis
+import os
 from collections.abc import Callable, Iterator
 from logging import Logger
 from pkgutil import resolve_name
 from types import CodeType, ModuleType
 from typing import Any, Protocol
 
+from happysim.content.refusal import is_free
+from happysim.programs.frames import callers
 from happysim.programs.places import Held, Place
 
 
@@ -83,17 +86,56 @@ def mock_start(around: _Run, real: Any, patcher: Any) -> Any:
 
 def monkeypatch(around: _Run, real: Any, patcher: Any, target: Any, *rest: Any, **how: Any) -> Any:
     """Stands in for `setattr` and `delattr` of pytest's `MonkeyPatch`."""
-    # What there is to undo is the run's own, too.
-    if around.patches.follow(patcher, "_setattr"):
-        patcher._setattr = list(patcher._setattr)
-    for owner, name, _ in patcher._setattr:
-        around.patches.follow(owner, name)
+    _own_undoing(around, patcher)
     if isinstance(target, str) and "." in target:
         path, _, name = target.rpartition(".")
         around.patches.follow(resolve_name(path), name)
     else:
         around.patches.follow(target, rest[0] if rest else how.get("name", ""))
     return real(patcher, target, *rest, **how)
+
+
+def monkeypatch_else(around: _Run, real: Any, patcher: Any, *rest: Any, **how: Any) -> Any:
+    """Stands in for its `setitem`, `delitem` and `undo`."""
+    _own_undoing(around, patcher)
+    return real(patcher, *rest, **how)
+
+
+def _own_undoing(around: _Run, patcher: Any) -> None:
+    """What there is to undo is the run's own, too."""
+    for kept in ("_setattr", "_setitem"):
+        if around.patches.follow(patcher, kept):
+            setattr(patcher, kept, list(getattr(patcher, kept)))
+    for owner, name, _ in patcher._setattr:
+        around.patches.follow(owner, name)
+
+
+class Environment(dict[Any, Any]):
+    """What `os.environ` holds for a run that has changed it. That of the process stays."""
+
+    def __init__(self, first: dict[Any, Any]) -> None:
+        super().__init__(first)
+        self.first = first
+
+    def parts(self) -> Any:
+        """Only what differs: the rest is of the machine."""
+        return sorted(self.items() - self.first.items()), sorted(self.first.keys() - self.keys())
+
+
+def change_variable(around: _Run, real: Any, environ: Any, name: Any, *value: Any) -> None:
+    """Stands in where a variable of the environment is set or, without a value, deleted."""
+    if any(map(is_free, callers())):  # What a module sets when it is imported lasts.
+        real(environ, name, *value)
+        return
+    if type(environ._data) is not Environment:
+        own = Environment(environ._data)
+        for each in (os.environ, getattr(os, "environb", os.environ)):
+            around.patches.follow(each, "_data")
+            vars(each)["_data"] = own
+    if value:
+        environ._data[environ.encodekey(name)] = environ.encodevalue(*value)
+    elif environ._data.pop(environ.encodekey(name), None) is None:
+        raise KeyError(name)
 
 
 def assigned_in(

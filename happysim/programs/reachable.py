@@ -45,6 +45,8 @@ _WRAPPERS = (
     *(types.BuiltinFunctionType, types.MethodWrapperType, types.MappingProxyType),
 )
 _PLAIN = (object, dict, list, set, deque, bytearray, types.SimpleNamespace, BaseException)
+# As the `side_effect` of a mock.
+ITERATORS: tuple[type, ...] = (type(iter([])), type(iter(())), type(iter(range(0))))
 _CAPTURES = ("LogCaptureFixture", "CaptureFixture", "WarningsRecorder")
 _Found = Iterator[tuple[str, Any]]
 
@@ -82,6 +84,8 @@ class Reachable:
             elif type(value).__name__ in _CAPTURES and not is_followed(type(value).__module__):
                 self.captures.append(value)
                 waiting.append(("caplog.records", getattr(value, "records", None)))
+            elif issubclass(type(value), type) and not is_followed(value.__module__):
+                waiting += _fakes_in(value)
             elif _may_change(value) and (name := self._named(name, value)):
                 waiting += self._inside(name, value)
 
@@ -120,6 +124,10 @@ class Reachable:
             self.places.append(Cell(name, value))
             yield from ((name, each) for each in self.places[-1].first)
         elif issubclass(kind, _WRAPPERS):
+            if kind is functools.partial:
+                yield from value.keywords.items()
+                if type(value.func) is types.MethodType:
+                    yield "self", value.func.__self__
             yield from _numbered(name, gc.get_referents(value))
         else:
             yield from self._in_object(name, value)
@@ -143,6 +151,8 @@ class Reachable:
             yield from _numbered(name, value)
         elif _hides(kind):
             self.hiding.append(value)
+            if kind in ITERATORS:
+                yield from _numbered(name, gc.get_referents(value))
         for place in (Attributes.of(name, value), Slots.of(name, value)):
             if place is not None:
                 self.places.append(place)
@@ -168,7 +178,7 @@ class Reachable:
         spaces = [function.__globals__, *map(vars, _imported(function))]
         for space in spaces:
             if "-packages" not in code.co_filename and not is_followed(space.get("__name__")):
-                yield from _containers(space, words)
+                yield from _in_library(space, words)
             for key, held in self._in_module(space, words):
                 # Of a module only that counts which is named, as in `config.limit`.
                 if not isinstance(held, types.ModuleType) or "getattr" in words:
@@ -184,12 +194,32 @@ class Reachable:
             yield from ((word, space[word]) for word in words if word in space)
 
 
-def _containers(space: dict[str, Any], words: list[str]) -> _Found:
-    """Those that the author names in a module of Python or of a framework, as `sys.path`."""
+def _in_library(space: dict[str, Any], words: list[str]) -> _Found:
+    """Of what the author names there: containers, as `sys.path`, and what may be patched."""
     for word in words:
         held = space.get(word)
-        if type(held) in (dict, list, set) and held is not sys.modules and word[:2] != "__":
+        is_container = type(held) in (dict, list, set) and held is not sys.modules
+        if word[:2] != "__" and (is_container or issubclass(type(held), type) or _is_fake(held)):
             yield f"{space.get('__name__')}.{word}", held
+
+
+def _fakes_in(kind: type) -> _Found:
+    if not is_in_c(kind):
+        held = vars(kind).items()
+        yield from ((f"{kind.__name__}.{key}", each) for key, each in held if _is_fake(each))
+
+
+def _is_fake(value: Any) -> bool:
+    """True for a mock, or something of the author's, such as a fixture puts into a library."""
+    value = value.__self__ if type(value) is types.MethodType else value
+    if type(value) is types.FunctionType:
+        # That of `autospec` holds its mock.
+        return "mock" in vars(value) or _is_authors(value.__globals__.get("__name__"))
+    return hasattr(type(value), "mock_calls") or _is_authors(type(value).__module__)
+
+
+def _is_authors(module: Any) -> bool:
+    return is_followed(module) and "-packages" not in str(sys.modules.get(module))
 
 
 def _may_change(value: Any) -> bool:

@@ -32,6 +32,9 @@ BEGIN, DUE, PACKET, CANCEL, GO_ON = "begin", "due", "packet", "cancel", "go on"
 TURNS_MAX = 10_000
 # A run that is left gets so many turns to end.
 _CLOSINGS_MAX = 64
+# How a note begins, and goes on by the class of what pytest has raised.
+GIVEN_UP = "a run ended by pytest."
+_WAYS_TO_GIVE_UP = {"Skipped": "skip", "XFailed": "xfail"}
 
 
 class Running:
@@ -185,7 +188,11 @@ class Running:
             if not self.was_cancelled:
                 error = error or RuntimeError("its main task was cancelled")
         elif main.done() and not self.has_exited:
-            error = error or main.exception()
+            raised = main.exception()
+            if hasattr(raised, "pytrace") and (how := _WAYS_TO_GIVE_UP.get(type(raised).__name__)):
+                loop.note(f"{GIVEN_UP}{how}: {raised}")
+            else:
+                error = error or raised
         return None if error is None else self._placed(error)
 
     def _hear_of(self, ended: list[Any]) -> None:
@@ -211,6 +218,8 @@ class Running:
         at, name = place_of_error(error), self.start.name
         if "cannot be called from a running event loop" in str(error):
             raise ProgramError(f"program {name} {OWN_LOOP[0]} ({at}): {OWN_LOOP[1]}")
+        if hasattr(error, "pytrace"):
+            error = AssertionError(str(error))
         found = error if isinstance(error, Exception) else RuntimeError(f"it ends by {error!r}")
         vars(found).update(
             happysim_place=at or "in no line of its own", happysim_where=f"program {name}"

@@ -24,7 +24,7 @@ async def test_in_order(later):
 
 
 async def test_draws(tmp_path):
-    (tmp_path / "made").touch()
+    (tmp_path.parent / "made").touch()
 
 
 def test_no_program():
@@ -85,3 +85,135 @@ def test_a_test_that_may_hang_beside_a_heartbeat_fails(pytester) -> None:
     result = pytester.runpytest("-p", "no:cacheprovider")
     result.assert_outcomes(passed=1, failed=1)
     result.stdout.fnmatch_lines(["*can never end from here on: *heartbeat, line 12*"])
+
+
+HABITS = """
+import asyncio, os
+from unittest import mock
+import pytest
+
+pytestmark = [pytest.mark.every_order, pytest.mark.parametrize("wrong", ["none", "ba"])]
+SAID, SETTINGS = [], {"order": ""}
+
+async def both(say):
+    async def one(text):
+        await asyncio.sleep(1)
+        say(text)
+    await asyncio.gather(one("a"), one("b"))
+    await asyncio.sleep(1)
+
+def judge(order, wrong):
+    assert sorted(order) == ["a", "b"]
+    if "".join(order) == wrong:
+        pytest.fail("the wrong order")
+
+@pytest.fixture
+def said():
+    return SAID
+
+@pytest.fixture
+async def queue(request):
+    made = asyncio.Queue()
+    async def drain():
+        while True:
+            SAID.append(await made.get())
+    task = asyncio.create_task(drain())
+    yield made
+    await asyncio.sleep(7)
+    task.cancel()
+
+@pytest.fixture
+def put(queue):
+    yield queue.put_nowait
+
+async def test_a_fixture_that_is_a_global(wrong, *, said):
+    await both(SAID.append)
+    judge(said, wrong)
+
+async def test_async_fixtures(put, wrong):
+    await both(put)
+    judge(SAID, wrong)
+
+class TestInAClass:
+    @pytest.fixture(autouse=True)
+    async def judged_at_the_end(self, wrong):
+        self.said = []
+        yield
+        judge(self.said, wrong)
+
+    async def test_tear_down(self):
+        await both(self.said.append)
+
+@mock.patch("textwrap.wrap")
+async def test_a_mock_comes_first(wrap, wrong):
+    await both(wrap)
+    judge([each.args[0] for each in wrap.call_args_list], wrong)
+
+async def test_files(tmp_path, wrong):
+    (file := tmp_path / "said").touch()
+    await both(lambda text: file.write_text(file.read_text() + text))
+    judge(file.read_text(), wrong)
+
+async def test_setenv(monkeypatch, wrong):
+    await both(lambda text: monkeypatch.setenv("SAID", os.getenv("SAID", "") + text))
+    judge(os.environ["SAID"], wrong)
+
+async def test_environ(wrong):
+    with mock.patch.dict(os.environ, SAID=""):
+        await both(lambda text: os.environ.update(SAID=os.environ["SAID"] + text))
+        judge(os.environ["SAID"], wrong)
+    assert "SAID" not in os.environ
+
+async def test_undo(monkeypatch, wrong):
+    await both(lambda text: monkeypatch.setitem(SETTINGS, "order", SETTINGS["order"] + text))
+    order = SETTINGS["order"]
+    monkeypatch.undo()
+    await both(str)
+    judge(order + SETTINGS["order"], wrong)
+
+@pytest.mark.parametrize("how", ["skip", "xfail"])
+async def test_gives_up_in_one_order(how, wrong):
+    await both(SAID.append)
+    if SAID[0] == "a":
+        getattr(pytest, how)("not today")
+    judge(SAID, wrong)
+"""
+
+
+def test_the_habits_of_pytest_mean_what_they_mean_elsewhere(pytester) -> None:
+    pytester.makepyfile(HABITS)
+    result = pytester.runpytest("-p", "no:cacheprovider", "-rN")
+    result.assert_outcomes(passed=8, skipped=1, xfailed=1, failed=10)
+    shown = " ".join(result.stdout.str().split())
+    assert shown.count("raised AssertionError: the wrong order") == 10
+    assert "7 s are over" not in shown
+
+
+OF_OTHERS = """
+import asyncio, unittest
+import pytest
+
+pytestmark = pytest.mark.every_order
+
+async def test_in_time():
+    await asyncio.wait_for(asyncio.to_thread(int), 0.05)
+
+class Case(unittest.IsolatedAsyncioTestCase):
+    async def test_case(self):
+        pass
+"""
+# As those of anyio and aiohttp do.
+RUNS_ONCE = """
+import pytest
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_pyfunc_call(pyfuncitem):
+    return True
+"""
+
+
+def test_no_other_runner_passes_a_test_in_its_place(pytester) -> None:
+    pytester.makepyfile(OF_OTHERS, conftest=RUNS_ONCE)
+    result = pytester.runpytest("-p", "no:cacheprovider")
+    result.assert_outcomes(failed=2)
+    result.stdout.fnmatch_lines(["*raised TimeoutError*", "test_case: *no unittest.TestCase*"])

@@ -78,3 +78,23 @@ def test_so_is_a_number_that_it_changes_there() -> None:
     verdicts = [verdict_on(program("main", counts_in_a_library, 1970 + n)) for n in range(3)]
     assert [each.holds for each in verdicts] == [False, False, True]
     assert calendar.EPOCH == 1970
+
+
+async def takes_turns(wrong):
+    async def ask():
+        await asyncio.sleep(1)
+        return textwrap.TextWrapper().wrap("") or textwrap.dedent("")
+
+    answers = await asyncio.gather(ask(), ask())
+    assert sorted(answers) == [1, 2]
+    assert answers != wrong, answers
+
+
+@pytest.mark.parametrize("path", [PATH, "textwrap.dedent"])
+@pytest.mark.parametrize("way", ["new", "side_effect", "autospec"])
+def test_a_fake_that_was_there_before_begins_anew_in_each_run(path, way) -> None:
+    left = [2, 1]
+    how = {"new": lambda *_: left.pop()} if way == "new" else {"side_effect": [1, 2]}
+    with patch(path, **how, autospec=way == "autospec"):
+        assert_holds(verdict_on(program("main", takes_turns, None)))
+        assert "[2, 1]" in str(verdict_on(program("main", takes_turns, [2, 1])))
