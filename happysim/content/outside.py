@@ -17,6 +17,7 @@ import gc
 import importlib
 import sys
 import threading
+from builtins import id
 from collections.abc import Callable
 from functools import update_wrapper
 from types import ModuleType
@@ -186,6 +187,8 @@ def _is_given(reach: Reach, args: tuple[Any, ...]) -> bool:
     return number is not None and len(args) >= number and args[number - 1] is not None
 
 
+# By the `id` of a function of a module: what stands for it, and keeps it alive.
+REPLACED: dict[int, Any] = {}
 # The modules that were not loaded when last seen.
 _missing = {*GATES, *METHODS}
 _lock = threading.RLock()
@@ -210,7 +213,7 @@ def _put_gates(modules: list[ModuleType]) -> None:
             for name in names.split():
                 real = getattr(module, name, None)
                 if real is not None:
-                    gates[real] = _Gate(real, module.__name__, kind)
+                    gates[real] = REPLACED[id(real)] = _Gate(real, module.__name__, kind)
         for owner, methods in METHODS.get(module.__name__, {}).items():
             for kind, names in methods.items():
                 _put_methods(getattr(module, owner), kind, names.split())

@@ -17,6 +17,8 @@ from happysim.content.outside import here, watch
 from happysim.model.host import check_immutable, seconds_pair
 from happysim.programs import asgi
 from happysim.programs.file_calls import lead_files
+from happysim.programs.held_early import gated
+from happysim.programs.libraries import lead_libraries
 from happysim.programs.node import Program
 from happysim.programs.parts import tell_parts
 from happysim.programs.start import EVERYWHERE, US_PER_S, Start
@@ -72,6 +74,7 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     }
     watch()
     tell_parts()
+    lead_libraries()
     if folder is not None:
         lead_files()
     # Plain data is copied, and its sets get an order. Other objects are isolated as globals are.
@@ -83,7 +86,7 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
         name,
         target,
         main,
-        (target,) if is_app else arguments,
+        (target,) if is_app else tuple(map(gated, arguments)),
         is_app,
         (least, most),
         longer,

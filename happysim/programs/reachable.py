@@ -15,6 +15,7 @@ import logging
 import os
 import re
 import sys
+import threading
 import types
 import weakref
 from collections import deque
@@ -25,6 +26,7 @@ from typing import Any
 
 from happysim.content.snapshots.taking import is_in_c
 from happysim.programs.content import Opaque, digest
+from happysim.programs.held_early import gate_defaults, gate_place
 from happysim.programs.patches import assigned_in
 from happysim.programs.places import Attributes, Cell, Entries, Items, OfClass, Place, Slots
 
@@ -44,7 +46,7 @@ _WRAPPERS = (
     *(types.MethodType, staticmethod, classmethod, property, functools.partial),
     *(types.BuiltinFunctionType, types.MethodWrapperType, types.MappingProxyType),
 )
-_PLAIN = (object, dict, list, set, deque, bytearray, types.SimpleNamespace, BaseException)
+_PLAIN = (object, dict, list, set, deque, bytearray, types.SimpleNamespace, threading.local)
 # As the `side_effect` of a mock.
 ITERATORS: tuple[type, ...] = (type(iter([])), type(iter(())), type(iter(range(0))))
 _CAPTURES = ("LogCaptureFixture", "CaptureFixture", "WarningsRecorder")
@@ -88,6 +90,8 @@ class Reachable:
                 waiting += _fakes_in(value)
             elif _may_change(value) and (name := self._named(name, value)):
                 waiting += self._inside(name, value)
+        for place in self.places:
+            gate_place(place)
 
     def where(self, name: str) -> str:
         """The first function that was found to use an object of that name, in brackets."""
@@ -165,6 +169,7 @@ class Reachable:
         if not is_followed(function.__globals__.get("__name__")):
             return
         self.places.append(Attributes(name, function))
+        gate_defaults(function)
         defaults = (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
         yield f"defaults of {function.__name__}", defaults
         words = sorted({word for each in _codes(code) for word in each.co_names})

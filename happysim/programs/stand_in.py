@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import os
+from builtins import id
 from collections.abc import Callable
 from functools import partial, update_wrapper
 from typing import Any
 
-from happysim.content.outside import here
+from happysim.content.outside import REPLACED, here
 from happysim.programs.surroundings import ProgramSurroundings
 
 
@@ -28,6 +29,8 @@ def stand_in(owner: Any, name: str, instead: Callable[..., Any]) -> None:
             able.add(made)
     if not isinstance(owner, type):
         made.__module__ = owner.__name__
+        if not isinstance(real, type):
+            REPLACED[id(real)] = made
 
 
 class _Function(partial[Any]):

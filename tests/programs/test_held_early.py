@@ -1,0 +1,44 @@
+"""A clock, a draw or `open` that was taken at import is the program's own all the same."""
+
+import subprocess
+import sys
+
+SERVICE = """
+import asyncio, random, threading, time
+from dataclasses import dataclass, field
+from datetime import datetime
+from functools import partial
+
+opens, coin, tries = open, partial(random.randrange, 2), threading.local()
+
+@dataclass
+class Lease:
+    began: datetime = field(default_factory=datetime.now)
+    clock = staticmethod(time.time)
+
+def readings(given, clock=time.monotonic, *, other=time.perf_counter):
+    return given(), clock(), other(), Lease.clock(), Lease().began.timestamp()
+
+async def main(given):
+    tries.count = getattr(tries, "count", 0) + 1
+    before = readings(given)
+    await asyncio.sleep(60)
+    assert [round(now - then) for then, now in zip(before, readings(given))] == [60] * 5
+    with opens("data/file", "w"):
+        assert tries.count == 1
+    assert not all(coin() for _ in range(20)), "twenty heads"
+
+clock = time.monotonic
+from happysim import World, program
+from happysim.search.until_raised import until_raised
+
+print(until_raised(lambda: World.of(program("main", main, clock, folder="data")))[0])
+"""
+
+
+def test_what_was_taken_before_the_first_world_is_led_to_the_run(tmp_path) -> None:
+    (tmp_path / "service.py").write_text(SERVICE)
+    command = [sys.executable, "service.py"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+
+    assert "AssertionError: twenty heads" in done.stdout, done.stdout + done.stderr
