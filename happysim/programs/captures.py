@@ -14,8 +14,9 @@ import warnings
 from collections.abc import Callable
 from typing import Any
 
+from happysim.programs.frames import is_aside
 from happysim.programs.reachable import is_followed
-from happysim.programs.surroundings import BEGAN, is_aside
+from happysim.programs.surroundings import BEGAN
 from happysim.programs.surroundings import ProgramSurroundings as Around
 
 _STAMP = {"created": BEGAN, "msecs": 0, "relativeCreated": 0, "process": 0, "thread": 0}

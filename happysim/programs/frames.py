@@ -10,6 +10,8 @@ from functools import cache
 from types import CoroutineType, FrameType
 from typing import Any
 
+from happysim.content.refusal import is_free
+
 # Whose code a frame runs: of Python or happysim, of an installed package, or of the author.
 _BASE, _INSTALLED, _OWN = range(3)
 
@@ -74,6 +76,11 @@ def callers() -> Iterator[FrameType]:
     while frame is not None and frame.f_globals.get("__name__") != "happysim.programs.running":
         yield frame
         frame = frame.f_back
+
+
+def is_aside() -> bool:
+    """True where a call is no part of the run: that of a log line, or of an import."""
+    return any(map(is_free, callers()))
 
 
 def own_caller() -> FrameType | None:

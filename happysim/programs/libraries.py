@@ -16,12 +16,11 @@ from typing import Any
 from happysim.content.outside import surrounded
 from happysim.programs import captures, patches, tls
 from happysim.programs.databases import Connection, is_busy, noted
-from happysim.programs.frames import own_caller
+from happysim.programs.frames import is_aside, own_caller
 from happysim.programs.loop import OWN_LOOP, Loop, settle
 from happysim.programs.sockets import Network, Socket
 from happysim.programs.stand_in import stand_in
 from happysim.programs.surroundings import ProgramSurroundings as Around
-from happysim.programs.surroundings import is_aside
 from happysim.programs.wires import Wire
 
 # As long as SQLite waits for a lock by default.

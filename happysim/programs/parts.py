@@ -57,11 +57,10 @@ def cancel_messages(held: list[Any]) -> list[Any]:
 
 
 def _of_redirection(made: Any) -> Any:
-    # The first is mostly the real stream.
     older = made._old_targets
-    return made._new_target, older[1:] if older and isinstance(
-        older[0], io.TextIOWrapper
-    ) else older
+    if older and isinstance(older[0], io.TextIOWrapper):  # the real stream
+        older = older[1:]
+    return made._new_target, older
 
 
 def _of_buffer(buffer: Any) -> Any:

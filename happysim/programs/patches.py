@@ -9,27 +9,32 @@ from __future__ import annotations
 
 import dis
 import os
+import sys
 from collections.abc import Callable, Iterator
 from logging import Logger
 from pkgutil import resolve_name
 from types import CodeType, ModuleType
 from typing import Any, Protocol
 
-from happysim.content.refusal import is_free
-from happysim.programs.frames import callers
+from happysim.programs.frames import is_aside
 from happysim.programs.places import Held, Place
+
+
+def _space(owner: Any) -> Any:
+    """`sys.modules` is too large to be compared, too: its entries count as attributes."""
+    return owner if owner is sys.modules else getattr(owner, "__dict__", None)
 
 
 class OneAttribute(Place):
     """An attribute that an object has itself, not by its class."""
 
     def read(self) -> Held:
-        space = vars(self.owner)
+        space = _space(self.owner)
         return (space[self.name],) if self.name in space else ()
 
     def write(self, held: Held) -> None:
         if not isinstance(self.owner, type):
-            space = vars(self.owner)
+            space = _space(self.owner)
             space.update({self.name: held[0]}) if held else space.pop(self.name, None)
             if isinstance(self.owner, Logger):
                 self.owner.manager._clear_cache()  # type: ignore[attr-defined]
@@ -45,7 +50,7 @@ class Patches(dict[OneAttribute, Held]):
     def follow(self, owner: Any, name: str) -> bool:
         """False where it is followed already, or cannot be."""
         is_new = not any(each.owner is owner and each.name == name for each in self)
-        if is_new := is_new and hasattr(owner, "__dict__"):
+        if is_new := is_new and _space(owner) is not None:
             place = OneAttribute(name, owner)
             self[place] = place.first
         return is_new
@@ -98,6 +103,8 @@ def monkeypatch(around: _Run, real: Any, patcher: Any, target: Any, *rest: Any, 
 def monkeypatch_else(around: _Run, real: Any, patcher: Any, *rest: Any, **how: Any) -> Any:
     """Stands in for its `setitem`, `delitem` and `undo`."""
     _own_undoing(around, patcher)
+    if len(rest) > 1 and rest[0] is sys.modules:
+        around.patches.follow(*rest[:2])
     return real(patcher, *rest, **how)
 
 
@@ -124,7 +131,7 @@ class Environment(dict[Any, Any]):
 
 def change_variable(around: _Run, real: Any, environ: Any, name: Any, *value: Any) -> None:
     """Stands in where a variable of the environment is set or, without a value, deleted."""
-    if any(map(is_free, callers())):  # What a module sets when it is imported lasts.
+    if is_aside():  # What a module sets when it is imported lasts.
         real(environ, name, *value)
         return
     if type(environ._data) is not Environment:

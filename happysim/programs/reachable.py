@@ -68,7 +68,7 @@ class Reachable:
     def __init__(self, roots: dict[str, Any]) -> None:
         self.places: list[Place] = []
         self.hiding: list[Any] = []
-        self.names: dict[int, str] = {}
+        self.names: dict[int, str] = {id(sys.modules): "sys.modules"}
         self.words: dict[str, types.CodeType] = {}
         # The globals of modules whose code may call `id`.
         self.call_id: set[int] = set()
@@ -203,7 +203,7 @@ def _in_library(space: dict[str, Any], words: list[str]) -> _Found:
     """Of what the author names there: containers, as `sys.path`, and what may be patched."""
     for word in words:
         held = space.get(word)
-        is_container = type(held) in (dict, list, set) and held is not sys.modules
+        is_container = type(held) in (dict, list, set)
         if word[:2] != "__" and (is_container or issubclass(type(held), type) or _is_fake(held)):
             yield f"{space.get('__name__')}.{word}", held
 

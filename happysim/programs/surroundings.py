@@ -16,9 +16,8 @@ from weakref import WeakSet
 
 from happysim.content.errors import DeterminismError
 from happysim.content.outside import Reach, Surroundings, here
-from happysim.content.refusal import is_free
 from happysim.programs.files import Folder
-from happysim.programs.frames import callers, own_caller, package_of, place
+from happysim.programs.frames import callers, is_aside, own_caller, package_of, place
 from happysim.programs.network_loop import ProgramLoop
 from happysim.programs.patches import Patches
 from happysim.programs.start import US_PER_S
@@ -39,11 +38,6 @@ _INSTEAD = {
     "threads": "asyncio.to_thread() and loop.run_in_executor() stand for a thread",
     **dict.fromkeys(("os.putenv", "os.unsetenv", "os.chdir"), "do that before the check begins"),
 }
-
-
-def is_aside() -> bool:
-    """True where a call is no part of the run: that of a log line, or of an import."""
-    return any(map(is_free, callers()))
 
 
 class ProgramSurroundings(Surroundings):
