@@ -1,16 +1,19 @@
 """The async fixtures of a test that runs in every order: each run sets them up, on its own loop.
 
-So pytest is given a placeholder for such a fixture, and for each one that is built on it.
+So pytest is given a placeholder for such a fixture, and for each one that is built on it. Also for
+one that asserts when it is torn down: outside of the runs it would find that nothing has happened.
 """
 
 from __future__ import annotations
 
 import asyncio
+import dis
 import inspect
 from collections.abc import Callable, Iterator
 from contextlib import AsyncExitStack, contextmanager
 from dataclasses import dataclass
 from functools import partial
+from itertools import dropwhile
 from types import MethodType
 from typing import Any
 
@@ -42,12 +45,29 @@ def deferring(definition: Any, request: pytest.FixtureRequest) -> Iterator[None]
 
     values = map(request.getfixturevalue, definition.argnames)
     is_async = inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function)
-    if is_async or any(type(each) is SetUpInEachRun for each in values):
+    if (
+        is_async
+        or _asserts_at_its_end(function)
+        or any(type(each) is SetUpInEachRun for each in values)
+    ):
         definition.func = defer
     try:
         yield
     finally:
         definition.func = declared
+
+
+def _asserts_at_its_end(function: Any) -> bool:
+    """True where a fixture of the author's has `assert`, a mock's or `fail` after its `yield`."""
+    code = getattr(function, "__code__", None)
+    if code is None or "-packages" in code.co_filename:
+        return False
+    steps = dropwhile(lambda step: step.opname != "YIELD_VALUE", dis.get_instructions(code))
+    return any(
+        step.argval == "fail" or "assert" in f"{step.opname} {step.argrepr}".lower()
+        for step in steps
+        if step.opname != "LOAD_CONST"
+    )
 
 
 def with_fixtures(item: pytest.Function) -> Callable[[], Any]:

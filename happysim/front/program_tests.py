@@ -14,11 +14,14 @@ from happysim.front.pytest_settings import search_settings
 from happysim.programs.program import program
 from happysim.programs.running import GIVEN_UP
 from happysim.programs.unending import NEVER_ENDS
+from happysim.search.check import explore
 from happysim.search.until_raised import until_raised
 from happysim.spec.verdict import Broken, Holds, Verdict
 from happysim.worlds.world import World
 
 MARK = "every_order"
+_OF_PROGRAM, _OF_WORLD = tuple(program.__kwdefaults__ or ()), ("faults", "allows")
+_OPTIONS = sorted({*_OF_PROGRAM, *_OF_WORLD, *(explore.__kwdefaults__ or ())})
 
 
 def judge(item: pytest.Function, mark: pytest.Mark) -> None:
@@ -27,10 +30,13 @@ def judge(item: pytest.Function, mark: pytest.Mark) -> None:
         pytest.fail(f"{item.name}: {MARK} runs no unittest.TestCase; use fixtures", pytrace=False)
     if not inspect.iscoroutinefunction(item.obj):
         pytest.fail(f"{item.name}: only an `async def` test runs in {MARK}", pytrace=False)
+    if wrong := [*mark.args, *(name for name in mark.kwargs if name not in _OPTIONS)]:
+        known = ", ".join(f"{name}=" for name in _OPTIONS)
+        pytest.fail(f"{MARK} has no option {wrong[0]!r}; it takes {known}", pytrace=False)
     main = with_fixtures(item)
     options = {"folder": item.funcargs.get("tmp_path"), **mark.kwargs}
-    own = {name: options.pop(name) for name in program.__kwdefaults__ or () if name in options}
-    world = {name: options.pop(name) for name in ("faults", "allows") if name in options}
+    own = {name: options.pop(name) for name in _OF_PROGRAM if name in options}
+    world = {name: options.pop(name) for name in _OF_WORLD if name in options}
 
     def scenario() -> World:
         return World.of(program(item.originalname, main, **own), **world)

@@ -217,3 +217,51 @@ def test_no_other_runner_passes_a_test_in_its_place(pytester) -> None:
     result = pytester.runpytest("-p", "no:cacheprovider")
     result.assert_outcomes(failed=2)
     result.stdout.fnmatch_lines(["*raised TimeoutError*", "test_case: *no unittest.TestCase*"])
+
+
+AFTERWARDS = """
+import asyncio, sys, types
+from unittest import mock
+import pytest
+
+@pytest.fixture
+def errors():
+    found = []
+    yield found
+    assert not found
+
+@pytest.fixture
+def alarm():
+    made = mock.Mock()
+    yield made
+    made.assert_not_called()
+
+@pytest.mark.every_order
+@pytest.mark.parametrize("wrong", [0, 1, 2])
+async def test_judged_by_a_fixture(errors, alarm, wrong):
+    [str, errors.append, alarm][wrong]("lost")
+
+@pytest.mark.every_order
+async def test_a_fake_module(monkeypatch):
+    assert "faked" not in sys.modules
+    monkeypatch.setitem(sys.modules, "faked", types.ModuleType("faked"))
+    await asyncio.sleep(1)
+    import faked
+
+def test_it_is_gone():
+    assert "faked" not in sys.modules
+"""
+
+
+def test_what_is_torn_down_knows_what_the_run_did(pytester) -> None:
+    pytester.makepyfile(AFTERWARDS)
+    result = pytester.runpytest("-p", "no:cacheprovider")
+    result.assert_outcomes(passed=3, failed=2)
+    result.stdout.fnmatch_lines(["*_ test_judged_by_a_fixture?1? _*", "*_a_fixture?2? _*"])
+
+
+def test_a_wrong_option_is_told_with_the_right_ones(pytester) -> None:
+    marked = "@pytest.mark.every_order({})\nasync def test_{}(): pass\n"
+    pytester.makepyfile("import pytest\n" + marked.format("latancy=1", 1) + marked.format(5, 2))
+    result = pytester.runpytest("-p", "no:cacheprovider")
+    result.stdout.fnmatch_lines(["*no option 'latancy'*faults=*latency=*", "*no option 5*"])
