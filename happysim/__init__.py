@@ -5,7 +5,7 @@
 
 import sys
 
-from happysim.content.public_names import PublicNames
+from happysim._lazy import PublicNames
 
 __version__ = "0.1.0"
 

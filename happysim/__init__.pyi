@@ -2,7 +2,9 @@
 # module is imported when a name of it is first used; type checkers and editors read it as well.
 
 from happysim.cluster.errors import ClusterError
-from happysim.content.errors import (
+from happysim.content.names import Name
+from happysim.content.prng import Random
+from happysim.errors import (
     CheckpointError,
     DeterminismError,
     DiskFull,
@@ -13,8 +15,6 @@ from happysim.content.errors import (
     ScenarioError,
     ScheduleError,
 )
-from happysim.content.names import Name
-from happysim.content.prng import Random
 from happysim.front.counterexamples import show
 from happysim.front.hypothesis_strategies import runs
 from happysim.histories.files import read_transactions

@@ -22,7 +22,7 @@ from benchmarks.naive.state import (
     content,
     copied,
 )
-from happysim.content.errors import DiskFull
+from happysim.errors import DiskFull
 from happysim.model.host import Chance
 from happysim.model.node import Node
 from happysim.model.script import Operation, Post, Request, Response, Script, Sleep, TimedOut

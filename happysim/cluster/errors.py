@@ -1,6 +1,6 @@
 """What goes wrong with the workers of an executor."""
 
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 
 
 class ClusterError(HappysimError):

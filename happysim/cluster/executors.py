@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from happysim.cluster.errors import ClusterError
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 
 _LOG = logging.getLogger("happysim")
 _POLL_SECONDS = 0.4
@@ -209,7 +209,6 @@ def run_task(version: str, function: Callable[..., Any], *arguments: Any) -> Any
 
 @cache
 def _version() -> str:
-    files = sorted(Path(__file__).parents[1].glob("*/*.py"))
-    files += sorted(Path(__file__).parents[1].glob("*/*/*.py"))
+    files = sorted(Path(__file__).parents[1].rglob("*.py"))
     digest = hashlib.blake2b(b"".join(map(Path.read_bytes, files)), digest_size=4).hexdigest()
     return f"Python {sys.version_info[0]}.{sys.version_info[1]} with happysim {digest}"

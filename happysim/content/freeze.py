@@ -20,9 +20,9 @@ from typing import Any
 
 from happysim.content.codec import field_names, held_fields, native_codec
 from happysim.content.describe import describe, described_by, in_python
-from happysim.content.errors import FreezeError
 from happysim.content.names import Name, holds_name
 from happysim.content.stable_set import StableFrozenSet, StableSet, set_ordering
+from happysim.errors import FreezeError
 
 Frozen = Hashable
 _ATOMS = frozenset({type(None), str, bytes, int})

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import MutableSequence, Sequence
 from typing import TypeVar
 
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 
 _MASK = (1 << 64) - 1
 _T = TypeVar("_T")

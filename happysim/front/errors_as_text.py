@@ -6,8 +6,8 @@ import sysconfig
 import traceback
 from pathlib import Path
 
-from happysim.content.errors import HappysimError
 from happysim.content.plain_text import plain
+from happysim.errors import HappysimError
 
 _PACKAGE = Path(__file__).resolve().parents[1]
 # Code that people look at, too: protocols are read and changed like one's own.

@@ -9,7 +9,7 @@ from typing import Any
 
 from rich.console import Console
 
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 from happysim.front.explored import Explored, Subject, properties_over
 from happysim.front.options import UsageError, positive
 from happysim.front.property_files import cases_in, import_file, parse_target

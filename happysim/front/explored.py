@@ -11,8 +11,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from happysim.content.errors import HappysimError, NoClock
 from happysim.content.plain_text import plain
+from happysim.errors import HappysimError, NoClock
 from happysim.front.counterexamples import replay_command
 from happysim.front.errors_as_text import short_path
 from happysim.front.html_page import page_data

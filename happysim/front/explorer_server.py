@@ -27,7 +27,7 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, PlainTextResponse, Response
 from starlette.routing import Route
 
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 from happysim.front.errors_as_text import error_as_text
 from happysim.front.explored import Explored
 from happysim.front.html_page import WEB

@@ -9,7 +9,7 @@ from types import ModuleType
 from rich.console import Console
 from rich.table import Table
 
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 from happysim.front.plain_console import cell
 from happysim.spec.hazard import Hazard
 from happysim.spec.property import Property

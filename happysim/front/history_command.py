@@ -13,7 +13,7 @@ from typing import Any
 
 from rich.console import Console
 
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 from happysim.front.errors_as_text import error_as_text, short_path
 from happysim.front.history_contracts import Judged, judge_contract
 from happysim.front.history_page import save_history_page

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 from zlib import crc32
 
-from happysim.content.errors import HandlerRaised, ScenarioError
+from happysim.errors import HandlerRaised, ScenarioError
 from happysim.model.choice import Choice
 from happysim.search.schedule import Run
 from happysim.spec.scenario import scenario_of

@@ -6,7 +6,7 @@ import argparse
 from collections.abc import Iterable
 from fractions import Fraction
 
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 from happysim.worlds.world import World
 
 # The exit code of what cannot be done: never 1, which says that something is broken.

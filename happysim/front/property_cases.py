@@ -14,7 +14,7 @@ from itertools import islice, product
 from types import ModuleType
 from typing import Any
 
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from happysim.front.marks import marks_of
 from happysim.spec.property import Property
 from happysim.spec.scenario import scenario_of

@@ -12,7 +12,7 @@ from functools import cache
 from pathlib import Path
 from types import FunctionType, ModuleType
 
-from happysim.content.errors import HappysimError, ScenarioError
+from happysim.errors import HappysimError, ScenarioError
 from happysim.front.errors_as_text import short_path
 from happysim.front.marks import Expectation, expectation_of
 from happysim.front.property_cases import cases_of

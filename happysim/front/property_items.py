@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 from happysim.front.counterexamples import save_trace, show, shrink_and_prove
 from happysim.front.errors_as_text import error_as_text
 from happysim.front.property_cases import argument_names, with_arguments

@@ -8,7 +8,7 @@ from typing import Any, NoReturn
 
 import pytest
 
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 from happysim.front.options import UsageError
 from happysim.front.policies import add_search, search_of
 from happysim.front.pytest_plugin import SETTINGS

@@ -12,8 +12,8 @@ from typing import Any, Protocol, TypeGuard
 
 import pytest
 
-from happysim.content.errors import HappysimError
 from happysim.content.plain_text import plain
+from happysim.errors import HappysimError
 from happysim.front.counterexamples import show
 from happysim.front.growth import growth_in
 from happysim.front.progress import ProgressLog

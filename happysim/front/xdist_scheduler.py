@@ -10,7 +10,7 @@ from typing import Any
 
 from xdist.scheduler import LoadScheduling
 
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 from happysim.front.property_files import import_file, properties_in
 from happysim.front.source_files import (
     FOLDER,

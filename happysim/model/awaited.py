@@ -7,7 +7,7 @@ from collections.abc import Generator
 from typing import Any, TypeVar
 from weakref import WeakKeyDictionary
 
-from happysim.content.errors import ProtocolError
+from happysim.errors import ProtocolError
 
 _T = TypeVar("_T")
 # By real event loop: what makes requests there, the innermost `spawn` last.

@@ -17,8 +17,8 @@ from typing import Any, TypeVar
 
 from happysim.content.corrupt import corrupted
 from happysim.content.describe import describe
-from happysim.content.errors import ProtocolError
 from happysim.content.freeze import freeze, thaw
+from happysim.errors import ProtocolError
 from happysim.model.host import Host, listed
 from happysim.model.node import Node
 

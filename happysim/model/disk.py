@@ -31,8 +31,8 @@ from dataclasses import dataclass
 from typing import Any, Literal, NamedTuple
 
 from happysim.content.corrupt import corrupted
-from happysim.content.errors import ScenarioError
 from happysim.content.freeze import Frozen
+from happysim.errors import ScenarioError
 
 TORN, DAMAGED = "torn", "damaged"
 # How many syncs may have been lies, at the most.

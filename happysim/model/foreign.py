@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from functools import wraps
 from typing import Any
 
-from happysim.content.errors import FreezeError, ProtocolError
 from happysim.content.snapshots.snapshot import Snapshot
+from happysim.errors import FreezeError, ProtocolError
 
 
 @dataclass(frozen=True)

@@ -11,9 +11,9 @@ from collections.abc import Callable, Iterable, MutableSequence, Sequence
 from typing import Any, TypeVar, overload
 
 from happysim.content.describe import describe
-from happysim.content.errors import DiskFull, NoClock, ProtocolError
 from happysim.content.freeze import Frozen, freeze, freeze_plain
 from happysim.content.stable_set import in_order
+from happysim.errors import DiskFull, NoClock, ProtocolError
 from happysim.model.disk import DAMAGED, TORN, BadRecord
 from happysim.model.message import freeze_message
 from happysim.model.script import Operation, Response

@@ -19,7 +19,7 @@ from functools import cache, cached_property, lru_cache
 from itertools import pairwise
 from math import ceil, isfinite, pi, sqrt
 
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 
 NS_PER_S = 1_000_000_000
 

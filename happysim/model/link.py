@@ -11,7 +11,7 @@ from dataclasses import dataclass, fields, replace
 from math import isfinite
 from typing import Any
 
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from happysim.model.latency import (
     NS_PER_S,
     Latency,

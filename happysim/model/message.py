@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any, TypeVar, dataclass_transform
 
-from happysim.content.errors import FreezeError, ProtocolError
 from happysim.content.freeze import Frozen, freeze, freeze_plain
+from happysim.errors import FreezeError, ProtocolError
 
 _C = TypeVar("_C", bound=type[Any])
 

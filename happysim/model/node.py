@@ -12,8 +12,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar, TypeVar, dataclass_transform, get_origin
 
-from happysim.content.errors import ProtocolError
 from happysim.content.freeze import freeze, refuse_kind, thaw
+from happysim.errors import ProtocolError
 from happysim.model.foreign import Foreign, unwrapping
 from happysim.model.host_ping import HostPing, HostPong
 

@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 
 
 class QuorumError(HappysimError):

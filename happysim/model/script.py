@@ -21,8 +21,8 @@ from textwrap import dedent
 from types import CodeType
 from typing import Any
 
-from happysim.content.errors import ProtocolError
 from happysim.content.freeze import Frozen, freeze, thaw
+from happysim.errors import ProtocolError
 from happysim.model.awaited import Awaited
 from happysim.model.latency import NS_PER_S
 

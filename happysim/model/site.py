@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from happysim.content.errors import ProtocolError
+from happysim.errors import ProtocolError
 from happysim.model.foreign import Foreign
 from happysim.model.host_ping import HostPing
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TypeVar
 
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from happysim.model.link import LOOPBACK, Link, local_network
 from happysim.model.network import Delivery, duplicating, ordered, unordered
 from happysim.model.node import Node

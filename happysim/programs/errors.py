@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 
 
 class ProgramError(HappysimError):

@@ -17,7 +17,7 @@ from functools import partial
 from types import FrameType
 from typing import Any, NamedTuple, NoReturn
 
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.frames import own_caller, own_frame, package_of, place
 from happysim.programs.packets import Ask

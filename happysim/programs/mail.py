@@ -11,8 +11,8 @@ import asyncio
 from dataclasses import dataclass, field
 from typing import Any
 
-from happysim.content.errors import ProtocolError
 from happysim.content.freeze import freeze, thaw
+from happysim.errors import ProtocolError
 from happysim.model.host import Host, check_immutable
 from happysim.model.latency import NS_PER_S
 from happysim.model.message import freeze_message

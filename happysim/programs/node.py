@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any, ClassVar
 
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from happysim.model.choice import BUDGETS, Faults
 from happysim.model.host import Host
 from happysim.model.node import IN_TIME, ONE_NODE, Node, durable, on

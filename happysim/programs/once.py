@@ -15,8 +15,8 @@ from itertools import count
 from random import Random  # noqa: TID251 - it is seeded, and `random()` is the same in all versions
 from typing import Any
 
-from happysim.content.errors import ScenarioError
 from happysim.content.outside import surrounded
+from happysim.errors import ScenarioError
 from happysim.programs import packets
 from happysim.programs.files import first_disk
 from happysim.programs.isolation import Isolation

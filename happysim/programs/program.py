@@ -11,9 +11,9 @@ from contextlib import suppress
 from itertools import count
 from typing import Any, TypeVar
 
-from happysim.content.errors import FreezeError, ProtocolError
 from happysim.content.freeze import freeze, thaw
 from happysim.content.outside import here, watch
+from happysim.errors import FreezeError, ProtocolError
 from happysim.model.host import check_immutable, seconds_pair
 from happysim.programs import asgi
 from happysim.programs.file_calls import lead_files

@@ -13,8 +13,8 @@ from functools import cached_property
 from hashlib import blake2b
 from typing import Any, NamedTuple, NoReturn
 
-from happysim.content.errors import DeterminismError
 from happysim.content.outside import surrounded
+from happysim.errors import DeterminismError
 from happysim.programs.connections import Numbering, renumber
 from happysim.programs.content import digest
 from happysim.programs.files import Disk

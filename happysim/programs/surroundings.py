@@ -14,8 +14,8 @@ from types import FrameType
 from typing import Any
 from weakref import WeakSet
 
-from happysim.content.errors import DeterminismError
 from happysim.content.outside import Reach, Surroundings, here
+from happysim.errors import DeterminismError
 from happysim.programs.files import Folder
 from happysim.programs.frames import callers, is_aside, own_caller, package_of, place
 from happysim.programs.network_loop import ProgramLoop

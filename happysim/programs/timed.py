@@ -10,8 +10,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import field
 from typing import Any, ClassVar
 
-from happysim.content.errors import DiskFull
 from happysim.content.prng import splitmix64
+from happysim.errors import DiskFull
 from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import durable, on

@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Generator, Iterable
 from typing import Any
 
-from happysim.content.errors import ProtocolError
+from happysim.errors import ProtocolError
 from happysim.model.host import Host
 from happysim.model.node import Node, durable, on, optional
 from happysim.model.script import TimedOut, call, sleep

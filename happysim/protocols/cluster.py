@@ -8,7 +8,7 @@ import warnings
 from collections.abc import Callable, Iterable
 from typing import Any, TypeVar
 
-from happysim.content.errors import ProtocolError
+from happysim.errors import ProtocolError
 from happysim.model.node import Node
 
 _Option = TypeVar("_Option", bound=enum.StrEnum)

@@ -11,7 +11,7 @@ algorithm. What its quorums are is a parameter there.
 
 from __future__ import annotations
 
-from happysim.content.errors import ProtocolError
+from happysim.errors import ProtocolError
 from happysim.model.quorums import Quorums, grid, hierarchy, listed, majority, sizes, weights
 from happysim.model.topology import Network
 from happysim.protocols.multi_paxos import MultiPaxosNode

@@ -14,7 +14,7 @@ partitioning*, OSDI 2020, which shows how common such cuts are.
 
 from __future__ import annotations
 
-from happysim.content.errors import NoClock
+from happysim.errors import NoClock
 from happysim.model.host import Host
 from happysim.model.message import message
 

@@ -17,8 +17,8 @@ from dataclasses import dataclass, replace
 from reprlib import repr as short
 from typing import Any, Protocol, TypeAlias, TypeGuard
 
-from happysim.content.errors import ProtocolError, ScenarioError
 from happysim.content.freeze import freeze
+from happysim.errors import ProtocolError, ScenarioError
 from happysim.model.host import check_immutable
 from happysim.model.script import Operation
 from happysim.protocols.cluster import warn_of_two_clusters

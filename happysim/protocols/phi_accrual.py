@@ -29,7 +29,7 @@ from dataclasses import dataclass, field
 from numbers import Real
 from reprlib import repr as short
 
-from happysim.content.errors import ProtocolError
+from happysim.errors import ProtocolError
 
 Time = int | float
 

@@ -1,6 +1,6 @@
 """What goes wrong with nodes that really run."""
 
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 
 
 class SpawnError(HappysimError):

@@ -12,8 +12,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from happysim.content.errors import HandlerRaised, HappysimError
 from happysim.content.freeze import freeze, thaw
+from happysim.errors import HandlerRaised, HappysimError
 from happysim.model.script import Operation
 from happysim.model.site import Site
 from happysim.model.timer import DataTimer, name_of

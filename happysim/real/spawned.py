@@ -7,7 +7,7 @@ from collections.abc import Callable, Coroutine
 from pathlib import Path
 from typing import Any, TypeVar
 
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 from happysim.model.awaited import SPAWNED
 from happysim.model.script import Script, ScriptFunction, call
 from happysim.model.site import Site

@@ -15,8 +15,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from happysim.content.errors import DiskFull
 from happysim.content.freeze import Frozen, thaw
+from happysim.errors import DiskFull
 from happysim.real.encoding import Encoding
 from happysim.real.errors import SpawnError
 

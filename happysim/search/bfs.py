@@ -9,7 +9,7 @@ from tempfile import TemporaryFile
 from typing import Any, ClassVar
 
 from happysim.cluster.executors import check_executor
-from happysim.content.errors import CheckpointError, ScenarioError
+from happysim.errors import CheckpointError, ScenarioError
 from happysim.kernel.contract import BadCheckpoint, Plan
 from happysim.kernel.switch import kernel
 from happysim.search.checkpoint import (

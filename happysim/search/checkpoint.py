@@ -31,7 +31,7 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import Any, BinaryIO
 
-from happysim.content.errors import CheckpointError
+from happysim.errors import CheckpointError
 from happysim.search import judgements
 from happysim.search.judge import PropertyJudge
 from happysim.spec.property import Property

@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from happysim.content.branches import Arcs, branches, tracing
-from happysim.content.errors import ProtocolError
+from happysim.errors import ProtocolError
 from happysim.model.choice import BUDGETS, Kind
 from happysim.model.timer import is_named
 from happysim.spec.coverage import Coverage, Goal

@@ -34,7 +34,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 from happysim.kernel.contract import Numbers
 from happysim.model.network import Inbox
 from happysim.worlds.kernel_view import KernelView

@@ -10,7 +10,7 @@ from typing import Any
 
 from happysim.cluster.executors import workers_of
 from happysim.cluster.search import ClusterKernel
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from happysim.kernel.contract import Exploration, Plan
 from happysim.kernel.switch import kernel
 from happysim.search.exhaustive import Exhaustive

@@ -11,8 +11,8 @@ from types import MappingProxyType
 from typing import Any, Literal, get_args
 
 from happysim.content.collector import rare_collection
-from happysim.content.errors import ScenarioError
 from happysim.content.watch import ended_by_the_watch
+from happysim.errors import ScenarioError
 from happysim.kernel import reference
 from happysim.kernel.contract import OUTSIDE, Exploration, Numbers, Plan
 from happysim.kernel.memory import machine_mib

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from happysim.content.errors import CheckpointError
+from happysim.errors import CheckpointError
 from happysim.kernel.contract import Numbers
 from happysim.spec.remember import Judgement, Remembered
 from happysim.worlds.rows import Cell, Numbering

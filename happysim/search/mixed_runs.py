@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 from happysim.kernel.contract import Exploration
 from happysim.search.delays import delays
 from happysim.search.judge import Finding

@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from happysim.kernel.contract import Exploration
 from happysim.search.bfs import Bfs
 from happysim.search.exhaustive import NEEDS_END, Exhaustive

@@ -11,8 +11,8 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, ClassVar
 
-from happysim.content.errors import ScenarioError
 from happysim.content.prng import Random
+from happysim.errors import ScenarioError
 from happysim.kernel.contract import Exploration
 from happysim.kernel.switch import kernel
 from happysim.model.choice import Choice

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from happysim.content.errors import HandlerRaised, NoClock, ScenarioError, ScheduleError
+from happysim.errors import HandlerRaised, NoClock, ScenarioError, ScheduleError
 from happysim.model.choice import Choice, Kind
 from happysim.model.disk import budget_of
 from happysim.search.run_judge import RunJudge, judge_of

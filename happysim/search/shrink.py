@@ -21,7 +21,7 @@ from dataclasses import replace
 from itertools import accumulate, chain, pairwise
 from typing import Any
 
-from happysim.content.errors import NoClock
+from happysim.errors import NoClock
 from happysim.model.choice import BUDGETS, Choice
 from happysim.model.disk import LIES_KEPT
 from happysim.search.bfs import Bfs

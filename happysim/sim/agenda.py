@@ -14,7 +14,7 @@ from operator import itemgetter
 from typing import Any
 
 from happysim.content.codec import native_part
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 
 NS = 1_000_000_000
 """Nanoseconds in a second."""

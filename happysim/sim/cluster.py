@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
 from typing import Any, ClassVar
 
-from happysim.content.errors import ScenarioError
 from happysim.content.freeze import thaw
 from happysim.content.prng import Random
+from happysim.errors import ScenarioError
 from happysim.model.link import Link
 from happysim.model.site import Site
 from happysim.sim.agenda import Agenda, ns_of

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from fractions import Fraction
 
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from happysim.model.choice import Kind
 from happysim.model.disk import DiskFault
 from happysim.model.link import Link

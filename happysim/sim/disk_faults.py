@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from itertools import compress
 from typing import ClassVar
 
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from happysim.model.choice import Kind
 from happysim.model.disk import Atlas
 from happysim.sim.faults import Amount, End, FaultTarget, OfNode, grip

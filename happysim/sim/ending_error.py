@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from happysim.content.errors import HappysimError, ProtocolError
+from happysim.errors import HappysimError, ProtocolError
 from happysim.sim.simulation import Simulation
 from happysim.spec.property import Property, PropertyError, Sort
 

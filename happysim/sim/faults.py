@@ -15,8 +15,8 @@ from dataclasses import dataclass, replace
 from fractions import Fraction
 from typing import Any, ClassVar, Protocol
 
-from happysim.content.errors import ScenarioError
 from happysim.content.prng import Random
+from happysim.errors import ScenarioError
 from happysim.model.choice import Kind
 from happysim.model.disk import DiskFault
 from happysim.model.link import Link

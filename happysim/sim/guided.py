@@ -15,9 +15,9 @@ from math import inf
 from typing import Any, TypeVar
 
 from happysim.content.describe import describe
-from happysim.content.errors import HappysimError
 from happysim.content.freeze import freeze
 from happysim.content.prng import Random
+from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
 from happysim.model.link import Link
 from happysim.model.script import Operation, Response, Sleep

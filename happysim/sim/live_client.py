@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from happysim.content.errors import HappysimError
 from happysim.content.freeze import thaw
+from happysim.errors import HappysimError
 from happysim.model.choice import Kind
 from happysim.model.message import freeze_message
 from happysim.model.script import LiveScript, Operation, Post, Request, Response, Sleep, TimedOut

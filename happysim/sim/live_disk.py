@@ -15,9 +15,9 @@ from dataclasses import dataclass
 from operator import is_
 from typing import Any, get_args, get_origin
 
-from happysim.content.errors import ScenarioError
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.content.prng import Random
+from happysim.errors import ScenarioError
 from happysim.model.disk import (
     LIES_KEPT,
     DiskFault,

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable
 from typing import Any, TypeVar
 
 from happysim.content.describe import describe
-from happysim.content.errors import DiskFull
 from happysim.content.prng import Random
+from happysim.errors import DiskFull
 from happysim.model.host import FULL, Host, check_immutable, listed, process_of, seconds_pair
 from happysim.model.message import freeze_message
 from happysim.model.script import Operation, Response

@@ -12,9 +12,9 @@ from collections.abc import Callable
 from functools import wraps
 from typing import Any
 
-from happysim.content.errors import DeterminismError, DiskFull, HappysimError, ProtocolError
 from happysim.content.freeze import Frozen, thaw, thaw_attributes
 from happysim.content.prng import Random
+from happysim.errors import DeterminismError, DiskFull, HappysimError, ProtocolError
 from happysim.model.choice import Kind
 from happysim.model.script import Operation
 from happysim.model.timer import DataTimer

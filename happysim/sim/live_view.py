@@ -10,8 +10,8 @@ from __future__ import annotations
 from typing import Any, NoReturn
 
 from happysim.content.describe import describe
-from happysim.content.errors import ScenarioError
 from happysim.content.freeze import freeze
+from happysim.errors import ScenarioError
 from happysim.model.node import Node
 from happysim.sim.changed_fields import STATUS, TIMERS
 from happysim.sim.cluster import Cluster

@@ -13,8 +13,8 @@ from __future__ import annotations
 
 from itertools import permutations
 
-from happysim.content.errors import ScenarioError
 from happysim.content.prng import Random
+from happysim.errors import ScenarioError
 from happysim.sim.agenda import ns_of
 from happysim.sim.live_client import LiveClient
 from happysim.sim.live_view import HISTORY

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from happysim.content.errors import HandlerRaised, NoClock
+from happysim.errors import HandlerRaised, NoClock
 from happysim.model.choice import Choice, Kind
 from happysim.worlds.lookup import find
 from happysim.worlds.tables import Tables

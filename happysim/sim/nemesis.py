@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from happysim.content.errors import ScenarioError
 from happysim.content.prng import Random
+from happysim.errors import ScenarioError
 from happysim.model.latency import Latency, exponential
 from happysim.sim.agenda import ns_of, seconds_text
 from happysim.sim.faults import End, Fault, FaultTarget, aimed

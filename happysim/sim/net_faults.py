@@ -11,8 +11,8 @@ from dataclasses import dataclass, replace
 from itertools import chain, permutations, product
 from typing import Any
 
-from happysim.content.errors import ScenarioError
 from happysim.content.prng import Random
+from happysim.errors import ScenarioError
 from happysim.model.link import Link
 from happysim.sim.agenda import ns_of
 from happysim.sim.faults import End, Fault, FaultTarget

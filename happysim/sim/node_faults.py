@@ -12,8 +12,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import ClassVar
 
-from happysim.content.errors import ScenarioError
 from happysim.content.prng import Random
+from happysim.errors import ScenarioError
 from happysim.model.node import Node
 from happysim.sim.agenda import NS
 from happysim.sim.faults import Amount, End, Fault, FaultTarget, OfNode, exactly, grip

@@ -12,10 +12,10 @@ from typing import Any
 
 from happysim.cluster.executors import check_executor
 from happysim.cluster.runs import results_on
-from happysim.content.errors import HandlerRaised, ScenarioError
 from happysim.content.hidden_state import HiddenState
 from happysim.content.prng import Random
 from happysim.content.watch import OutOfBudget, Watch, end_with, ended_by_the_watch
+from happysim.errors import HandlerRaised, ScenarioError
 from happysim.model.choice import Choice
 from happysim.model.link import Link
 from happysim.sim.agenda import NS, ns_of, seconds_text

@@ -19,8 +19,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from happysim.content.errors import ScheduleError
 from happysim.content.prng import Random
+from happysim.errors import ScheduleError
 from happysim.model.choice import OF_MESSAGES, Choice, Kind
 from happysim.sim.agenda import seconds_text
 from happysim.sim.clock import Clock

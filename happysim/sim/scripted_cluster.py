@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from happysim.content.errors import HappysimError
 from happysim.content.freeze import freeze
+from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
 from happysim.sim.cluster import Cluster, Process
 from happysim.sim.live_client import LiveClient

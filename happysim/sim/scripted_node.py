@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, TypeVar
 
 from happysim.content.describe import describe
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 from happysim.model.host import FULL
 from happysim.model.timer import name_of
 from happysim.sim.agenda import Agenda, seconds_text

@@ -20,10 +20,10 @@ from dataclasses import replace
 from typing import Any, ClassVar
 
 from happysim.content.collector import rare_collection
-from happysim.content.errors import HandlerRaised, ScenarioError
 from happysim.content.freeze import freeze
 from happysim.content.prng import Random
 from happysim.content.refusal import Refusal
+from happysim.errors import HandlerRaised, ScenarioError
 from happysim.model.choice import Choice, Kind
 from happysim.model.link import Link
 from happysim.model.script import Response

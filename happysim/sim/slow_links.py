@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from happysim.model.latency import NS_PER_S
 from happysim.step.process import NodeProcess
 from happysim.worlds.world import World

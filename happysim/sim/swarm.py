@@ -18,9 +18,9 @@ from typing import Any
 
 from happysim.cluster.executors import check_executor
 from happysim.content.describe import describe
-from happysim.content.errors import HandlerRaised, ScenarioError
 from happysim.content.freeze import freeze
 from happysim.content.prng import Random
+from happysim.errors import HandlerRaised, ScenarioError
 from happysim.model.latency import Latency, lognormal, uniform_latency
 from happysim.model.link import Link
 from happysim.sim.agenda import NS

@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping, Sequence
 from fractions import Fraction
 from typing import NamedTuple
 
-from happysim.content.errors import ScenarioError, ScheduleError
+from happysim.errors import ScenarioError, ScheduleError
 from happysim.model.choice import Choice, Kind
 from happysim.sim.agenda import NS, seconds_text
 from happysim.sim.clock import Clock

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from fractions import Fraction
 
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from happysim.sim.agenda import Agenda
 from happysim.sim.clock import Clock
 

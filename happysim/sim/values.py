@@ -23,9 +23,9 @@ from operator import attrgetter
 from typing import Any, Literal, NamedTuple, Union, get_args, get_origin
 
 from happysim.content.codec import field_names
-from happysim.content.errors import ProtocolError
 from happysim.content.freeze import freeze, thaw
 from happysim.content.stable_set import StableFrozenSet, StableSet
+from happysim.errors import ProtocolError
 
 _ATOMS: frozenset[type] = frozenset({type(None), str, bytes, int, bool, float})
 # There is one empty tuple.

@@ -20,7 +20,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from happysim.search.judge import bound
 from happysim.smt.induction_solver import InductionCounterexample, InductionSolver
 from happysim.smt.local.box import Box, merge_boxes

@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from fractions import Fraction
 from typing import Any
 
-from happysim.content.errors import ScenarioError, ScheduleError
+from happysim.errors import ScenarioError, ScheduleError
 from happysim.model.choice import Choice
 from happysim.model.timer import name_of
 from happysim.search.judge import bound

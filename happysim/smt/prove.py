@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from happysim.smt.runs.encoding import CLOCKS
 from happysim.smt.runs.smt_prover import SmtProver
 from happysim.smt.verdicts import report_of, verdict_of

@@ -8,7 +8,7 @@ from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 
 _OLDEST = (4, 12)
 # Of z3's parameters that are whole numbers.

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from fractions import Fraction
 from typing import Any
 
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from happysim.model.latency import NS_PER_S
 from happysim.model.link import Link
 from happysim.model.timer import name_of

@@ -10,7 +10,7 @@ import time
 from collections.abc import Sequence
 from typing import Protocol
 
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from happysim.smt.errors import NotCoveredError, TooLargeError
 from happysim.smt.solver import SolverMissingError, load_z3, z3_error
 from happysim.spec.assumed import ignored_of_links

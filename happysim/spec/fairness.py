@@ -10,7 +10,7 @@ from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from happysim.worlds.world import World
 
 View = Callable[[World], Hashable]

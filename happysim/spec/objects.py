@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from happysim.content.describe import describe
-from happysim.content.errors import HappysimError
 from happysim.content.freeze import freeze
+from happysim.errors import HappysimError
 from happysim.model.map_operations import Append as Append  # noqa: PLC0414
 from happysim.model.map_operations import Delete as Delete  # noqa: PLC0414
 from happysim.model.map_operations import Get as Get  # noqa: PLC0414

@@ -10,7 +10,7 @@ from typing import Any
 from weakref import WeakKeyDictionary
 
 from happysim.content.codec import field_names
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from happysim.spec.fairness import View
 from happysim.step.process import NodeProcess
 from happysim.worlds.rows import Numbering

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from happysim.content.errors import ProtocolError
+from happysim.errors import ProtocolError
 
 
 class GuardError(ProtocolError):

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from happysim.content.errors import ProtocolError
 from happysim.content.freeze import Frozen, freeze, freeze_attributes, have_content
+from happysim.errors import ProtocolError
 from happysim.model.node import Node
 
 

@@ -13,7 +13,6 @@ from functools import partial
 from typing import Any, NoReturn
 
 from happysim.content.determinism import run_shifted
-from happysim.content.errors import DeterminismError, DiskFull, HappysimError, ProtocolError
 from happysim.content.freeze import (
     Frozen,
     freeze,
@@ -23,6 +22,7 @@ from happysim.content.freeze import (
 from happysim.content.outside import watch
 from happysim.content.refusal import Refusal
 from happysim.content.snapshots.snapshot import differences
+from happysim.errors import DeterminismError, DiskFull, HappysimError, ProtocolError
 from happysim.model.adopted import assumed_of
 from happysim.model.choice import Faults
 from happysim.model.disk import DiskFault

@@ -11,10 +11,10 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from happysim.content.determinism import run_shifted
-from happysim.content.errors import DeterminismError, HappysimError, ProtocolError
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.content.outside import watch
 from happysim.content.refusal import Refusal
+from happysim.errors import DeterminismError, HappysimError, ProtocolError
 from happysim.model.message import freeze_message
 from happysim.model.script import (
     LiveScript,

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from happysim.content.errors import HandlerRaised
+from happysim.errors import HandlerRaised
 from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import Run, follow
 from happysim.sim.agenda import NS

@@ -13,10 +13,10 @@ from itertools import takewhile, zip_longest
 from typing import NamedTuple
 
 from happysim.content.describe import describe
-from happysim.content.errors import ScenarioError
 from happysim.content.freeze import Frozen
 from happysim.content.plain_text import plain
 from happysim.content.snapshots.snapshot import differences
+from happysim.errors import ScenarioError
 from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import Run
 from happysim.step.local_step import NodeState

@@ -13,8 +13,8 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from happysim.content.describe import describe, digest
-from happysim.content.errors import FreezeError
 from happysim.content.freeze import freeze
+from happysim.errors import FreezeError
 from happysim.model.node import Node
 from happysim.step.process import NodeProcess
 from happysim.trace.format import Trace

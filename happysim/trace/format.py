@@ -50,8 +50,8 @@ from functools import cached_property
 from typing import Any
 
 from happysim.content.describe import describe, digest
-from happysim.content.errors import HappysimError
 from happysim.content.freeze import freeze
+from happysim.errors import HappysimError
 from happysim.sim.agenda import seconds_text
 from happysim.spec.verdict import Course
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from happysim.content.errors import ScheduleError
+from happysim.errors import ScheduleError
 from happysim.model.choice import Choice
 from happysim.sim.scripted import replay_in_time
 from happysim.sim.simulation import Simulation

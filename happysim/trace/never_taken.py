@@ -15,7 +15,7 @@ from collections import deque
 from collections.abc import Sequence
 from contextlib import suppress
 
-from happysim.content.errors import NoClock
+from happysim.errors import NoClock
 from happysim.model.choice import OF_MESSAGES, Choice, Kind
 from happysim.search.schedule import follow
 from happysim.spec.property import Property, Sort

@@ -14,8 +14,8 @@ from math import nan
 from pathlib import Path
 from typing import Any
 
-from happysim.content.errors import HappysimError
 from happysim.content.plain_text import plain
+from happysim.errors import HappysimError
 from happysim.model.choice import Kind
 from happysim.search.schedule import Run
 from happysim.trace.changes import raised

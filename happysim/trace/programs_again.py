@@ -14,7 +14,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
-from happysim.content.errors import HandlerRaised
+from happysim.errors import HandlerRaised
 from happysim.model.choice import Choice, Kind
 from happysim.model.node import ONE_NODE
 from happysim.spec.property import Property

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from happysim.content.errors import NoClock, ProtocolError
+from happysim.errors import NoClock, ProtocolError
 from happysim.model.choice import Choice
 from happysim.search.liveness.lassos import follow_lasso
 from happysim.search.liveness.piles import can_pile_up

@@ -11,7 +11,7 @@ import inspect
 from pathlib import Path
 from types import ModuleType
 
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 from happysim.search.schedule import first_world
 from happysim.spec.property import NO_RAISE, Property, no_handler_raises
 from happysim.spec.scenario import Scenario

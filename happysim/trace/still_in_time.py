@@ -7,7 +7,7 @@ as soon as some step has another text. In time the code runs by itself, among th
 
 from __future__ import annotations
 
-from happysim.content.errors import ScheduleError
+from happysim.errors import ScheduleError
 from happysim.search.check import check
 from happysim.search.schedule import Run, first_world, follow
 from happysim.sim.guide import Guide

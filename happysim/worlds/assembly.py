@@ -8,9 +8,9 @@ from dataclasses import replace
 from math import factorial, prod
 from typing import Any
 
-from happysim.content.errors import ScenarioError
 from happysim.content.names import Name, keep_names
 from happysim.content.outside import KINDS
+from happysim.errors import ScenarioError
 from happysim.model.choice import Faults
 from happysim.model.network import Delivery, duplicating, ordered, unordered
 from happysim.model.node import ONE_NODE, SEARCHED, Node

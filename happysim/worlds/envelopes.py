@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from happysim.content.errors import ProtocolError
 from happysim.content.freeze import Frozen
+from happysim.errors import ProtocolError
 from happysim.model.script import Operation
 from happysim.worlds.rows import NOWHERE, Envelope, Numbering
 from happysim.worlds.texts import message_text

@@ -18,8 +18,8 @@ from operator import itemgetter
 from typing import Any, NamedTuple
 
 from happysim.content.codec import native_part
-from happysim.content.errors import HappysimError
 from happysim.content.freeze import Frozen, freeze
+from happysim.errors import HappysimError
 
 
 class HistoryError(HappysimError):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import combinations
 
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from happysim.model.choice import Choice, Faults, Kind
 from happysim.step.process import NodeProcess, Process
 from happysim.worlds.rows import (

@@ -12,8 +12,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from happysim.content.errors import HappysimError, ProtocolError
 from happysim.content.freeze import freeze, thaw
+from happysim.errors import HappysimError, ProtocolError
 from happysim.model.choice import BUDGETS, Choice, Faults, Kind
 from happysim.model.host import Host, picks_text
 from happysim.step.local_step import DOWN, UP, Event, NodeState, Outcome, raised_by

@@ -12,7 +12,7 @@ from hashlib import blake2b
 from typing import TYPE_CHECKING, Any
 
 from happysim.content.describe import describe
-from happysim.content.errors import CheckpointError
+from happysim.errors import CheckpointError
 from happysim.worlds.rows import Effect, Ledger
 from happysim.worlds.texts import state_texts
 

@@ -11,7 +11,7 @@ from dataclasses import replace
 from itertools import chain
 from typing import TYPE_CHECKING
 
-from happysim.content.errors import NoClock
+from happysim.errors import NoClock
 from happysim.model.choice import Choice, Kind
 from happysim.model.host import FULL
 from happysim.model.network import Inbox

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from happysim.content.errors import NoClock, ScenarioError
+from happysim.errors import NoClock, ScenarioError
 from happysim.model.choice import Kind
 from happysim.model.node import IN_TIME
 from happysim.worlds.world import World

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from happysim.model.choice import BUDGETS, NAMED_BUDGETS, Faults, Kind, unlimited
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess

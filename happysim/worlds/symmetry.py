@@ -20,9 +20,9 @@ from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
 from happysim.content.describe import describe
-from happysim.content.errors import ScenarioError
 from happysim.content.freeze import Frozen, freeze, pairs_in_order, thaw
 from happysim.content.names import Name, holds_name
+from happysim.errors import ScenarioError
 from happysim.model.disk import Image
 from happysim.model.network import Inbox
 from happysim.model.script import Operation

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from happysim.step.process import NodeProcess
 from happysim.worlds.rows import Effect
 from happysim.worlds.texts import state_texts

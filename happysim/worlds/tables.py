@@ -20,9 +20,9 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any
 
-from happysim.content.errors import HappysimError, NoClock, ProtocolError
 from happysim.content.freeze import Frozen
 from happysim.content.hidden_state import HiddenState
+from happysim.errors import HappysimError, NoClock, ProtocolError
 from happysim.model.choice import BUDGET_OF, Choice, Faults, Kind
 from happysim.model.disk import DiskFault
 from happysim.model.network import Delivery, Inbox

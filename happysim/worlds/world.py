@@ -27,8 +27,8 @@ from functools import cache, partial
 from typing import Any, Protocol
 
 from happysim.content.describe import digest
-from happysim.content.errors import HandlerRaised, NoClock, ScenarioError, ScheduleError
 from happysim.content.freeze import Frozen
+from happysim.errors import HandlerRaised, NoClock, ScenarioError, ScheduleError
 from happysim.model.choice import BUDGETS, NAMED_BUDGETS, Choice, Faults
 from happysim.model.network import Delivery
 from happysim.model.node import Node

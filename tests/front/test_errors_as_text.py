@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from happysim import check
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 from happysim.front.errors_as_text import error_as_text, short_path
 from tests.support.project import Project
 

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from happysim import Faults, Host, Node, World, always, message, on, reachable
-from happysim.content.errors import ScheduleError
+from happysim.errors import ScheduleError
 from happysim.front.explore_command import subject_of
 from happysim.front.explored import Explored, ExploreError, Subject, properties_over
 from happysim.front.options import UsageError

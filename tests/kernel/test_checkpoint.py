@@ -14,8 +14,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from happysim import Broken, Host, Node, Report, World, action, always, bfs, explore, quiescent
-from happysim.content.errors import CheckpointError, HappysimError
 from happysim.content.prng import Random
+from happysim.errors import CheckpointError, HappysimError
 from happysim.front.cli import main
 from happysim.kernel.contract import Plan
 from happysim.kernel.switch import VARIABLE, kernel

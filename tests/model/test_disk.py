@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from happysim.content.corrupt import corrupted
-from happysim.content.errors import ScenarioError
 from happysim.content.freeze import freeze, thaw
+from happysim.errors import ScenarioError
 from happysim.model.choice import DISK_BUDGETS, Choice, Faults, unlimited
 from happysim.model.disk import Atlas
 from happysim.model.host import Host

@@ -21,8 +21,8 @@ from happysim import (
     show,
     smt,
 )
-from happysim.content.errors import ProtocolError, ScheduleError
 from happysim.content.names import Name
+from happysim.errors import ProtocolError, ScheduleError
 from happysim.model.choice import Choice, Kind
 from happysim.model.timer import DataTimer
 from happysim.search.schedule import follow

@@ -48,7 +48,7 @@ from happysim import (
     uniform,
     unordered,
 )
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 from happysim.trace.record import trace_of
 from happysim.trace.replay import replay
 from tests.programs.test_network import Store, asks_in_time

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from happysim import Faults, Node, World, check, program, quiescent, run_programs
-from happysim.content.errors import DeterminismError, HandlerRaised
+from happysim.errors import DeterminismError, HandlerRaised
 from tests.support.programs import assert_holds, verdict_on
 
 

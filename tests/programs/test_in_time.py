@@ -38,7 +38,7 @@ from happysim import (
     swarm,
     uniform_latency,
 )
-from happysim.content.errors import HandlerRaised
+from happysim.errors import HandlerRaised
 from happysim.search.until_raised import until_raised
 from happysim.trace.record import trace_of
 from happysim.trace.replay import replay as replay_trace

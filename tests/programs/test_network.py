@@ -32,7 +32,7 @@ from happysim import (
     uniform,
     unlimited,
 )
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from happysim.programs import local
 from happysim.programs.content import Opaque
 from happysim.programs.errors import Stuck

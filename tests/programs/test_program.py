@@ -19,7 +19,7 @@ import pytest
 
 from happysim import Broken, Faults, Holds, World, always, explore
 from happysim.content import watch
-from happysim.content.errors import DeterminismError, HappysimError, ProtocolError
+from happysim.errors import DeterminismError, HappysimError, ProtocolError
 from happysim.programs import local, program
 from happysim.programs.content import Opaque
 from happysim.programs.errors import ProgramError

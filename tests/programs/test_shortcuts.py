@@ -6,7 +6,7 @@ import random
 import pytest
 
 from happysim import Faults, World, always, bfs, check, explore, program, reachable, shrink
-from happysim.content.errors import HandlerRaised
+from happysim.errors import HandlerRaised
 from happysim.programs import local, spare_runs, states
 from happysim.programs.connections import renumbered
 from happysim.programs.packets import End

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from happysim import explore
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from happysim.front.property_files import properties_in
 from happysim.protocols.phi_accrual import PhiAccrualDetector
 from happysim.search.check import group_by_scenario

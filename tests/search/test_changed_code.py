@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from happysim import Report, bfs, explore
-from happysim.content.errors import CheckpointError
+from happysim.errors import CheckpointError
 from happysim.kernel.switch import VARIABLE
 from happysim.search import checkpoint
 from happysim.search.bfs import Bfs

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from happysim.content.errors import ProtocolError
 from happysim.content.freeze import freeze
+from happysim.errors import ProtocolError
 from happysim.model.byzantine import byzantine
 from happysim.model.host import Host
 from happysim.model.message import message

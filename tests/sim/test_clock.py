@@ -7,7 +7,7 @@ from fractions import Fraction
 import pytest
 
 from happysim import action, check, replay
-from happysim.content.errors import NoClock
+from happysim.errors import NoClock
 from happysim.model.host import Host
 from happysim.model.message import message
 from happysim.model.node import Node, on

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from happysim.content.errors import DiskFull, ScenarioError
 from happysim.content.freeze import freeze
+from happysim.errors import DiskFull, ScenarioError
 from happysim.model.choice import Faults, Kind, unlimited
 from happysim.model.disk import Atlas
 from happysim.model.host import Host

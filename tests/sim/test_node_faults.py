@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from happysim.model.choice import Faults, Kind
 from happysim.model.host import Host
 from happysim.model.message import message

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from happysim.content.errors import ProtocolError, ScenarioError
 from happysim.content.freeze import freeze
+from happysim.errors import ProtocolError, ScenarioError
 from happysim.model.choice import Faults, unlimited
 from happysim.model.host import Host
 from happysim.model.message import message

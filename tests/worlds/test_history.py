@@ -11,8 +11,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from happysim.content.errors import FreezeError
 from happysim.content.prng import Random
+from happysim.errors import FreezeError
 from happysim.kernel.switch import VARIABLE
 from happysim.worlds.history import Call, History, HistoryError
 from tests.support.kernels import needs_native

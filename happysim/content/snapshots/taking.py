@@ -19,11 +19,11 @@ from contextlib import suppress
 from functools import lru_cache
 from typing import Any
 
-from happysim.content.errors import DeterminismError
 from happysim.content.snapshots import restoring, tree
 from happysim.content.snapshots.constants import address_of, constants_near
 from happysim.content.snapshots.tree import ATOMS, Constant, Tree
 from happysim.content.stable_set import StableFrozenSet, StableSet
+from happysim.errors import DeterminismError
 
 # No object lies below this address.
 _ADDRESS_MIN = 1 << 32

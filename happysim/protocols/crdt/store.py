@@ -31,7 +31,7 @@ from types import MappingProxyType
 from typing import Any, ClassVar
 
 from happysim.content.describe import digest
-from happysim.content.errors import ProtocolError
+from happysim.errors import ProtocolError
 from happysim.model import map_operations
 from happysim.model.host import Host
 from happysim.model.map_operations import Put

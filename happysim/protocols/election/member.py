@@ -25,7 +25,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import InitVar
 from typing import Any, Protocol
 
-from happysim.content.errors import ProtocolError
+from happysim.errors import ProtocolError
 from happysim.model.host import Host
 from happysim.model.node import Node, durable, on, optional
 from happysim.model.topology import Network

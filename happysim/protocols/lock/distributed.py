@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from math import ceil
 from typing import Any
 
-from happysim.content.errors import ProtocolError
+from happysim.errors import ProtocolError
 from happysim.model.script import Request, TimedOut, call
 from happysim.model.topology import Network
 from happysim.protocols.lock.commands import AcquireLock, TryLock, WithdrawLock

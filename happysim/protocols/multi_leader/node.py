@@ -25,8 +25,8 @@ from collections.abc import Iterable
 from typing import Any
 
 from happysim.content.describe import describe
-from happysim.content.errors import ProtocolError
 from happysim.content.freeze import freeze
+from happysim.errors import ProtocolError
 from happysim.model import map_operations
 from happysim.model.host import Host
 from happysim.model.node import Node, durable, on, optional

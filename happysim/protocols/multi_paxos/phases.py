@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import TypeAlias
 
-from happysim.content.errors import ProtocolError
+from happysim.errors import ProtocolError
 from happysim.model.quorums import Quorums, disjoint, majority, sizes
 
 # A quorum system, or any so many servers; None is a majority.

@@ -9,7 +9,7 @@ import enum
 from dataclasses import dataclass
 from typing import Any, TypeAlias
 
-from happysim.content.errors import ProtocolError
+from happysim.errors import ProtocolError
 from happysim.model.message import message
 from happysim.model.script import Operation
 from happysim.protocols.requests import Refusal

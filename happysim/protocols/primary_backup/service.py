@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from happysim.content.errors import ProtocolError
+from happysim.errors import ProtocolError
 from happysim.model.host import Host
 from happysim.model.node import Node, durable, on
 from happysim.protocols.cluster import no_answer_in

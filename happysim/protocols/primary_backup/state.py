@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from happysim.content.errors import ProtocolError
+from happysim.errors import ProtocolError
 from happysim.model.node import Node, durable
 from happysim.protocols import sessions
 from happysim.protocols.cluster import option

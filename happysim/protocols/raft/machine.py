@@ -6,7 +6,7 @@ from bisect import bisect_left
 from dataclasses import dataclass
 from typing import Any
 
-from happysim.content.errors import ProtocolError
+from happysim.errors import ProtocolError
 from happysim.model.map_operations import Delete, Get, Put, PutIf, Set
 
 __all__ = ["Cas", "Delete", "Get", "KeyValue", "Set"]

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from happysim.content.errors import ProtocolError
+from happysim.errors import ProtocolError
 from happysim.model.message import message
 from happysim.model.script import Operation
 from happysim.protocols.raft.configuration import Configuration

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import InitVar
 from typing import Any
 
-from happysim.content.errors import ProtocolError
+from happysim.errors import ProtocolError
 from happysim.model.host import Host
 from happysim.model.node import Node, durable, optional
 from happysim.model.script import Operation

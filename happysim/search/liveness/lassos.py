@@ -7,7 +7,7 @@ from dataclasses import replace
 from itertools import accumulate, combinations
 from typing import TypeVar
 
-from happysim.content.errors import NoClock
+from happysim.errors import NoClock
 from happysim.model.choice import Choice
 from happysim.search.liveness.space import Space
 from happysim.search.liveness.walk import HOT_STEPS, Lasso, Walk

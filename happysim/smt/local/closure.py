@@ -23,7 +23,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
 from happysim.smt.errors import TooLargeError
 from happysim.smt.local.box import Box

@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from happysim.content.errors import ScheduleError
+from happysim.errors import ScheduleError
 from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import Run, follow
 from happysim.smt.local.closure import Closure

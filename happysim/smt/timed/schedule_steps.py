@@ -12,8 +12,8 @@ from itertools import product
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
-from happysim.content.errors import HappysimError, ScheduleError
 from happysim.content.freeze import Frozen
+from happysim.errors import HappysimError, ScheduleError
 from happysim.model.choice import Choice, Kind
 from happysim.model.script import Operation
 from happysim.step.local_step import UP, NodeState, Outcome, ScriptState

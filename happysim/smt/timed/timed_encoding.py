@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from fractions import Fraction
 from typing import Any, NamedTuple
 
-from happysim.content.errors import HappysimError
+from happysim.errors import HappysimError
 from happysim.model.choice import Kind
 from happysim.smt.local.closure import RAISED, Closure, Edge
 from happysim.smt.local.components import components

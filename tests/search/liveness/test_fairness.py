@@ -44,7 +44,7 @@ from happysim import (
     unordered,
     weakly_fair,
 )
-from happysim.content.errors import ScenarioError
+from happysim.errors import ScenarioError
 from properties import livelocks
 from properties.broken import livelocks as broken
 

@@ -10,7 +10,7 @@ import pytest
 
 import happysim
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[1]
 
 
 def run(code: str) -> str:
@@ -30,7 +30,7 @@ def test_what_every_run_of_pytest_loads_is_next_to_nothing() -> None:
         "happysim",
         "happysim.content",
         "happysim.content.outside",
-        "happysim.content.public_names",
+        "happysim._lazy",
         "happysim.front",
         "happysim.front.pytest_plugin",
         "happysim.front.source_files",
