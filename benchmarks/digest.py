@@ -13,8 +13,8 @@ import timeit
 from dataclasses import dataclass
 from unittest.mock import patch
 
-from happysim.content.outside import watch
 from happysim.programs import content
+from happysim.sandbox.intercept import watch
 
 
 @dataclass

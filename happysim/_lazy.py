@@ -14,7 +14,7 @@ from importlib.util import find_spec
 from types import FunctionType, ModuleType
 from typing import Any
 
-from happysim.content.outside import surrounded
+from happysim.sandbox.intercept import surrounded
 
 
 class Package(ModuleType):

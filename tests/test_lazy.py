@@ -29,7 +29,7 @@ def test_what_every_run_of_pytest_loads_is_next_to_nothing() -> None:
     assert {name for name in loaded if name.startswith("happysim")} == {
         "happysim",
         "happysim.content",
-        "happysim.content.outside",
+        "happysim.sandbox.intercept",
         "happysim._lazy",
         "happysim.front",
         "happysim.front.pytest_plugin",

@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 from happysim.cluster.errors import ClusterError
 from happysim.cluster.executors import Task, Workers, workers_of
 from happysim.cluster.shipping import Shipment, packed
-from happysim.content.watch import forget_watch
+from happysim.sandbox.watchdog import forget_watch
 
 _T = TypeVar("_T")
 # A piece is long beside what a task costs, and short beside what anybody would wait for.

@@ -16,13 +16,13 @@ from functools import partial
 from typing import Any, NamedTuple, TypeVar, overload
 
 from happysim.content.freeze import Frozen, thaw
-from happysim.content.outside import surrounded, watch
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.content.snapshots.text import Texts
 from happysim.content.snapshots.tree import ATOMS
 from happysim.errors import DeterminismError, FreezeError, ProtocolError
 from happysim.model.adopted_outside import CHANCE_ASSUMED, AdoptedSurroundings, Outside
 from happysim.model.latency import NS_PER_S
+from happysim.sandbox.intercept import surrounded, watch
 
 _T = TypeVar("_T")
 _ABSENT: Any = object()

@@ -11,10 +11,10 @@ from types import FrameType
 from typing import Any, NamedTuple
 
 from happysim.content.describe import digest
-from happysim.content.outside import Reach, Surroundings, here
-from happysim.content.refusal import is_free
 from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
+from happysim.sandbox.intercept import Reach, Surroundings, here
+from happysim.sandbox.refusal import is_free
 
 # What every clock shows at first: 2024-01-01, 00:00 UTC.
 _BEGAN_NS = 1_704_067_200 * NS_PER_S

@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Any
 from weakref import WeakSet
 
-from happysim.content.outside import here, surrounded
 from happysim.programs.content import Opaque, digest
 from happysim.programs.sql_functions import lead_functions
+from happysim.sandbox.intercept import here, surrounded
 
 # The files that SQLite keeps beside a database.
 BESIDE = ("-journal", "-wal", "-shm")

@@ -13,10 +13,10 @@ from pathlib import Path
 from typing import Any
 from zlib import crc32
 
-from happysim.content.outside import surrounded
 from happysim.programs.files import Folder
 from happysim.programs.stand_in import stand_in
 from happysim.programs.surroundings import BEGAN, ProgramSurroundings
+from happysim.sandbox.intercept import surrounded
 
 _WRITES = ("write", "pwrite", "writev", "ftruncate", "truncate")
 _OTHERS = (

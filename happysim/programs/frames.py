@@ -10,7 +10,7 @@ from functools import cache
 from types import CoroutineType, FrameType
 from typing import Any
 
-from happysim.content.refusal import is_free
+from happysim.sandbox.refusal import is_free
 
 # Whose code a frame runs: of Python or happysim, of an installed package, or of the author.
 _BASE, _INSTALLED, _OWN = range(3)

@@ -12,8 +12,8 @@ from operator import is_
 from types import BuiltinFunctionType, FunctionType
 from typing import Any
 
-from happysim.content.outside import REPLACED
 from happysim.programs.places import Place
+from happysim.sandbox.intercept import REPLACED
 
 
 def gate_place(place: Place) -> None:

@@ -13,7 +13,6 @@ from contextvars import copy_context
 from functools import partial, reduce
 from typing import Any
 
-from happysim.content.outside import surrounded
 from happysim.programs import captures, patches, tls
 from happysim.programs.databases import Connection, is_busy, noted
 from happysim.programs.frames import is_aside, own_caller
@@ -22,6 +21,7 @@ from happysim.programs.sockets import Network, Socket
 from happysim.programs.stand_in import stand_in
 from happysim.programs.surroundings import ProgramSurroundings as Around
 from happysim.programs.wires import Wire
+from happysim.sandbox.intercept import surrounded
 
 # As long as SQLite waits for a lock by default.
 _BUSY_SECONDS = 5.0

@@ -15,7 +15,6 @@ from itertools import count
 from random import Random  # noqa: TID251 - it is seeded, and `random()` is the same in all versions
 from typing import Any
 
-from happysim.content.outside import surrounded
 from happysim.errors import ScenarioError
 from happysim.programs import packets
 from happysim.programs.files import first_disk
@@ -25,6 +24,7 @@ from happysim.programs.node import Program
 from happysim.programs.packets import ANY_PORT, End, Packet, Port
 from happysim.programs.running import BEGIN, DUE, GO_ON, PACKET, TURNS_MAX, Running
 from happysim.programs.start import US_PER_S
+from happysim.sandbox.intercept import surrounded
 
 
 def run_programs(*programs: Program, seed: int = 0, seconds: float = 86_400) -> dict[str, Any]:

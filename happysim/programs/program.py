@@ -12,7 +12,6 @@ from itertools import count
 from typing import Any, TypeVar
 
 from happysim.content.freeze import freeze, thaw
-from happysim.content.outside import here, watch
 from happysim.errors import FreezeError, ProtocolError
 from happysim.model.host import check_immutable, seconds_pair
 from happysim.programs import asgi
@@ -23,6 +22,7 @@ from happysim.programs.node import Program
 from happysim.programs.parts import tell_parts
 from happysim.programs.start import EVERYWHERE, US_PER_S, Start
 from happysim.programs.surroundings import ProgramSurroundings
+from happysim.sandbox.intercept import here, watch
 
 __all__ = ["Program", "program", "recorded"]
 _T = TypeVar("_T")

@@ -12,7 +12,6 @@ from contextlib import suppress
 from itertools import filterfalse, islice
 from typing import Any, TypeVar
 
-from happysim.content.outside import here, surrounded
 from happysim.programs.captures import take_over
 from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.files import Disk, Folder
@@ -23,6 +22,7 @@ from happysim.programs.loop import OWN_LOOP, Task
 from happysim.programs.network_loop import ProgramLoop
 from happysim.programs.packets import Ask
 from happysim.programs.surroundings import ProgramSurroundings
+from happysim.sandbox.intercept import here, surrounded
 
 _T = TypeVar("_T")
 # What happens to a program, and what comes with it: its disk; the key of what is due; a packet;

@@ -8,8 +8,8 @@ from collections.abc import Callable
 from functools import partial, update_wrapper
 from typing import Any
 
-from happysim.content.outside import REPLACED, here
 from happysim.programs.surroundings import ProgramSurroundings
+from happysim.sandbox.intercept import REPLACED, here
 
 
 def stand_in(owner: Any, name: str, instead: Callable[..., Any]) -> None:

@@ -13,7 +13,6 @@ from functools import cached_property
 from hashlib import blake2b
 from typing import Any, NamedTuple, NoReturn
 
-from happysim.content.outside import surrounded
 from happysim.errors import DeterminismError
 from happysim.programs.connections import Numbering, renumber
 from happysim.programs.content import digest
@@ -25,6 +24,7 @@ from happysim.programs.running import DUE, Running
 from happysim.programs.shown import task_texts
 from happysim.programs.spare_runs import SpareRuns
 from happysim.programs.start import Start
+from happysim.sandbox.intercept import surrounded
 
 # Runs kept alive, of which those with files hold descriptors; others are made again.
 _LIVE_MAX, _LIVE_WITH_FILES_MAX = 500, 24

@@ -10,9 +10,9 @@ from typing import Any
 
 from happysim.content.branches import Arcs
 from happysim.content.freeze import Frozen, freeze
-from happysim.content.watch import OutOfBudget, Watch
 from happysim.errors import FreezeError, ScenarioError
 from happysim.kernel.memory import machine_mib
+from happysim.sandbox.watchdog import OutOfBudget, Watch
 from happysim.search.bfs import Bfs
 from happysim.search.covered import coverage_of, handlers_run, tracing_handlers
 from happysim.search.dfs import Dfs

@@ -11,13 +11,13 @@ from types import MappingProxyType
 from typing import Any, Literal, get_args
 
 from happysim.content.collector import rare_collection
-from happysim.content.watch import ended_by_the_watch
 from happysim.errors import ScenarioError
 from happysim.kernel import reference
 from happysim.kernel.contract import OUTSIDE, Exploration, Numbers, Plan
 from happysim.kernel.memory import machine_mib
 from happysim.kernel.switch import kernel_for
 from happysim.model.choice import Choice
+from happysim.sandbox.watchdog import ended_by_the_watch
 from happysim.search.dead_messages import ReducedModel
 from happysim.search.endless import places_round, way_round
 from happysim.search.judge import Finding, PropertyJudge

@@ -11,8 +11,8 @@ from copy import copy
 from dataclasses import dataclass
 from typing import Any
 
-from happysim.content.refusal import judging
 from happysim.kernel.contract import DONE, FOUND, LOCAL, OUTSIDE, Numbers
+from happysim.sandbox.refusal import judging
 from happysim.search.judgements import Journaled, tuples
 from happysim.spec.invariance import Invariant
 from happysim.spec.property import Property, PropertyError, Sort

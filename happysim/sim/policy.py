@@ -12,12 +12,12 @@ from typing import Any
 
 from happysim.cluster.executors import check_executor
 from happysim.cluster.runs import results_on
-from happysim.content.hidden_state import HiddenState
 from happysim.content.prng import Random
-from happysim.content.watch import OutOfBudget, Watch, end_with, ended_by_the_watch
 from happysim.errors import HandlerRaised, ScenarioError
 from happysim.model.choice import Choice
 from happysim.model.link import Link
+from happysim.sandbox.hidden_state import HiddenState
+from happysim.sandbox.watchdog import OutOfBudget, Watch, end_with, ended_by_the_watch
 from happysim.sim.agenda import NS, ns_of, seconds_text
 from happysim.sim.ending_error import broken_by, noted_errors
 from happysim.sim.guide import ends_of, in_force

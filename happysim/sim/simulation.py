@@ -22,11 +22,11 @@ from typing import Any, ClassVar
 from happysim.content.collector import rare_collection
 from happysim.content.freeze import freeze
 from happysim.content.prng import Random
-from happysim.content.refusal import Refusal
 from happysim.errors import HandlerRaised, ScenarioError
 from happysim.model.choice import Choice, Kind
 from happysim.model.link import Link
 from happysim.model.script import Response
+from happysim.sandbox.refusal import Refusal
 from happysim.sim.agenda import Agenda, ns_of, seconds_text
 from happysim.sim.cluster import Cluster
 from happysim.sim.controls import Controls

@@ -11,9 +11,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from happysim.content.outside import here
-from happysim.content.refusal import refusal_of_judges, surrounds
 from happysim.model.choice import Kind
+from happysim.sandbox.intercept import here
+from happysim.sandbox.refusal import refusal_of_judges, surrounds
 from happysim.sim.changed_fields import ChangedFields
 from happysim.sim.cluster import Cluster
 from happysim.sim.live_view import HISTORY, WIDE, LiveWorld, Reads

@@ -24,8 +24,8 @@ from multiprocessing.connection import Connection, wait
 from multiprocessing.process import BaseProcess
 from typing import TypeVar
 
-from happysim.content.watch import forget_watch, without_thread
 from happysim.errors import HappysimError
+from happysim.sandbox.watchdog import forget_watch, without_thread
 
 _T = TypeVar("_T")
 # Fewer runs than this are not worth starting a process for.

@@ -10,9 +10,9 @@ from collections.abc import Callable
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from happysim.content.hidden_state import HiddenState
 from happysim.content.snapshots.snapshot import classes_in
 from happysim.errors import DeterminismError
+from happysim.sandbox.hidden_state import HiddenState
 from happysim.spec.scenario import Scenario
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables import Tables

@@ -16,8 +16,8 @@ from dataclasses import dataclass, field, replace
 from importlib import import_module
 from typing import Any, NoReturn
 
-from happysim.content.refusal import refusal_of_judges
 from happysim.errors import HappysimError
+from happysim.sandbox.refusal import refusal_of_judges
 from happysim.spec.fairness import Liveness
 from happysim.spec.scenario import Scenario, scenario_of
 from happysim.worlds.world import World

@@ -10,9 +10,9 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from typing import Any, TypeVar
 
-from happysim.content.outside import Reach, Surroundings, surrounded, watch
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.node import IN_TIME
+from happysim.sandbox.intercept import Reach, Surroundings, surrounded, watch
 from happysim.worlds.program_forms import in_form
 from happysim.worlds.renumber import loosened, renumber, with_faults
 from happysim.worlds.world import World

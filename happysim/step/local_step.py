@@ -9,11 +9,12 @@ import traceback
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from happysim.content import outside, refusal
 from happysim.content.freeze import Frozen
 from happysim.model.choice import DISK_BUDGETS
 from happysim.model.disk import BadRecord, DiskFault, Image
 from happysim.model.script import Operation, Response
+from happysim.sandbox import intercept as outside
+from happysim.sandbox import refusal
 
 # A node that is failing has let out that its disk is full: a crash follows, and nothing else.
 NEW, UP, FAILING, DOWN = "new", "up", "failing", "down"

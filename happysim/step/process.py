@@ -12,15 +12,12 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, NoReturn
 
-from happysim.content.determinism import run_shifted
 from happysim.content.freeze import (
     Frozen,
     freeze,
     thaw,
     thaw_attributes,
 )
-from happysim.content.outside import watch
-from happysim.content.refusal import Refusal
 from happysim.content.snapshots.snapshot import differences
 from happysim.errors import DeterminismError, DiskFull, HappysimError, ProtocolError
 from happysim.model.adopted import assumed_of
@@ -30,6 +27,9 @@ from happysim.model.host import Host, picks_text
 from happysim.model.node import Node
 from happysim.model.site import Site
 from happysim.model.timer import DataTimer
+from happysim.sandbox.determinism import run_shifted
+from happysim.sandbox.intercept import watch
+from happysim.sandbox.refusal import Refusal
 from happysim.step.guard_error import GuardError
 from happysim.step.local_step import (
     ADVICE,

@@ -10,10 +10,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from happysim.content.determinism import run_shifted
 from happysim.content.freeze import Frozen, freeze, thaw
-from happysim.content.outside import watch
-from happysim.content.refusal import Refusal
 from happysim.errors import DeterminismError, HappysimError, ProtocolError
 from happysim.model.message import freeze_message
 from happysim.model.script import (
@@ -26,6 +23,9 @@ from happysim.model.script import (
     TimedOut,
 )
 from happysim.model.site import Site
+from happysim.sandbox.determinism import run_shifted
+from happysim.sandbox.intercept import watch
+from happysim.sandbox.refusal import Refusal
 from happysim.step.local_step import ADVICE, Event, Outcome, ScriptState, raised_by, response_parts
 
 _TIMED_OUT = freeze(TimedOut())

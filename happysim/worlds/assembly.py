@@ -9,7 +9,6 @@ from math import factorial, prod
 from typing import Any
 
 from happysim.content.names import Name, keep_names
-from happysim.content.outside import KINDS
 from happysim.errors import ScenarioError
 from happysim.model.choice import Faults
 from happysim.model.network import Delivery, duplicating, ordered, unordered
@@ -17,6 +16,7 @@ from happysim.model.node import ONE_NODE, SEARCHED, Node
 from happysim.model.script import Script
 from happysim.model.site import Site
 from happysim.model.topology import Network
+from happysim.sandbox.intercept import KINDS
 from happysim.step.node_fields import freeze_fields
 from happysim.step.process import NodeProcess, Process
 from happysim.step.script_process import ScriptProcess

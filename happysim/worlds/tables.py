@@ -21,7 +21,6 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any
 
 from happysim.content.freeze import Frozen
-from happysim.content.hidden_state import HiddenState
 from happysim.errors import HappysimError, NoClock, ProtocolError
 from happysim.model.choice import BUDGET_OF, Choice, Faults, Kind
 from happysim.model.disk import DiskFault
@@ -29,6 +28,7 @@ from happysim.model.network import Delivery, Inbox
 from happysim.model.node import Node
 from happysim.model.script import Operation
 from happysim.model.topology import Network
+from happysim.sandbox.hidden_state import HiddenState
 from happysim.step.guard_error import GuardError
 from happysim.step.local_step import (
     FAILING,

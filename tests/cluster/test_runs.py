@@ -11,7 +11,7 @@ import pytest
 
 from happysim import ClusterError, DeterminismError, ScenarioError, explore, simulated
 from happysim.cluster.executors import run_task
-from happysim.content.determinism import run_shifted
+from happysim.sandbox.determinism import run_shifted
 
 pytest.importorskip("cloudpickle")
 

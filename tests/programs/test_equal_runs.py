@@ -10,8 +10,8 @@ from dataclasses import make_dataclass
 import pytest
 
 from happysim import World, program
-from happysim.content.running import running_in
 from happysim.programs.files import Folder
+from happysim.sandbox.current_handler import running_in
 from tests.support.programs import verdict_on
 
 

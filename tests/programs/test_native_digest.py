@@ -6,8 +6,8 @@ import hashlib
 import pytest
 
 from happysim import World, program
-from happysim.content.determinism import run_shifted
 from happysim.programs import content
+from happysim.sandbox.determinism import run_shifted
 from tests.content.test_snapshots import MAKERS, Box, Slotted
 
 needs_native = pytest.mark.skipif(content._NativeWalk is None, reason="no native library in use")

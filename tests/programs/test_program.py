@@ -18,11 +18,11 @@ from pathlib import Path
 import pytest
 
 from happysim import Broken, Faults, Holds, World, always, explore
-from happysim.content import watch
 from happysim.errors import DeterminismError, HappysimError, ProtocolError
 from happysim.programs import local, program
 from happysim.programs.content import Opaque
 from happysim.programs.errors import ProgramError
+from happysim.sandbox import watchdog as watch
 
 
 def judged(function, *arguments, **options):

@@ -26,7 +26,7 @@ from happysim import (
     smt,
     uniform,
 )
-from happysim.content import watch
+from happysim.sandbox import watchdog as watch
 from happysim.spec.policy import Policy
 from happysim.spec.verdict import Verdict
 from happysim.worlds.history import History

@@ -15,8 +15,8 @@ import pytest
 from rich.console import Console
 
 from happysim import Broken, HappysimError, Property, Unknown, explore, simulated, swarm
-from happysim.content.watch import Watch
 from happysim.front.progress import Progress
+from happysim.sandbox.watchdog import Watch
 from happysim.sim.workers import results
 from properties.broken.lock import TakesAnyRelease
 from properties.lock_in_time import (

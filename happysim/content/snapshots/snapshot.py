@@ -8,13 +8,13 @@ from typing import Any
 
 from happysim.content.describe import describe, digest
 from happysim.content.freeze import Frozen, element_text, keep_whole
-from happysim.content.outside import surrounded
 from happysim.content.snapshots.restoring import restored
 from happysim.content.snapshots.taking import Refused, Taking
 from happysim.content.snapshots.text import Texts
 from happysim.content.snapshots.tree import OPAQUE, Tree, constants_in
 from happysim.content.stable_set import set_ordering
 from happysim.errors import FreezeError
+from happysim.sandbox.intercept import surrounded
 
 # Of a longer text the beginning is shown, and a digest.
 _TEXT_MAX = 240

@@ -48,7 +48,7 @@ _SHARED = (
     types.MethodDescriptorType,
     property,
 )
-_SHARED_BY_NAME = {"logging.Logger", "_contextvars.ContextVar", "happysim.content.outside._Gate"}
+_SHARED_BY_NAME = {"logging.Logger", "_contextvars.ContextVar", "happysim.sandbox.intercept._Gate"}
 # Flags of every class that a `class` statement makes: on the heap, and a base for others.
 _OF_PYTHON = 1 << 9 | 1 << 10
 _IMMUTABLE = 1 << 8

@@ -9,8 +9,8 @@ from functools import cached_property
 from typing import Any
 
 from happysim.content.freeze import freeze
-from happysim.content.refusal import judging
 from happysim.errors import FreezeError
+from happysim.sandbox.refusal import judging
 from happysim.search.monitor_copy import NoCopyError, copy_of, is_plain
 from happysim.spec.property import Property, PropertyError
 from happysim.worlds.world import World

@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from happysim.content.watch import ended_by_the_watch
+from happysim.sandbox.watchdog import ended_by_the_watch
 from happysim.search.bfs import Bfs
 from happysim.search.dfs import Dfs
 from happysim.search.judged_search import STOPPED

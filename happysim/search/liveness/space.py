@@ -14,8 +14,8 @@ from functools import partial
 from typing import NamedTuple
 
 from happysim.content.freeze import freeze
-from happysim.content.refusal import judging
 from happysim.model.choice import Choice, Kind, unlimited
+from happysim.sandbox.refusal import judging
 from happysim.search.judge import bound
 from happysim.search.liveness.graph import ASKED, HOT, OWED, PATIENT, STRONG, Graph
 from happysim.search.liveness.labels import Labels

@@ -28,9 +28,9 @@ from contextlib import contextmanager
 from types import FrameType, TracebackType
 from typing import Any, NoReturn
 
-from happysim.content.outside import surrounded
-from happysim.content.running import Running, running_in
 from happysim.kernel.memory import used_mib
+from happysim.sandbox.current_handler import Running, running_in
+from happysim.sandbox.intercept import surrounded
 
 # Seconds between two looks, and from which on one call is said to go on.
 _EVERY = 0.2

@@ -10,8 +10,8 @@ from pathlib import Path
 from types import CodeType, FrameType, FunctionType
 from typing import Any, TypeVar, cast
 
-from happysim.content.outside import KINDS, Reach, Surroundings, here
 from happysim.errors import DeterminismError, HappysimError
+from happysim.sandbox.intercept import KINDS, Reach, Surroundings, here
 
 _T = TypeVar("_T")
 _F = TypeVar("_F", bound=Callable[..., Any])

@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 
 from happysim import DeterminismError, Host, Node, Script, World, action, call, on
-from happysim.content import determinism
-from happysim.content.determinism import run_shifted
+from happysim.sandbox import determinism
+from happysim.sandbox.determinism import run_shifted
 from tests.support.nodes import Ping, one_node
 
 numbers = count()

@@ -48,7 +48,7 @@ from happysim import (
     simulated,
     swarm,
 )
-from happysim.content.outside import Reach, Surroundings, surrounded, watch
+from happysim.sandbox.intercept import Reach, Surroundings, surrounded, watch
 from tests.support.nodes import Ping, one_node
 
 RUNNING = ThreadPoolExecutor(1)

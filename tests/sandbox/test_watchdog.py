@@ -12,7 +12,7 @@ from happysim.kernel.memory import used_mib
 
 _LATE = """
 import os, signal
-from happysim.content.watch import Watch
+from happysim.sandbox.watchdog import Watch
 
 with Watch(60, None):
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGALRM])
@@ -32,7 +32,7 @@ def test_a_signal_that_comes_when_the_watch_is_over_does_no_harm() -> None:
 
 _TRACED = """
 import sys, threading
-from happysim.content import watch
+from happysim.sandbox import watchdog as watch
 
 def spin(seconds):  # In Python 3.13.0 a loop's jump back lies outside the `try` around it.
     while not seconds:
