@@ -8,12 +8,12 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from happysim.content.branches import Arcs
 from happysim.content.freeze import Frozen, freeze
 from happysim.errors import FreezeError, ScenarioError
 from happysim.kernel.memory import machine_mib
 from happysim.sandbox.watchdog import OutOfBudget, Watch
 from happysim.search.bfs import Bfs
+from happysim.search.branches import Arcs
 from happysim.search.covered import coverage_of, handlers_run, tracing_handlers
 from happysim.search.dfs import Dfs
 from happysim.search.exhaustive import NEEDS_END, SHARE_OF_MEMORY

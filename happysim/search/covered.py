@@ -18,10 +18,10 @@ from itertools import product
 from pathlib import Path
 from typing import Any
 
-from happysim.content.branches import Arcs, branches, tracing
 from happysim.errors import ProtocolError
 from happysim.model.choice import BUDGETS, Kind
 from happysim.model.timer import is_named
+from happysim.search.branches import Arcs, branches, tracing
 from happysim.spec.coverage import Coverage, Goal
 from happysim.step.local_step import Event
 from happysim.step.process import NodeProcess

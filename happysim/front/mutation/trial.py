@@ -17,12 +17,12 @@ from pathlib import Path
 from types import CodeType
 from typing import Any
 
-from happysim.content.branches import tracing
 from happysim.front.errors_as_text import error_as_text
 from happysim.front.progress import ProgressLog
 from happysim.front.property_files import Target, collect_properties, expectations
 from happysim.front.results import ResultStatus, result_of
 from happysim.model.node import Node
+from happysim.search.branches import tracing
 from happysim.search.check import explore, group_by_scenario
 from happysim.sim.policy import Simulated
 from happysim.spec.property import Property
