@@ -18,10 +18,10 @@ from types import FrameType
 from typing import Any, NamedTuple, NoReturn
 
 from happysim.errors import HappysimError
+from happysim.programs.config import EVERYWHERE, US_PER_S, Start, seconds
 from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.frames import own_caller, own_frame, package_of, place
 from happysim.programs.packets import Ask
-from happysim.programs.start import EVERYWHERE, US_PER_S, Start, seconds
 
 # How a program has looked at its clock: not at all, so that the time is no part of its states; for
 # the earliest time that it can be; or so that the time is a choice.

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import cache, partial
 
+from happysim.programs.config import Start
 from happysim.programs.joint import JointProgram, JointSystem
 from happysim.programs.member import Member
 from happysim.programs.packets import Port
-from happysim.programs.start import Start
 from happysim.programs.system import System
 from happysim.programs.timed import TimedProgram
 from happysim.programs.view import starting

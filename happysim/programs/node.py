@@ -16,8 +16,8 @@ from happysim.errors import ScenarioError
 from happysim.model.choice import BUDGETS, Faults
 from happysim.model.host import Host
 from happysim.model.node import IN_TIME, ONE_NODE, Node, durable, on
+from happysim.programs.config import Remarks, Start
 from happysim.programs.members import joint, timed
-from happysim.programs.start import Remarks, Start
 from happysim.programs.system import BEGINS, System
 from happysim.programs.view import ProgramView
 

@@ -14,6 +14,7 @@ from hashlib import blake2b
 from typing import Any, NamedTuple, NoReturn
 
 from happysim.errors import DeterminismError
+from happysim.programs.config import Start
 from happysim.programs.connections import Numbering, renumber
 from happysim.programs.content import digest
 from happysim.programs.files import Disk
@@ -23,7 +24,6 @@ from happysim.programs.packets import Ask, Packet
 from happysim.programs.running import DUE, Running
 from happysim.programs.shown import task_texts
 from happysim.programs.spare_runs import SpareRuns
-from happysim.programs.start import Start
 from happysim.sandbox.intercept import surrounded
 
 # Runs kept alive, of which those with files hold descriptors; others are made again.

@@ -11,11 +11,11 @@ from typing import Any, NamedTuple
 from happysim.model.choice import DISK_BUDGETS
 from happysim.programs import packets, zone
 from happysim.programs.change import CUT_EVERYWHERE_MAX, Change, Choose
+from happysim.programs.config import US_PER_S, Start, seconds
 from happysim.programs.errors import ProgramError
 from happysim.programs.files import first_disk
 from happysim.programs.moment import NOW, Due, Moment, next_of, owner
 from happysim.programs.packets import Packet
-from happysim.programs.start import US_PER_S, Start, seconds
 from happysim.programs.states import States
 from happysim.programs.unending import unending
 

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from happysim.programs.start import Start
+from happysim.programs.config import Start
 
 NEVER_ENDS = "can never end"
 
