@@ -50,7 +50,7 @@ from happysim.model.node import Node, action, durable, on
 from happysim.model.script import Operation, Script, TimedOut, call, post, sleep
 from happysim.model.service_messages import HttpRequest, HttpResponse, TcpRequest, TcpResponse
 from happysim.model.topology import Network
-from happysim.programs.mail import Received, receive
+from happysim.programs.net.mail import Received, receive
 from happysim.programs.once import run_programs
 from happysim.programs.program import program, recorded
 from happysim.protocols.chain import ChainMaster, ChainServer

@@ -6,7 +6,7 @@ import asyncio
 import re
 from typing import NamedTuple
 
-from happysim.programs.asgi import parser
+from happysim.programs.net.asgi import parser
 
 APP = "app"
 NO_ANSWER = "no answer"

@@ -13,14 +13,15 @@ from contextvars import copy_context
 from functools import partial, reduce
 from typing import Any
 
-from happysim.programs import captures, patches, tls
+from happysim.programs import captures, patches
 from happysim.programs.databases import Connection, is_busy, noted
 from happysim.programs.frames import is_aside, own_caller
 from happysim.programs.loop import OWN_LOOP, Loop, settle
-from happysim.programs.sockets import Network, Socket
+from happysim.programs.net import tls
+from happysim.programs.net.sockets import Network, Socket
+from happysim.programs.net.transports import Wire
 from happysim.programs.stand_in import stand_in
 from happysim.programs.surroundings import ProgramSurroundings as Around
-from happysim.programs.wires import Wire
 from happysim.sandbox.intercept import surrounded
 
 # As long as SQLite waits for a lock by default.

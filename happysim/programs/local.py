@@ -9,12 +9,12 @@ from typing import Any, NamedTuple
 from weakref import ref
 
 from happysim.programs.captures import heard
-from happysim.programs.connections import Numbering
 from happysim.programs.content import Walk, digest, with_walk
 from happysim.programs.errors import Stuck
 from happysim.programs.files import Disk
 from happysim.programs.frames import own_frame, place
 from happysim.programs.loop import Future, Pending, Task
+from happysim.programs.net.connections import Numbering
 from happysim.programs.packets import End, Port
 from happysim.programs.parts import cancel_messages
 from happysim.programs.running import Running

@@ -73,7 +73,7 @@ def _of_buffer(buffer: Any) -> Any:
 def tell_parts() -> None:
     """Let the digest know them."""
     constant = (
-        "happysim.programs.sockets.Network",
+        "happysim.programs.net.sockets.Network",
         "happysim.programs.surroundings.ProgramSurroundings",
         "happysim.programs.running.Running",
         "functools._lru_list_elem",
@@ -111,7 +111,7 @@ def tell_parts() -> None:
             "happysim.programs.databases.Connection": lambda connection: connection.parts(),
             "happysim.programs.databases.Cursor": lambda cursor: cursor.parts(),
             "happysim.programs.patches.Environment": lambda variables: variables.parts(),
-            "happysim.programs.mail.Mail": lambda mail: mail.parts(),
+            "happysim.programs.net.mail.Mail": lambda mail: mail.parts(),
             "asyncio.exceptions.CancelledError": lambda error: _ADDRESS.sub("", str(error)),
             "anyio._backends._asyncio.CancelScope": _without("_cancel_reason"),
             "aiosqlite.core.Connection": _without("_name", "_stderr", "_invoke_excepthook"),

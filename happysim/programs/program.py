@@ -14,11 +14,11 @@ from typing import Any, TypeVar
 from happysim.content.freeze import freeze, thaw
 from happysim.errors import FreezeError, ProtocolError
 from happysim.model.host import check_immutable, seconds_pair
-from happysim.programs import asgi
 from happysim.programs.config import EVERYWHERE, US_PER_S, Start
 from happysim.programs.file_calls import lead_files
 from happysim.programs.held_early import gated
 from happysim.programs.libraries import lead_libraries
+from happysim.programs.net import asgi
 from happysim.programs.node import Program
 from happysim.programs.parts import tell_parts
 from happysim.programs.surroundings import ProgramSurroundings

@@ -19,7 +19,7 @@ from happysim.programs.frames import own_frame, place, place_of_error
 from happysim.programs.isolation import Isolation
 from happysim.programs.libraries import lead_libraries
 from happysim.programs.loop import OWN_LOOP, Task
-from happysim.programs.network_loop import ProgramLoop
+from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.packets import Ask
 from happysim.programs.surroundings import ProgramSurroundings
 from happysim.sandbox.intercept import here, surrounded

@@ -15,11 +15,11 @@ from typing import Any, NamedTuple, NoReturn
 
 from happysim.errors import DeterminismError
 from happysim.programs.config import Start
-from happysim.programs.connections import Numbering, renumber
 from happysim.programs.content import digest
 from happysim.programs.files import Disk
 from happysim.programs.isolation import Isolation
 from happysim.programs.local import Content, Local, Move
+from happysim.programs.net.connections import Numbering, renumber
 from happysim.programs.packets import Ask, Packet
 from happysim.programs.running import DUE, Running
 from happysim.programs.shown import task_texts

@@ -18,7 +18,7 @@ from happysim.errors import DeterminismError
 from happysim.programs.config import US_PER_S
 from happysim.programs.files import Folder
 from happysim.programs.frames import callers, is_aside, own_caller, package_of, place
-from happysim.programs.network_loop import ProgramLoop
+from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.patches import Patches
 from happysim.sandbox.intercept import Reach, Surroundings, here
 

@@ -19,8 +19,8 @@ from happysim.programs import packets
 from happysim.programs.channel import RESEND_MAX_NS, Acknowledged, Channel, Segment
 from happysim.programs.files import Disk, File, after_crash
 from happysim.programs.local import Local
-from happysim.programs.mail import letter, send_letter
 from happysim.programs.member import Member, check_alive
+from happysim.programs.net.mail import letter, send_letter
 from happysim.programs.packets import ANY_PORT, End, Packet, Port
 from happysim.programs.running import BEGIN, CANCEL, DUE, GO_ON, PACKET
 from happysim.programs.system import BEGINS, GOES_ON

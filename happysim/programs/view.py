@@ -11,8 +11,8 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from happysim.programs.asgi import is_serving
 from happysim.programs.local import Local
+from happysim.programs.net.asgi import is_serving
 from happysim.programs.running import BEGIN, DUE, GO_ON, Running, no_choice
 from happysim.programs.states import States
 

@@ -51,7 +51,7 @@ from happysim import (
 from happysim.errors import HappysimError
 from happysim.trace.record import trace_of
 from happysim.trace.replay import replay
-from tests.programs.test_network import Store, asks_in_time
+from tests.programs.net.test_network import Store, asks_in_time
 from tests.support.programs import assert_holds, verdict_on
 
 

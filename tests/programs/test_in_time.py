@@ -42,8 +42,8 @@ from happysim.errors import HandlerRaised
 from happysim.search.until_raised import until_raised
 from happysim.trace.record import trace_of
 from happysim.trace.replay import replay as replay_trace
+from tests.programs.net.test_network import Store, ask
 from tests.programs.test_beside_nodes import adding
-from tests.programs.test_network import Store, ask
 from tests.programs.test_program import borrows, both_wait, polls_for_jobs
 
 

@@ -8,7 +8,7 @@ import pytest
 from happysim import Faults, World, always, bfs, check, explore, program, reachable, shrink
 from happysim.errors import HandlerRaised
 from happysim.programs import local, spare_runs, states
-from happysim.programs.connections import renumbered
+from happysim.programs.net.connections import renumbered
 from happysim.programs.packets import End
 from happysim.programs.running import Running
 from happysim.search import program_rounds

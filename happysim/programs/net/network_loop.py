@@ -8,12 +8,12 @@ import socket
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from happysim.programs import tls
 from happysim.programs.config import Start
 from happysim.programs.loop import Loop, settle
-from happysim.programs.mail import Mail
-from happysim.programs.sockets import HERE, Network, Socket, error_of
-from happysim.programs.wires import Datagrams, Listener, Wire
+from happysim.programs.net import tls
+from happysim.programs.net.mail import Mail
+from happysim.programs.net.sockets import HERE, Network, Socket, error_of
+from happysim.programs.net.transports import Datagrams, Listener, Wire
 
 # The signatures are asyncio's, without the many options that make no difference here.
 # mypy: disable-error-code="override"

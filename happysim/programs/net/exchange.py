@@ -7,9 +7,9 @@ from collections.abc import Callable
 from typing import Any
 
 from happysim.model.service_messages import HttpRequest, HttpResponse, TcpRequest, TcpResponse
-from happysim.programs.asgi import parser
+from happysim.programs.net.asgi import parser
+from happysim.programs.net.sockets import Network, Socket
 from happysim.programs.packets import ANY_PORT, CLOSE
-from happysim.programs.sockets import Network, Socket
 
 
 class Exchange(Socket):

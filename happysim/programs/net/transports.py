@@ -10,8 +10,8 @@ from contextvars import copy_context
 from typing import Any
 
 from happysim.programs.loop import settle
-from happysim.programs.sockets import Socket, error_of
-from happysim.programs.tls import PlainTls
+from happysim.programs.net.sockets import Socket, error_of
+from happysim.programs.net.tls import PlainTls
 
 # As much as asyncio reads at once.
 _READ_MAX = 256 * 1024

@@ -12,8 +12,8 @@ from typing import Any
 from urllib.parse import unquote
 
 from happysim.programs.errors import ProgramError
+from happysim.programs.net.sockets import Socket
 from happysim.programs.packets import ANY_PORT
-from happysim.programs.sockets import Socket
 
 _ASGI = {"version": "3.0", "spec_version": "2.3"}
 _Message = dict[str, Any]

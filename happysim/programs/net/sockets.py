@@ -11,8 +11,8 @@ from itertools import count
 from typing import Any, NoReturn
 
 from happysim.programs import packets
-from happysim.programs.connections import Route, give_ports
 from happysim.programs.loop import Loop
+from happysim.programs.net.connections import Route, give_ports
 from happysim.programs.packets import ANY_PORT, End, Packet, Port
 
 HERE = "127.0.0.1"

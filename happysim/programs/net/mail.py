@@ -18,8 +18,8 @@ from happysim.model.latency import NS_PER_S
 from happysim.model.message import freeze_message
 from happysim.model.script import Operation, Post, Request, Response, Sleep, TimedOut
 from happysim.model.service_messages import HttpRequest, TcpRequest
-from happysim.programs.exchange import Exchange
 from happysim.programs.loop import Pending, settle
+from happysim.programs.net.exchange import Exchange
 from happysim.programs.packets import LETTER, End, Packet
 
 # Calls after a restart have other numbers: answers to earlier ones may still come.
