@@ -13,7 +13,7 @@ import timeit
 from dataclasses import dataclass
 from unittest.mock import patch
 
-from happysim.programs import content
+from happysim.programs.heap import fingerprint as content
 from happysim.sandbox.intercept import watch
 
 

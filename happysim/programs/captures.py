@@ -15,7 +15,7 @@ from collections.abc import Callable
 from typing import Any
 
 from happysim.programs.frames import is_aside
-from happysim.programs.reachable import is_followed
+from happysim.programs.heap.reachable import is_followed
 from happysim.programs.surroundings import BEGAN
 from happysim.programs.surroundings import ProgramSurroundings as Around
 

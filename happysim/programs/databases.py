@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 from weakref import WeakSet
 
-from happysim.programs.content import Opaque, digest
+from happysim.programs.heap.fingerprint import Opaque, digest
 from happysim.programs.sql_functions import lead_functions
 from happysim.sandbox.intercept import here, surrounded
 

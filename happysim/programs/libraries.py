@@ -13,9 +13,10 @@ from contextvars import copy_context
 from functools import partial, reduce
 from typing import Any
 
-from happysim.programs import captures, patches
+from happysim.programs import captures
 from happysim.programs.databases import Connection, is_busy, noted
 from happysim.programs.frames import is_aside, own_caller
+from happysim.programs.heap import patches
 from happysim.programs.loop import OWN_LOOP, Loop, settle
 from happysim.programs.net import tls
 from happysim.programs.net.sockets import Network, Socket

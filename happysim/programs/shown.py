@@ -10,7 +10,7 @@ from types import FrameType
 from typing import Any
 
 from happysim.programs.frames import frames_of, is_own, own_frame, package_of
-from happysim.programs.reachable import is_followed
+from happysim.programs.heap.reachable import is_followed
 
 _PLAIN = (type(None), bool, int, float, str, bytes)
 _SHOWN = frozenset({*_PLAIN, list, tuple, set, frozenset, dict})

@@ -15,8 +15,8 @@ from typing import Any, NamedTuple, NoReturn
 
 from happysim.errors import DeterminismError
 from happysim.programs.config import Start
-from happysim.programs.content import digest
 from happysim.programs.files import Disk
+from happysim.programs.heap.fingerprint import digest
 from happysim.programs.isolation import Isolation
 from happysim.programs.local import Content, Local, Move
 from happysim.programs.net.connections import Numbering, renumber

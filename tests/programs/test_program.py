@@ -20,8 +20,8 @@ import pytest
 from happysim import Broken, Faults, Holds, World, always, explore
 from happysim.errors import DeterminismError, HappysimError, ProtocolError
 from happysim.programs import local, program
-from happysim.programs.content import Opaque
 from happysim.programs.errors import ProgramError
+from happysim.programs.heap.fingerprint import Opaque
 from happysim.sandbox import watchdog as watch
 
 

@@ -34,8 +34,8 @@ from happysim import (
 )
 from happysim.errors import ScenarioError
 from happysim.programs import local
-from happysim.programs.content import Opaque
 from happysim.programs.errors import Stuck
+from happysim.programs.heap.fingerprint import Opaque
 from tests.support.programs import assert_holds, verdict_on
 
 

@@ -25,10 +25,10 @@ from contextvars import ContextVar
 from typing import Any
 
 from happysim.content.snapshots.taking import is_in_c
-from happysim.programs.content import Opaque, digest
-from happysim.programs.held_early import gate_defaults, gate_place
-from happysim.programs.patches import assigned_in
-from happysim.programs.places import Attributes, Cell, Entries, Items, OfClass, Place, Slots
+from happysim.programs.heap.early_bindings import gate_defaults, gate_place
+from happysim.programs.heap.fingerprint import Opaque, digest
+from happysim.programs.heap.patches import assigned_in
+from happysim.programs.heap.places import Attributes, Cell, Entries, Items, OfClass, Place, Slots
 
 # Neither their modules nor their objects are part of a program.
 _APART = {"happysim", "pytest", "_pytest", "hypothesis", "typing", "typing_extensions"}

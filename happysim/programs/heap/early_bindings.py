@@ -12,7 +12,7 @@ from operator import is_
 from types import BuiltinFunctionType, FunctionType
 from typing import Any
 
-from happysim.programs.places import Place
+from happysim.programs.heap.places import Place
 from happysim.sandbox.intercept import REPLACED
 
 

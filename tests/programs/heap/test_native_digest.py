@@ -6,12 +6,12 @@ import hashlib
 import pytest
 
 from happysim import World, program
-from happysim.programs import content
+from happysim.programs.heap import fingerprint as content
 from happysim.sandbox.determinism import run_shifted
 from tests.content.test_snapshots import MAKERS, Box, Slotted
 
 needs_native = pytest.mark.skipif(content._NativeWalk is None, reason="no native library in use")
-REMEDY = "a rule of programs/content.py has changed: change content_walk.rs, too"
+REMEDY = "a rule of programs/heap/fingerprint.py has changed: change content_walk.rs, too"
 
 
 def said(walk, parts):

@@ -13,8 +13,8 @@ from types import FunctionType
 from typing import Any
 
 from happysim.content.snapshots.taking import is_in_c
-from happysim.programs.content import Opaque, tell_by
-from happysim.programs.reachable import is_followed
+from happysim.programs.heap.fingerprint import Opaque, tell_by
+from happysim.programs.heap.reachable import is_followed
 
 _ADDRESS = re.compile(r"\b(0x)?[0-9a-f]{9,}\b")
 
@@ -110,7 +110,7 @@ def tell_parts() -> None:
             "sqlite3.Row": lambda row: (row.keys(), tuple(row)),
             "happysim.programs.databases.Connection": lambda connection: connection.parts(),
             "happysim.programs.databases.Cursor": lambda cursor: cursor.parts(),
-            "happysim.programs.patches.Environment": lambda variables: variables.parts(),
+            "happysim.programs.heap.patches.Environment": lambda variables: variables.parts(),
             "happysim.programs.net.mail.Mail": lambda mail: mail.parts(),
             "asyncio.exceptions.CancelledError": lambda error: _ADDRESS.sub("", str(error)),
             "anyio._backends._asyncio.CancelScope": _without("_cancel_reason"),

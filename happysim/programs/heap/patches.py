@@ -17,7 +17,7 @@ from types import CodeType, ModuleType
 from typing import Any, Protocol
 
 from happysim.programs.frames import is_aside
-from happysim.programs.places import Held, Place
+from happysim.programs.heap.places import Held, Place
 
 
 def _space(owner: Any) -> Any:
