@@ -11,11 +11,11 @@ from typing import Any
 
 from happysim.programs import packets, zone
 from happysim.programs.config import US_PER_S, seconds
-from happysim.programs.files import File, after_crash
 from happysim.programs.moment import EPOCH, NOW, Burst, Due, Moment, Timed, coming, next_of, owner
 from happysim.programs.net.connections import Numbering, renumbered
 from happysim.programs.packets import ANY_PORT, End, Packet, Port
 from happysim.programs.running import BEGIN, CANCEL, DUE, GO_ON, PACKET
+from happysim.programs.shims.files import File, after_crash
 from happysim.programs.states import States, Step
 
 Choose = Callable[[Sequence[Any]], Any]

@@ -24,12 +24,12 @@ from operator import is_
 from typing import Any
 
 from happysim.programs.config import Start
-from happysim.programs.databases import Connection, image
 from happysim.programs.errors import ProgramError
 from happysim.programs.heap.fingerprint import Opaque, digest
 from happysim.programs.heap.places import Held, Place
 from happysim.programs.heap.reachable import ITERATORS, Reachable, is_followed
-from happysim.programs.surroundings import program_id
+from happysim.programs.shims.sqlite import Connection, image
+from happysim.programs.shims.time_and_random import program_id
 
 Changed = dict[Place, Held]
 _CACHED = type(functools.cache(len))

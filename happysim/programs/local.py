@@ -8,9 +8,7 @@ from itertools import groupby
 from typing import Any, NamedTuple
 from weakref import ref
 
-from happysim.programs.captures import heard
 from happysim.programs.errors import Stuck
-from happysim.programs.files import Disk
 from happysim.programs.frames import own_frame, place
 from happysim.programs.heap.fingerprint import Walk, digest, with_walk
 from happysim.programs.heap.fingerprint_rules import cancel_messages
@@ -18,6 +16,8 @@ from happysim.programs.loop import Future, Pending, Task
 from happysim.programs.net.connections import Numbering
 from happysim.programs.packets import End, Port
 from happysim.programs.running import Running
+from happysim.programs.shims.captures import heard
+from happysim.programs.shims.files import Disk
 from happysim.programs.shown import globals_text, is_shown, task_texts, waits_for
 
 # How the main task of a server waits for nothing in particular; "" is a future, or `gather`.

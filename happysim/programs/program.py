@@ -15,13 +15,13 @@ from happysim.content.freeze import freeze, thaw
 from happysim.errors import FreezeError, ProtocolError
 from happysim.model.host import check_immutable, seconds_pair
 from happysim.programs.config import EVERYWHERE, US_PER_S, Start
-from happysim.programs.file_calls import lead_files
 from happysim.programs.heap.early_bindings import gated
 from happysim.programs.heap.fingerprint_rules import tell_parts
-from happysim.programs.libraries import lead_libraries
 from happysim.programs.net import asgi
 from happysim.programs.node import Program
-from happysim.programs.surroundings import ProgramSurroundings
+from happysim.programs.shims.file_calls import lead_files
+from happysim.programs.shims.libraries import lead_libraries
+from happysim.programs.shims.time_and_random import ProgramSurroundings
 from happysim.sandbox.intercept import here, watch
 
 __all__ = ["Program", "program", "recorded"]

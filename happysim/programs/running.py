@@ -12,16 +12,16 @@ from contextlib import suppress
 from itertools import filterfalse, islice
 from typing import Any, TypeVar
 
-from happysim.programs.captures import take_over
 from happysim.programs.errors import ProgramError, is_assertion
-from happysim.programs.files import Disk, Folder
 from happysim.programs.frames import own_frame, place, place_of_error
 from happysim.programs.isolation import Isolation
-from happysim.programs.libraries import lead_libraries
 from happysim.programs.loop import OWN_LOOP, Task
 from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.packets import Ask
-from happysim.programs.surroundings import ProgramSurroundings
+from happysim.programs.shims.captures import take_over
+from happysim.programs.shims.files import Disk, Folder
+from happysim.programs.shims.libraries import lead_libraries
+from happysim.programs.shims.time_and_random import ProgramSurroundings
 from happysim.sandbox.intercept import here, surrounded
 
 _T = TypeVar("_T")

@@ -15,13 +15,13 @@ from typing import Any, NamedTuple, NoReturn
 
 from happysim.errors import DeterminismError
 from happysim.programs.config import Start
-from happysim.programs.files import Disk
 from happysim.programs.heap.fingerprint import digest
 from happysim.programs.isolation import Isolation
 from happysim.programs.local import Content, Local, Move
 from happysim.programs.net.connections import Numbering, renumber
 from happysim.programs.packets import Ask, Packet
 from happysim.programs.running import DUE, Running
+from happysim.programs.shims.files import Disk
 from happysim.programs.shown import task_texts
 from happysim.programs.spare_runs import SpareRuns
 from happysim.sandbox.intercept import surrounded

@@ -13,9 +13,9 @@ from happysim.programs import packets, zone
 from happysim.programs.change import CUT_EVERYWHERE_MAX, Change, Choose
 from happysim.programs.config import US_PER_S, Start, seconds
 from happysim.programs.errors import ProgramError
-from happysim.programs.files import first_disk
 from happysim.programs.moment import NOW, Due, Moment, next_of, owner
 from happysim.programs.packets import Packet
+from happysim.programs.shims.files import first_disk
 from happysim.programs.states import States
 from happysim.programs.unending import unending
 

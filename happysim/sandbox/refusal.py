@@ -119,7 +119,7 @@ def _callers() -> list[FrameType] | None:
 def _answers(frame: FrameType) -> bool:
     """True for a frame of some surroundings, or of the gate before them."""
     module = frame.f_globals.get("__name__")
-    gates = Surroundings.__module__, "happysim.programs.stand_in"
+    gates = Surroundings.__module__, "happysim.programs.shims.stand_in"
     return module in gates or isinstance(frame.f_locals.get("self"), Surroundings)
 
 

@@ -130,7 +130,7 @@ _RUNNERS = {
     Path(refusal.__file__),
 }
 # Once there are programs, calls such as `open` pass through this file.
-_STAND_IN = str(Path(__file__).parents[1] / "programs" / "stand_in.py")
+_STAND_IN = str(Path(__file__).parents[1] / "programs" / "shims" / "stand_in.py")
 
 
 def raised_by(where: str, error: BaseException, handler: Any = None) -> Raised:

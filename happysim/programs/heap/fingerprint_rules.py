@@ -74,7 +74,7 @@ def tell_parts() -> None:
     """Let the digest know them."""
     constant = (
         "happysim.programs.net.sockets.Network",
-        "happysim.programs.surroundings.ProgramSurroundings",
+        "happysim.programs.shims.time_and_random.ProgramSurroundings",
         "happysim.programs.running.Running",
         "functools._lru_list_elem",
         "_pytest.logging.LogCaptureFixture",
@@ -108,8 +108,8 @@ def tell_parts() -> None:
             "re.Pattern": lambda pattern: (pattern.pattern, pattern.flags),
             "re.Match": lambda match: (match.re, match.string, match.span()),
             "sqlite3.Row": lambda row: (row.keys(), tuple(row)),
-            "happysim.programs.databases.Connection": lambda connection: connection.parts(),
-            "happysim.programs.databases.Cursor": lambda cursor: cursor.parts(),
+            "happysim.programs.shims.sqlite.Connection": lambda connection: connection.parts(),
+            "happysim.programs.shims.sqlite.Cursor": lambda cursor: cursor.parts(),
             "happysim.programs.heap.patches.Environment": lambda variables: variables.parts(),
             "happysim.programs.net.mail.Mail": lambda mail: mail.parts(),
             "asyncio.exceptions.CancelledError": lambda error: _ADDRESS.sub("", str(error)),

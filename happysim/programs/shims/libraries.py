@@ -13,16 +13,16 @@ from contextvars import copy_context
 from functools import partial, reduce
 from typing import Any
 
-from happysim.programs import captures
-from happysim.programs.databases import Connection, is_busy, noted
 from happysim.programs.frames import is_aside, own_caller
 from happysim.programs.heap import patches
 from happysim.programs.loop import OWN_LOOP, Loop, settle
 from happysim.programs.net import tls
 from happysim.programs.net.sockets import Network, Socket
 from happysim.programs.net.transports import Wire
-from happysim.programs.stand_in import stand_in
-from happysim.programs.surroundings import ProgramSurroundings as Around
+from happysim.programs.shims import captures
+from happysim.programs.shims.sqlite import Connection, is_busy, noted
+from happysim.programs.shims.stand_in import stand_in
+from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
 from happysim.sandbox.intercept import surrounded
 
 # As long as SQLite waits for a lock by default.

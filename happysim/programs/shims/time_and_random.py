@@ -16,10 +16,10 @@ from weakref import WeakSet
 
 from happysim.errors import DeterminismError
 from happysim.programs.config import US_PER_S
-from happysim.programs.files import Folder
 from happysim.programs.frames import callers, is_aside, own_caller, package_of, place
 from happysim.programs.heap.patches import Patches
 from happysim.programs.net.network_loop import ProgramLoop
+from happysim.programs.shims.files import Folder
 from happysim.sandbox.intercept import Reach, Surroundings, here
 
 # The time of day when a program begins: 2024-01-01, 00:00 UTC.

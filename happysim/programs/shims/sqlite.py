@@ -11,7 +11,7 @@ from typing import Any
 from weakref import WeakSet
 
 from happysim.programs.heap.fingerprint import Opaque, digest
-from happysim.programs.sql_functions import lead_functions
+from happysim.programs.shims.sql_functions import lead_functions
 from happysim.sandbox.intercept import here, surrounded
 
 # The files that SQLite keeps beside a database.

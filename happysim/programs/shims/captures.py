@@ -16,8 +16,8 @@ from typing import Any
 
 from happysim.programs.frames import is_aside
 from happysim.programs.heap.reachable import is_followed
-from happysim.programs.surroundings import BEGAN
-from happysim.programs.surroundings import ProgramSurroundings as Around
+from happysim.programs.shims.time_and_random import BEGAN
+from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
 
 _STAMP = {"created": BEGAN, "msecs": 0, "relativeCreated": 0, "process": 0, "thread": 0}
 _UNTOLD = ("lock", "formatter")

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from functools import partial, update_wrapper
 from typing import Any
 
-from happysim.programs.surroundings import ProgramSurroundings
+from happysim.programs.shims.time_and_random import ProgramSurroundings
 from happysim.sandbox.intercept import REPLACED, here
 
 

@@ -17,9 +17,9 @@ from itertools import count
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from happysim.programs.databases import BESIDE, committed
 from happysim.programs.errors import ProgramError
 from happysim.programs.loop import Loop
+from happysim.programs.shims.sqlite import BESIDE, committed
 
 _FIRST_DESCRIPTOR = 1 << 29
 _COPIED_BYTES_MAX, _COPIED_FILES_MAX = 4 << 20, 200

@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Any
 from zlib import crc32
 
-from happysim.programs.files import Folder
-from happysim.programs.stand_in import stand_in
-from happysim.programs.surroundings import BEGAN, ProgramSurroundings
+from happysim.programs.shims.files import Folder
+from happysim.programs.shims.stand_in import stand_in
+from happysim.programs.shims.time_and_random import BEGAN, ProgramSurroundings
 from happysim.sandbox.intercept import surrounded
 
 _WRITES = ("write", "pwrite", "writev", "ftruncate", "truncate")
