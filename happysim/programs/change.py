@@ -14,9 +14,9 @@ from happysim.programs.config import US_PER_S, seconds
 from happysim.programs.moment import EPOCH, NOW, Burst, Due, Moment, Timed, coming, next_of, owner
 from happysim.programs.net.connections import Numbering, renumbered
 from happysim.programs.packets import ANY_PORT, End, Packet, Port
-from happysim.programs.running import BEGIN, CANCEL, DUE, GO_ON, PACKET
 from happysim.programs.shims.files import File, after_crash
-from happysim.programs.states import States, Step
+from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
+from happysim.programs.states.transition_cache import States, Step
 
 Choose = Callable[[Sequence[Any]], Any]
 # Whether what an event sets off is left alone. So a run in which nothing overlaps is the shorter.

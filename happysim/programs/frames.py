@@ -73,7 +73,9 @@ def own_frame(task: asyncio.Task[Any]) -> FrameType | None:
 def callers() -> Iterator[FrameType]:
     """The frames of the program that lead to this call, the innermost first."""
     frame: FrameType | None = sys._getframe(1)
-    while frame is not None and frame.f_globals.get("__name__") != "happysim.programs.running":
+    while (
+        frame is not None and frame.f_globals.get("__name__") != "happysim.programs.states.instance"
+    ):
         yield frame
         frame = frame.f_back
 

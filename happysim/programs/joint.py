@@ -17,11 +17,11 @@ from happysim.model.node import on
 from happysim.model.script import Response
 from happysim.programs import zone
 from happysim.programs.change import Change
-from happysim.programs.local import Local
 from happysim.programs.member import Member, check_alive
 from happysim.programs.moment import NOW, Moment, owner
 from happysim.programs.net.mail import letter, send_letter
 from happysim.programs.packets import LETTER, Packet
+from happysim.programs.states.local_state import Local
 from happysim.programs.system import BEGINS, ENDS, System
 
 _UNTIMED = (

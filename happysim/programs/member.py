@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any, ClassVar
 
 from happysim.model.node import Handlers, Node
-from happysim.programs.local import Local
-from happysim.programs.states import States
-from happysim.programs.view import ProgramView
+from happysim.programs.states.local_state import Local
+from happysim.programs.states.transition_cache import States
+from happysim.programs.states.view import ProgramView
 
 
 class _AnyMessage(dict[type, str]):

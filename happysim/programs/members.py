@@ -9,9 +9,9 @@ from happysim.programs.config import Start
 from happysim.programs.joint import JointProgram, JointSystem
 from happysim.programs.member import Member
 from happysim.programs.packets import Port
+from happysim.programs.states.view import starting
 from happysim.programs.system import System
 from happysim.programs.timed import TimedProgram
-from happysim.programs.view import starting
 
 
 def joint(starts: Sequence[Start]) -> tuple[System, list[Member]]:

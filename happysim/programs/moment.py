@@ -10,8 +10,8 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import NamedTuple
 
-from happysim.programs.local import Local
 from happysim.programs.packets import DATAGRAM, Packet
+from happysim.programs.states.local_state import Local
 from happysim.programs.zone import Zone, may_be_first
 
 

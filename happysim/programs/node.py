@@ -18,8 +18,8 @@ from happysim.model.host import Host
 from happysim.model.node import IN_TIME, ONE_NODE, Node, durable, on
 from happysim.programs.config import Remarks, Start
 from happysim.programs.members import joint, timed
+from happysim.programs.states.view import ProgramView
 from happysim.programs.system import BEGINS, System
-from happysim.programs.view import ProgramView
 
 # The name of the node of several programs.
 SEVERAL = "programs"

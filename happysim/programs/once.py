@@ -18,12 +18,12 @@ from typing import Any
 from happysim.errors import ScenarioError
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S
-from happysim.programs.isolation import Isolation
-from happysim.programs.local import stuck
 from happysim.programs.node import Program
 from happysim.programs.packets import ANY_PORT, End, Packet, Port
-from happysim.programs.running import BEGIN, DUE, GO_ON, PACKET, TURNS_MAX, Running
 from happysim.programs.shims.files import first_disk
+from happysim.programs.states.instance import BEGIN, DUE, GO_ON, PACKET, TURNS_MAX, Running
+from happysim.programs.states.isolation import Isolation
+from happysim.programs.states.local_state import stuck
 from happysim.sandbox.intercept import surrounded
 
 

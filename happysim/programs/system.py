@@ -16,7 +16,7 @@ from happysim.programs.errors import ProgramError
 from happysim.programs.moment import NOW, Due, Moment, next_of, owner
 from happysim.programs.packets import Packet
 from happysim.programs.shims.files import first_disk
-from happysim.programs.states import States
+from happysim.programs.states.transition_cache import States
 from happysim.programs.unending import unending
 
 BEGINS, GOES_ON, ENDS = "it begins", "it goes on", "no more faults"

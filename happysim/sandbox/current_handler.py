@@ -13,7 +13,7 @@ _PACKAGE = str(Path(__file__).parents[1])
 _PROTOCOLS = str(Path(_PACKAGE, "protocols"))
 _LIBRARY = sysconfig.get_path("stdlib")
 # Below these a program runs, or frames hold its objects to tell its state.
-_OF_PROGRAMS = ("happysim.programs.running", "happysim.programs.states")
+_OF_PROGRAMS = ("happysim.programs.states.instance", "happysim.programs.states.transition_cache")
 
 
 class Running(NamedTuple):

@@ -19,9 +19,10 @@ import pytest
 
 from happysim import Broken, Faults, Holds, World, always, explore
 from happysim.errors import DeterminismError, HappysimError, ProtocolError
-from happysim.programs import local, program
+from happysim.programs import program
 from happysim.programs.errors import ProgramError
 from happysim.programs.heap.fingerprint import Opaque
+from happysim.programs.states import local_state as local
 from happysim.sandbox import watchdog as watch
 
 

@@ -75,7 +75,7 @@ def tell_parts() -> None:
     constant = (
         "happysim.programs.net.sockets.Network",
         "happysim.programs.shims.time_and_random.ProgramSurroundings",
-        "happysim.programs.running.Running",
+        "happysim.programs.states.instance.Running",
         "functools._lru_list_elem",
         "_pytest.logging.LogCaptureFixture",
         "_pytest.monkeypatch.MonkeyPatch",

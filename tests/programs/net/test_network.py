@@ -33,9 +33,9 @@ from happysim import (
     unlimited,
 )
 from happysim.errors import ScenarioError
-from happysim.programs import local
 from happysim.programs.errors import Stuck
 from happysim.programs.heap.fingerprint import Opaque
+from happysim.programs.states import local_state as local
 from tests.support.programs import assert_holds, verdict_on
 
 

@@ -76,7 +76,7 @@ def test_a_route_that_is_no_coroutine_runs_in_one_piece_also_by_https() -> None:
 
 
 def test_a_middleware_of_starlette_runs_the_same_each_time(monkeypatch) -> None:
-    monkeypatch.setattr("happysim.programs.states._CHECKED_EVERY", 1)
+    monkeypatch.setattr("happysim.programs.states.transition_cache._CHECKED_EVERY", 1)
 
     async def opened():
         await asyncio.sleep(1)

@@ -15,10 +15,10 @@ from happysim.programs.heap.fingerprint_rules import cancel_messages
 from happysim.programs.loop import Future, Pending, Task
 from happysim.programs.net.connections import Numbering
 from happysim.programs.packets import End, Port
-from happysim.programs.running import Running
 from happysim.programs.shims.captures import heard
 from happysim.programs.shims.files import Disk
-from happysim.programs.shown import globals_text, is_shown, task_texts, waits_for
+from happysim.programs.states.instance import Running
+from happysim.programs.states.task_text import globals_text, is_shown, task_texts, waits_for
 
 # How the main task of a server waits for nothing in particular; "" is a future, or `gather`.
 _IDLE = (

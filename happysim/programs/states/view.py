@@ -11,10 +11,10 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from happysim.programs.local import Local
 from happysim.programs.net.asgi import is_serving
-from happysim.programs.running import BEGIN, DUE, GO_ON, Running, no_choice
-from happysim.programs.states import States
+from happysim.programs.states.instance import BEGIN, DUE, GO_ON, Running, no_choice
+from happysim.programs.states.local_state import Local
+from happysim.programs.states.transition_cache import States
 
 # An app that is not up after so many steps needs others to start.
 _STARTUP_STEPS_MAX = 100

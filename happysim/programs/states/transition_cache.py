@@ -16,14 +16,14 @@ from typing import Any, NamedTuple, NoReturn
 from happysim.errors import DeterminismError
 from happysim.programs.config import Start
 from happysim.programs.heap.fingerprint import digest
-from happysim.programs.isolation import Isolation
-from happysim.programs.local import Content, Local, Move
 from happysim.programs.net.connections import Numbering, renumber
 from happysim.programs.packets import Ask, Packet
-from happysim.programs.running import DUE, Running
 from happysim.programs.shims.files import Disk
-from happysim.programs.shown import task_texts
-from happysim.programs.spare_runs import SpareRuns
+from happysim.programs.states.instance import DUE, Running
+from happysim.programs.states.instance_pool import SpareRuns
+from happysim.programs.states.isolation import Isolation
+from happysim.programs.states.local_state import Content, Local, Move
+from happysim.programs.states.task_text import task_texts
 from happysim.sandbox.intercept import surrounded
 
 # Runs kept alive, of which those with files hold descriptors; others are made again.

@@ -7,10 +7,12 @@ import pytest
 
 from happysim import Faults, World, always, bfs, check, explore, program, reachable, shrink
 from happysim.errors import HandlerRaised
-from happysim.programs import local, spare_runs, states
 from happysim.programs.net.connections import renumbered
 from happysim.programs.packets import End
-from happysim.programs.running import Running
+from happysim.programs.states import instance_pool as spare_runs
+from happysim.programs.states import local_state as local
+from happysim.programs.states import transition_cache as states
+from happysim.programs.states.instance import Running
 from happysim.search import program_rounds
 from happysim.search.until_raised import until_raised
 from tests.support.programs import assert_holds, verdict_on

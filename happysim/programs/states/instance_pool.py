@@ -6,8 +6,8 @@ known already. As many steps lead into states as out of them, so most find a run
 
 from __future__ import annotations
 
-from happysim.programs.local import Local, Move
-from happysim.programs.running import Running
+from happysim.programs.states.instance import Running
+from happysim.programs.states.local_state import Local, Move
 
 # So many states before one are looked through for a run.
 _LOOKED_AT_MAX = 40

@@ -14,7 +14,6 @@ from typing import Any, TypeVar
 
 from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.frames import own_frame, place, place_of_error
-from happysim.programs.isolation import Isolation
 from happysim.programs.loop import OWN_LOOP, Task
 from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.packets import Ask
@@ -22,6 +21,7 @@ from happysim.programs.shims.captures import take_over
 from happysim.programs.shims.files import Disk, Folder
 from happysim.programs.shims.libraries import lead_libraries
 from happysim.programs.shims.time_and_random import ProgramSurroundings
+from happysim.programs.states.isolation import Isolation
 from happysim.sandbox.intercept import here, surrounded
 
 _T = TypeVar("_T")
