@@ -51,8 +51,8 @@ from happysim.model.script import Operation, Script, TimedOut, call, post, sleep
 from happysim.model.service_messages import HttpRequest, HttpResponse, TcpRequest, TcpResponse
 from happysim.model.topology import Network
 from happysim.programs.net.mail import Received, receive
-from happysim.programs.once import run_programs
 from happysim.programs.program import program, recorded
+from happysim.programs.schedulers.single_run import run_programs
 from happysim.protocols.chain import ChainMaster, ChainServer
 from happysim.protocols.client import ClientNode, ClusterClient
 from happysim.protocols.cluster import cluster_of

@@ -12,8 +12,8 @@ from happysim.front.counterexamples import show, shrink_and_prove
 from happysim.front.errors_as_text import error_as_text
 from happysim.front.pytest_settings import search_settings
 from happysim.programs.program import program
+from happysim.programs.schedulers.nontermination import NEVER_ENDS
 from happysim.programs.states.instance import GIVEN_UP
-from happysim.programs.unending import NEVER_ENDS
 from happysim.search.check import explore
 from happysim.search.until_raised import until_raised
 from happysim.spec.verdict import Broken, Holds, Verdict

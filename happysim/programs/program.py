@@ -18,7 +18,7 @@ from happysim.programs.config import EVERYWHERE, US_PER_S, Start
 from happysim.programs.heap.early_bindings import gated
 from happysim.programs.heap.fingerprint_rules import tell_parts
 from happysim.programs.net import asgi
-from happysim.programs.node import Program
+from happysim.programs.schedulers.node import Program
 from happysim.programs.shims.file_calls import lead_files
 from happysim.programs.shims.libraries import lead_libraries
 from happysim.programs.shims.time_and_random import ProgramSurroundings

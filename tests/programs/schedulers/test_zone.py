@@ -7,7 +7,7 @@ from itertools import permutations, product
 
 import pytest
 
-from happysim.programs import zone
+from happysim.programs.schedulers import zone
 
 
 def by_zones(events, now=zone.NOW, waiting=(), done=(-1,)):

@@ -9,11 +9,22 @@ from itertools import count
 from operator import attrgetter
 from typing import Any
 
-from happysim.programs import packets, zone
+from happysim.programs import packets
 from happysim.programs.config import US_PER_S, seconds
-from happysim.programs.moment import EPOCH, NOW, Burst, Due, Moment, Timed, coming, next_of, owner
 from happysim.programs.net.connections import Numbering, renumbered
 from happysim.programs.packets import ANY_PORT, End, Packet, Port
+from happysim.programs.schedulers import zone
+from happysim.programs.schedulers.global_state import (
+    EPOCH,
+    NOW,
+    Burst,
+    Due,
+    Moment,
+    Timed,
+    coming,
+    next_of,
+    owner,
+)
 from happysim.programs.shims.files import File, after_crash
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
 from happysim.programs.states.transition_cache import States, Step

@@ -16,14 +16,14 @@ from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import durable, on
 from happysim.programs import packets
-from happysim.programs.channel import RESEND_MAX_NS, Acknowledged, Channel, Segment
-from happysim.programs.member import Member, check_alive
 from happysim.programs.net.mail import letter, send_letter
 from happysim.programs.packets import ANY_PORT, End, Packet, Port
+from happysim.programs.schedulers.channel import RESEND_MAX_NS, Acknowledged, Channel, Segment
+from happysim.programs.schedulers.member import Member, check_alive
+from happysim.programs.schedulers.search import BEGINS, GOES_ON
 from happysim.programs.shims.files import Disk, File, after_crash
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
 from happysim.programs.states.local_state import Local
-from happysim.programs.system import BEGINS, GOES_ON
 
 _US, _MS = 1_000, 1_000_000
 # Packets that tell the other programs of a restart, and of a port.

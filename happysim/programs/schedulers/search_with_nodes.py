@@ -15,14 +15,14 @@ from happysim.model.host import Host
 from happysim.model.host_ping import HostPing, HostPong
 from happysim.model.node import on
 from happysim.model.script import Response
-from happysim.programs import zone
-from happysim.programs.change import Change
-from happysim.programs.member import Member, check_alive
-from happysim.programs.moment import NOW, Moment, owner
 from happysim.programs.net.mail import letter, send_letter
 from happysim.programs.packets import LETTER, Packet
+from happysim.programs.schedulers import zone
+from happysim.programs.schedulers.global_state import NOW, Moment, owner
+from happysim.programs.schedulers.member import Member, check_alive
+from happysim.programs.schedulers.search import BEGINS, ENDS, System
+from happysim.programs.schedulers.transition import Change
 from happysim.programs.states.local_state import Local
-from happysim.programs.system import BEGINS, ENDS, System
 
 _UNTIMED = (
     "nodes and scripts took any time, so a timeout may ring while a program waits for one; "

@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from functools import cache, partial
 
 from happysim.programs.config import Start
-from happysim.programs.joint import JointProgram, JointSystem
-from happysim.programs.member import Member
 from happysim.programs.packets import Port
+from happysim.programs.schedulers.member import Member
+from happysim.programs.schedulers.search import System
+from happysim.programs.schedulers.search_with_nodes import JointProgram, JointSystem
+from happysim.programs.schedulers.simulation import TimedProgram
 from happysim.programs.states.view import starting
-from happysim.programs.system import System
-from happysim.programs.timed import TimedProgram
 
 
 def joint(starts: Sequence[Start]) -> tuple[System, list[Member]]:

@@ -11,8 +11,8 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from happysim.programs.packets import DATAGRAM, Packet
+from happysim.programs.schedulers.zone import Zone, may_be_first
 from happysim.programs.states.local_state import Local
-from happysim.programs.zone import Zone, may_be_first
 
 
 class Due(NamedTuple):

@@ -17,9 +17,9 @@ from happysim.model.choice import BUDGETS, Faults
 from happysim.model.host import Host
 from happysim.model.node import IN_TIME, ONE_NODE, Node, durable, on
 from happysim.programs.config import Remarks, Start
-from happysim.programs.members import joint, timed
+from happysim.programs.schedulers.members import joint, timed
+from happysim.programs.schedulers.search import BEGINS, System
 from happysim.programs.states.view import ProgramView
-from happysim.programs.system import BEGINS, System
 
 # The name of the node of several programs.
 SEVERAL = "programs"

@@ -43,7 +43,7 @@ from happysim.search.until_raised import until_raised
 from happysim.trace.record import trace_of
 from happysim.trace.replay import replay as replay_trace
 from tests.programs.net.test_network import Store, ask
-from tests.programs.test_beside_nodes import adding
+from tests.programs.schedulers.test_search_with_nodes import adding
 from tests.programs.test_program import borrows, both_wait, polls_for_jobs
 
 
@@ -143,7 +143,7 @@ def test_a_swarm_finds_what_needs_the_crash_of_one_and_shrinks_it() -> None:
     verdict = shrink(check(nothing_is_forgotten, by=by))
     assert "crash store" in map(str, verdict.schedule)
     assert "2 s are over, in writes_then_reads" in show(verdict, width=160)
-    again = replay_trace(trace_of(verdict), Path(__file__).parents[2])
+    again = replay_trace(trace_of(verdict), Path(__file__).parents[3])
     assert (again.broken, again.exact) == (True, True)
 
 

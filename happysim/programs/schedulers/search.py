@@ -9,15 +9,16 @@ from itertools import combinations
 from typing import Any, NamedTuple
 
 from happysim.model.choice import DISK_BUDGETS
-from happysim.programs import packets, zone
-from happysim.programs.change import CUT_EVERYWHERE_MAX, Change, Choose
+from happysim.programs import packets
 from happysim.programs.config import US_PER_S, Start, seconds
 from happysim.programs.errors import ProgramError
-from happysim.programs.moment import NOW, Due, Moment, next_of, owner
 from happysim.programs.packets import Packet
+from happysim.programs.schedulers import zone
+from happysim.programs.schedulers.global_state import NOW, Due, Moment, next_of, owner
+from happysim.programs.schedulers.nontermination import unending
+from happysim.programs.schedulers.transition import CUT_EVERYWHERE_MAX, Change, Choose
 from happysim.programs.shims.files import first_disk
 from happysim.programs.states.transition_cache import States
-from happysim.programs.unending import unending
 
 BEGINS, GOES_ON, ENDS = "it begins", "it goes on", "no more faults"
 # What a choice is called, then the method of `Change` that takes it, with its arguments.

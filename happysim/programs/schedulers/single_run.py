@@ -18,8 +18,8 @@ from typing import Any
 from happysim.errors import ScenarioError
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S
-from happysim.programs.node import Program
 from happysim.programs.packets import ANY_PORT, End, Packet, Port
+from happysim.programs.schedulers.node import Program
 from happysim.programs.shims.files import first_disk
 from happysim.programs.states.instance import BEGIN, DUE, GO_ON, PACKET, TURNS_MAX, Running
 from happysim.programs.states.isolation import Isolation
