@@ -113,11 +113,11 @@ from happysim.sim.disk_faults import (
     TearWrites,
     Wipe,
 )
-from happysim.sim.live_disk import Disk
 from happysim.sim.nemesis import at, randomly
 from happysim.sim.net_faults import Bridge, Clog, Degrade, Echo, Partition, Ring, Swizzle
 from happysim.sim.node_faults import Crash, Drift, FreezeClock, Jump, Pause, Skew, Slow, Upgrade
 from happysim.sim.policy import simulated
+from happysim.sim.runtime.disk import Disk
 from happysim.sim.scripted import replay_in_time
 from happysim.sim.simulate import simulate
 from happysim.sim.simulation import Simulation

@@ -249,7 +249,7 @@ KNOWN = {
     "happysim.content",
     "happysim.content.freeze",
     "happysim.sim",
-    "happysim.sim.clock",
+    "happysim.sim.runtime.clock",
 }
 
 FREEZE = "happysim.content.freeze"
@@ -283,7 +283,7 @@ TOP_RULE = "rule: imports stand at the top of the file, not in a function"
         ),
         pytest.param(
             FREEZE,
-            "if typing.TYPE_CHECKING:\n    from happysim.sim.clock import Clock",
+            "if typing.TYPE_CHECKING:\n    from happysim.sim.runtime.clock import Clock",
             [f"2: {SIM}.clock); {CONTENT_RULE}"],
             id="for the type checker",
         ),

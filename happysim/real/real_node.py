@@ -20,7 +20,7 @@ from happysim.model.timer import DataTimer, name_of
 from happysim.real.links import Link, Listener, Wiring
 from happysim.real.real_host import CHANCE, RealHost, Receivers
 from happysim.real.storage import Storage
-from happysim.sim.stable_fields import FieldsWithSets
+from happysim.sim.runtime.stable_fields import FieldsWithSets
 from happysim.step.local_step import raised_by
 from happysim.step.process import NodeProcess, refuse_result
 

@@ -17,7 +17,7 @@ from happysim.real.links import Wiring
 from happysim.real.real_client import RealClient
 from happysim.real.real_host import CHANCE
 from happysim.real.real_node import RealNode, Setting
-from happysim.sim.client_history import ClientHistory
+from happysim.sim.runtime.client_history import ClientHistory
 from happysim.step.process import NodeProcess
 from happysim.worlds.history import History
 

@@ -10,12 +10,12 @@ from happysim.model.choice import Kind
 from happysim.model.disk import DiskFault
 from happysim.model.link import Link
 from happysim.model.node import Node
-from happysim.sim.agenda import seconds_text
-from happysim.sim.cluster import Cluster
-from happysim.sim.live_disk import LiveDisk
-from happysim.sim.live_node import LiveNode
-from happysim.sim.recorder import Recorder
-from happysim.sim.route import Route
+from happysim.sim.runtime.cluster import Cluster
+from happysim.sim.runtime.disk import LiveDisk
+from happysim.sim.runtime.event_queue import seconds_text
+from happysim.sim.runtime.node import LiveNode
+from happysim.sim.runtime.recorder import Recorder
+from happysim.sim.runtime.route import Route
 from happysim.sim.timed_text import wall_text
 from happysim.step.local_step import DOWN, FAILING
 

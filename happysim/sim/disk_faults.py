@@ -15,7 +15,7 @@ from happysim.errors import ScenarioError
 from happysim.model.choice import Kind
 from happysim.model.disk import Atlas
 from happysim.sim.faults import Amount, End, FaultTarget, OfNode, grip
-from happysim.sim.live_node import LiveNode
+from happysim.sim.runtime.node import LiveNode
 
 
 class _OfDisk(OfNode):

@@ -21,9 +21,9 @@ from happysim.model.choice import Kind
 from happysim.model.disk import DiskFault
 from happysim.model.link import Link
 from happysim.model.node import Node
-from happysim.sim.agenda import Agenda
-from happysim.sim.live_disk import LiveDisk
-from happysim.sim.live_node import LiveNode
+from happysim.sim.runtime.disk import LiveDisk
+from happysim.sim.runtime.event_queue import Agenda
+from happysim.sim.runtime.node import LiveNode
 
 End = Callable[[], None]
 Amount = float | Fraction | tuple[float, float]

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from fractions import Fraction
 
 from happysim.model.choice import Choice, Kind
-from happysim.sim.agenda import NS
+from happysim.sim.runtime.event_queue import NS
 
 # What ends a fault, and whether its text says which: the others end with the next of their node.
 ENDS = {

@@ -21,21 +21,21 @@ from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
 from happysim.model.link import Link
 from happysim.model.script import Operation, Response, Sleep
-from happysim.sim.agenda import NS, Agenda
-from happysim.sim.cluster import Cluster, Process
 from happysim.sim.guide import Guide
-from happysim.sim.live_client import LiveClient
-from happysim.sim.live_disk import Disk
-from happysim.sim.live_host import LiveHost
-from happysim.sim.live_node import LiveNode
 from happysim.sim.net_faults import Partition
-from happysim.sim.recorder import Recorder
-from happysim.sim.route import Route
+from happysim.sim.runtime.client import LiveClient
+from happysim.sim.runtime.cluster import Cluster, Process
+from happysim.sim.runtime.disk import Disk
+from happysim.sim.runtime.event_queue import NS, Agenda
+from happysim.sim.runtime.host import LiveHost
+from happysim.sim.runtime.node import LiveNode
+from happysim.sim.runtime.recorder import Recorder
+from happysim.sim.runtime.route import Route
+from happysim.sim.runtime.timers import Timers
 from happysim.sim.scripted_node import Impossible, named_option
 from happysim.sim.scripted_steps import NODE_FAULTS
 from happysim.sim.simulation import FullyRecorded
 from happysim.sim.timed_text import pairs_of
-from happysim.sim.timers import Timers
 from happysim.spec.property import Property
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess

@@ -15,9 +15,9 @@ from itertools import permutations
 
 from happysim.content.prng import Random
 from happysim.errors import ScenarioError
-from happysim.sim.agenda import ns_of
-from happysim.sim.live_client import LiveClient
-from happysim.sim.live_view import HISTORY
+from happysim.sim.runtime.client import LiveClient
+from happysim.sim.runtime.event_queue import ns_of
+from happysim.sim.runtime.view import HISTORY
 from happysim.sim.simulation import Simulation
 from happysim.spec.property import Property
 

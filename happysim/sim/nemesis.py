@@ -9,9 +9,9 @@ from typing import Any
 from happysim.content.prng import Random
 from happysim.errors import ScenarioError
 from happysim.model.latency import Latency, exponential
-from happysim.sim.agenda import ns_of, seconds_text
 from happysim.sim.faults import End, Fault, FaultTarget, aimed
-from happysim.sim.streams import floats
+from happysim.sim.runtime.event_queue import ns_of, seconds_text
+from happysim.sim.runtime.random_streams import floats
 
 
 @dataclass(frozen=True)

@@ -14,8 +14,8 @@ from typing import Any
 from happysim.content.prng import Random
 from happysim.errors import ScenarioError
 from happysim.model.link import Link
-from happysim.sim.agenda import ns_of
 from happysim.sim.faults import End, Fault, FaultTarget
+from happysim.sim.runtime.event_queue import ns_of
 
 Pairs = list[tuple[str, str]]
 

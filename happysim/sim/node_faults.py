@@ -15,9 +15,9 @@ from typing import ClassVar
 from happysim.content.prng import Random
 from happysim.errors import ScenarioError
 from happysim.model.node import Node
-from happysim.sim.agenda import NS
 from happysim.sim.faults import Amount, End, Fault, FaultTarget, OfNode, exactly, grip
-from happysim.sim.live_node import LiveNode
+from happysim.sim.runtime.event_queue import NS
+from happysim.sim.runtime.node import LiveNode
 
 # -- being down, and standing still ---------------------------------------------------------------
 

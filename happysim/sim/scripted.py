@@ -22,11 +22,11 @@ from typing import Any
 from happysim.content.prng import Random
 from happysim.errors import ScheduleError
 from happysim.model.choice import OF_MESSAGES, Choice, Kind
-from happysim.sim.agenda import seconds_text
-from happysim.sim.clock import Clock
-from happysim.sim.cluster import Process
-from happysim.sim.live_disk import Disk
 from happysim.sim.policy import start_of
+from happysim.sim.runtime.clock import Clock
+from happysim.sim.runtime.cluster import Process
+from happysim.sim.runtime.disk import Disk
+from happysim.sim.runtime.event_queue import seconds_text
 from happysim.sim.scripted_client import ScriptedClient
 from happysim.sim.scripted_cluster import ScriptedCluster
 from happysim.sim.scripted_node import Impossible, ScriptedNode

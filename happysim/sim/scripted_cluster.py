@@ -8,9 +8,9 @@ from typing import Any
 from happysim.content.freeze import freeze
 from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
-from happysim.sim.cluster import Cluster, Process
-from happysim.sim.live_client import LiveClient
-from happysim.sim.route import Route
+from happysim.sim.runtime.client import LiveClient
+from happysim.sim.runtime.cluster import Cluster, Process
+from happysim.sim.runtime.route import Route
 from happysim.sim.scripted_client import ScriptedClient
 from happysim.sim.scripted_node import ScriptedHost, ScriptedNode, ScriptedTimers
 from happysim.sim.scripted_route import ScriptedRoute

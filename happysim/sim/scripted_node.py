@@ -13,11 +13,11 @@ from happysim.content.describe import describe
 from happysim.errors import HappysimError
 from happysim.model.host import FULL
 from happysim.model.timer import name_of
-from happysim.sim.agenda import Agenda, seconds_text
-from happysim.sim.live_host import LiveHost
-from happysim.sim.live_node import LiveNode
+from happysim.sim.runtime.event_queue import Agenda, seconds_text
+from happysim.sim.runtime.host import LiveHost
+from happysim.sim.runtime.node import LiveNode
+from happysim.sim.runtime.timers import Timers
 from happysim.sim.timed_text import Span
-from happysim.sim.timers import Timers
 
 _T = TypeVar("_T")
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from happysim.content.freeze import freeze
 from happysim.model.script import Operation, Response
-from happysim.sim.route import Route
+from happysim.sim.runtime.route import Route
 from happysim.worlds.texts import message_text
 
 

@@ -6,9 +6,9 @@ from collections.abc import Callable, Sequence
 from fractions import Fraction
 
 from happysim.model.choice import Kind
-from happysim.sim.agenda import NS, ns_of
-from happysim.sim.clock import Clock
-from happysim.sim.live_node import LiveNode
+from happysim.sim.runtime.clock import Clock
+from happysim.sim.runtime.event_queue import NS, ns_of
+from happysim.sim.runtime.node import LiveNode
 from happysim.sim.scripted_node import Impossible, ScriptedNode, ScriptedTimers
 from happysim.sim.simulation import Simulation
 from happysim.sim.timed_text import read_clock, read_wall

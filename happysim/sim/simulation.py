@@ -27,15 +27,15 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.link import Link
 from happysim.model.script import Response
 from happysim.sandbox.refusal import Refusal
-from happysim.sim.agenda import Agenda, ns_of, seconds_text
-from happysim.sim.cluster import Cluster
 from happysim.sim.controls import Controls
-from happysim.sim.live_disk import Disk, check_disk
-from happysim.sim.live_node import LiveNode
-from happysim.sim.live_view import LiveWorld
 from happysim.sim.nemesis import At, Nemesis, Randomly, plans_of
-from happysim.sim.recorder import Recorder
-from happysim.sim.route import Route
+from happysim.sim.runtime.cluster import Cluster
+from happysim.sim.runtime.disk import Disk, check_disk
+from happysim.sim.runtime.event_queue import Agenda, ns_of, seconds_text
+from happysim.sim.runtime.node import LiveNode
+from happysim.sim.runtime.recorder import Recorder
+from happysim.sim.runtime.route import Route
+from happysim.sim.runtime.view import LiveWorld
 from happysim.sim.slow_links import check_timeouts
 from happysim.sim.step_checker import StepChecker
 from happysim.sim.summary import Summary

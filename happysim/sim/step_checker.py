@@ -14,9 +14,9 @@ from typing import Any
 from happysim.model.choice import Kind
 from happysim.sandbox.intercept import here
 from happysim.sandbox.refusal import refusal_of_judges, surrounds
-from happysim.sim.changed_fields import ChangedFields
-from happysim.sim.cluster import Cluster
-from happysim.sim.live_view import HISTORY, WIDE, LiveWorld, Reads
+from happysim.sim.runtime.changed_fields import ChangedFields
+from happysim.sim.runtime.cluster import Cluster
+from happysim.sim.runtime.view import HISTORY, WIDE, LiveWorld, Reads
 from happysim.spec.property import Property, PropertyError, Sort
 
 

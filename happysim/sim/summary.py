@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass, fields
 
-from happysim.sim.agenda import seconds_text
-from happysim.sim.cluster import Cluster
-from happysim.sim.live_node import LiveNode
-from happysim.sim.route import Traffic
+from happysim.sim.runtime.cluster import Cluster
+from happysim.sim.runtime.event_queue import seconds_text
+from happysim.sim.runtime.node import LiveNode
+from happysim.sim.runtime.route import Traffic
 
 
 @dataclass(frozen=True)

@@ -125,7 +125,7 @@ class Outcome(NamedTuple):
 # The files whose frames call a handler: a call that itself fails fails there.
 _RUNNERS = {
     Path(__file__).with_name("script_process.py"),
-    Path(__file__).parents[1] / "sim" / "live_node.py",
+    Path(__file__).parents[1] / "sim" / "runtime" / "node.py",
     Path(outside.__file__),
     Path(refusal.__file__),
 }

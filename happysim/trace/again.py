@@ -9,11 +9,11 @@ from dataclasses import dataclass, replace
 from happysim.errors import HandlerRaised
 from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import Run, follow
-from happysim.sim.agenda import NS
 from happysim.sim.ending_error import noted_errors, record_last_step
 from happysim.sim.guide import Guide, Trip, without_waits
 from happysim.sim.guided import GuidedSimulation, TooLong
 from happysim.sim.liveness import unmet_after
+from happysim.sim.runtime.event_queue import NS
 from happysim.spec.property import Property, Sort
 from happysim.spec.verdict import Broken, Course
 from happysim.trace.changes import never_came, times_of_sending

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import Run
-from happysim.sim.agenda import NS
+from happysim.sim.runtime.event_queue import NS
 from happysim.trace.changes import Change, changes, replaced, sent_at, set_anew
 from happysim.trace.program_captions import down_programs, program_step
 from happysim.worlds.rows import DISK, STATUS, SYNCED

@@ -52,7 +52,7 @@ from typing import Any
 from happysim.content.describe import describe, digest
 from happysim.content.freeze import freeze
 from happysim.errors import HappysimError
-from happysim.sim.agenda import seconds_text
+from happysim.sim.runtime.event_queue import seconds_text
 from happysim.spec.verdict import Course
 
 VERSION = 2

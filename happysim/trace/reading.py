@@ -7,7 +7,7 @@ import re
 from typing import Any
 
 from happysim.model.choice import Choice, Kind
-from happysim.sim.agenda import NS
+from happysim.sim.runtime.event_queue import NS
 from happysim.spec.verdict import Course
 from happysim.trace.format import (
     MAGIC,

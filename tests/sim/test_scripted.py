@@ -63,7 +63,7 @@ from properties.raft_in_time import every_command_gets_through, five_in_time
 from properties.sizes import sized
 from tests.oracles.test_naive_agrees import Case, cases
 from tests.sim.models import Alarm, Ask, Counter, ticking, wild_run
-from tests.sim.test_live_disk import EVERYTHING, Store
+from tests.sim.runtime.test_disk import EVERYTHING, Store
 from tests.sim.test_upgrade import Counter2, pair
 
 NS = 10**9

@@ -5,7 +5,7 @@ from __future__ import annotations
 from happysim.model.choice import Kind
 from happysim.model.host import Host
 from happysim.model.node import Node, on
-from happysim.sim.agenda import NS
+from happysim.sim.runtime.event_queue import NS
 from happysim.sim.simulation import Simulation
 from happysim.worlds.world import World
 

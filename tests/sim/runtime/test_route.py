@@ -23,7 +23,7 @@ from happysim import (
     uniform_latency,
     unordered,
 )
-from happysim.sim.agenda import NS
+from happysim.sim.runtime.event_queue import NS
 from tests.sim.models import Counter, Source, ticking
 
 

@@ -32,8 +32,8 @@ from happysim.model.disk import (
     tears,
     unsynced_after,
 )
-from happysim.sim.agenda import ns_of
-from happysim.sim.values import SHARED, hints_of, promise_of
+from happysim.sim.runtime.event_queue import ns_of
+from happysim.sim.runtime.values import SHARED, hints_of, promise_of
 from happysim.step.local_step import AT_RESTART, NodeState
 from happysim.step.node_disk import in_atlas
 from happysim.step.process import NodeProcess

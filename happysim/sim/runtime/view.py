@@ -13,9 +13,9 @@ from happysim.content.describe import describe
 from happysim.content.freeze import freeze
 from happysim.errors import ScenarioError
 from happysim.model.node import Node
-from happysim.sim.changed_fields import STATUS, TIMERS
-from happysim.sim.cluster import Cluster
-from happysim.sim.live_node import LiveNode
+from happysim.sim.runtime.changed_fields import STATUS, TIMERS
+from happysim.sim.runtime.cluster import Cluster
+from happysim.sim.runtime.node import LiveNode
 from happysim.spec.property import PropertyError
 from happysim.step.local_step import UP
 from happysim.worlds.history import History

@@ -30,11 +30,11 @@ from happysim import (
     randomly,
     simulate,
 )
-from happysim.sim.agenda import NS
+from happysim.sim.runtime.event_queue import NS
 from properties.sizes import sized
 from tests.sim.models import Alarm, Ask, Counter, Tick, asking, ticking
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 
 
 def test_a_timer_rings_once_after_its_delay() -> None:
@@ -211,7 +211,7 @@ def test_what_is_sent_where_its_kind_was_sent_before_is_looked_at_all_the_same()
 @pytest.mark.parametrize("seed", sized(["1"], ["0", "1", "4242"]))
 def test_a_run_is_the_same_under_every_hash_seed(seed: str) -> None:
     program = (
-        "from tests.sim.test_live import Gatherer\n"
+        "from tests.sim.runtime.test_node import Gatherer\n"
         "from happysim import Simulation, World\n"
         "s = Simulation(World.of(Gatherer('g1'), Gatherer('g2')), seed=3, trace=True).run(10)\n"
         "print(*((each.at, str(each)) for each in s.schedule), s.world.lines())\n"

@@ -18,11 +18,11 @@ from happysim.errors import DeterminismError, DiskFull, HappysimError, ProtocolE
 from happysim.model.choice import Kind
 from happysim.model.script import Operation
 from happysim.model.timer import DataTimer
-from happysim.sim.agenda import NS, Agenda, Standstill
-from happysim.sim.live_disk import Disk, LiveDisk
-from happysim.sim.live_host import LiveHost
-from happysim.sim.route import Route
-from happysim.sim.stable_fields import FieldsWithSets
+from happysim.sim.runtime.disk import Disk, LiveDisk
+from happysim.sim.runtime.event_queue import NS, Agenda, Standstill
+from happysim.sim.runtime.host import LiveHost
+from happysim.sim.runtime.route import Route
+from happysim.sim.runtime.stable_fields import FieldsWithSets
 from happysim.step.guard_error import GuardError
 from happysim.step.local_step import DOWN, FAILING, NEW, UP, NodeState, raised_by
 from happysim.step.node_fields import check_fields, freeze_fields

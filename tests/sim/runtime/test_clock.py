@@ -11,10 +11,10 @@ from happysim.errors import NoClock
 from happysim.model.host import Host
 from happysim.model.message import message
 from happysim.model.node import Node, on
-from happysim.sim.agenda import NS
-from happysim.sim.clock import Clock
 from happysim.sim.nemesis import At, at, randomly
 from happysim.sim.node_faults import Crash, Drift, FreezeClock, Jump, Skew
+from happysim.sim.runtime.clock import Clock
+from happysim.sim.runtime.event_queue import NS
 from happysim.sim.scripted import replay_in_time
 from happysim.sim.simulation import Simulation
 from happysim.spec.property import always

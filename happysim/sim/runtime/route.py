@@ -14,8 +14,8 @@ from typing import Any, Protocol
 
 from happysim.model.link import Link
 from happysim.model.script import Operation
-from happysim.sim.agenda import Agenda
-from happysim.sim.values import Check
+from happysim.sim.runtime.event_queue import Agenda
+from happysim.sim.runtime.values import Check
 
 
 @dataclass

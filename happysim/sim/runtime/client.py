@@ -10,10 +10,10 @@ from happysim.errors import HappysimError
 from happysim.model.choice import Kind
 from happysim.model.message import freeze_message
 from happysim.model.script import LiveScript, Operation, Post, Request, Response, Sleep, TimedOut
-from happysim.sim.agenda import Agenda, Standstill
-from happysim.sim.live_node import CutShort, Observer
-from happysim.sim.route import Route
-from happysim.sim.values import stable
+from happysim.sim.runtime.event_queue import Agenda, Standstill
+from happysim.sim.runtime.node import CutShort, Observer
+from happysim.sim.runtime.route import Route
+from happysim.sim.runtime.values import stable
 from happysim.step.local_step import ScriptState, raised_by
 from happysim.step.script_process import ScriptProcess
 

@@ -13,9 +13,9 @@ from typing import Any
 from happysim.content.freeze import freeze
 from happysim.model.choice import Choice, Kind
 from happysim.model.script import Operation, Response
-from happysim.sim.agenda import Agenda
-from happysim.sim.live_node import LiveNode
-from happysim.sim.route import Route
+from happysim.sim.runtime.event_queue import Agenda
+from happysim.sim.runtime.node import LiveNode
+from happysim.sim.runtime.route import Route
 from happysim.step.local_step import NEW
 from happysim.worlds.texts import message_text
 from happysim.worlds.world import World

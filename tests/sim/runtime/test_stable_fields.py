@@ -14,8 +14,8 @@ from happysim import Host, Node, Simulation, World, message, on
 from happysim.content.codec import native_part
 from happysim.content.prng import Random
 from happysim.content.stable_set import StableFrozenSet, StableSet
-from happysim.sim.stable_fields import FieldsWithSets, StableFields
-from happysim.sim.values import SHARED, is_set_free, looked_at, promise_of
+from happysim.sim.runtime.stable_fields import FieldsWithSets, StableFields
+from happysim.sim.runtime.values import SHARED, is_set_free, looked_at, promise_of
 from properties.sizes import sized
 from tests.support.kernels import kernel
 

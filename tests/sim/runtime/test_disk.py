@@ -34,10 +34,10 @@ from happysim.sim.disk_faults import (
     Wipe,
 )
 from happysim.sim.faults import Fault
-from happysim.sim.live_disk import Disk
 from happysim.sim.nemesis import at, randomly
 from happysim.sim.node_faults import Crash
 from happysim.sim.policy import simulated
+from happysim.sim.runtime.disk import Disk
 from happysim.sim.simulate import simulate
 from happysim.sim.simulation import Simulation
 from happysim.spec.property import always

@@ -8,7 +8,7 @@ import pytest
 
 from happysim import Host, Node, Pause, ScenarioError, Script, Simulation, World, at, on, post
 from happysim.content.prng import Random
-from happysim.sim.agenda import Agenda, ns_of, seconds_text
+from happysim.sim.runtime.event_queue import Agenda, ns_of, seconds_text
 from tests.sim.models import Ask, ticking
 from tests.support.kernels import kernel
 
@@ -98,7 +98,7 @@ def posting() -> Any:
 def test_a_run_in_which_no_time_passes_is_ended(
     world: World, who: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("happysim.sim.agenda._STEPS_AT_ONCE", 100)
+    monkeypatch.setattr("happysim.sim.runtime.event_queue._STEPS_AT_ONCE", 100)
     with pytest.raises(ScenarioError, match=f"{who} has taken 64 steps at 0 s, and no time"):
         Simulation(world).run(1)
 
@@ -106,7 +106,7 @@ def test_a_run_in_which_no_time_passes_is_ended(
 def test_who_catches_up_after_a_pause_may_take_many_steps_at_once(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("happysim.sim.agenda._STEPS_AT_ONCE", 100)
+    monkeypatch.setattr("happysim.sim.runtime.event_queue._STEPS_AT_ONCE", 100)
     simulation = Simulation(ticking(count=1000), faults=[at(0.5, Pause("n1"), lasting=998)])
     assert simulation.run(2000).world["n1"].total == 1000
 

@@ -12,11 +12,11 @@ from happysim.model.host import FULL, Host, check_immutable, listed, process_of,
 from happysim.model.message import freeze_message
 from happysim.model.script import Operation, Response
 from happysim.model.timer import named
-from happysim.sim.agenda import Agenda, ns_of
-from happysim.sim.live_disk import LiveDisk
-from happysim.sim.route import Route
-from happysim.sim.timers import Timers
-from happysim.sim.values import NOTHING, Check, parcel, stable
+from happysim.sim.runtime.disk import LiveDisk
+from happysim.sim.runtime.event_queue import Agenda, ns_of
+from happysim.sim.runtime.route import Route
+from happysim.sim.runtime.timers import Timers
+from happysim.sim.runtime.values import NOTHING, Check, parcel, stable
 from happysim.step.process import NodeProcess
 
 _T = TypeVar("_T")

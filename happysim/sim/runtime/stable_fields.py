@@ -27,7 +27,7 @@ from typing import Any, get_origin
 
 from happysim.content.codec import field_names, native_part
 from happysim.content.stable_set import StableFrozenSet, StableSet
-from happysim.sim.values import (
+from happysim.sim.runtime.values import (
     STABLE,
     cannot_change,
     hints_of,

@@ -11,15 +11,15 @@ from happysim.content.prng import Random
 from happysim.errors import ScenarioError
 from happysim.model.link import Link
 from happysim.model.site import Site
-from happysim.sim.agenda import Agenda, ns_of
-from happysim.sim.client_history import ClientHistory
-from happysim.sim.live_client import LiveClient
-from happysim.sim.live_host import LiveHost
-from happysim.sim.live_node import LiveNode
-from happysim.sim.route import Log, Route, Routes
-from happysim.sim.stable_fields import FieldsWithSets
-from happysim.sim.streams import floats
-from happysim.sim.timers import Timers
+from happysim.sim.runtime.client import LiveClient
+from happysim.sim.runtime.client_history import ClientHistory
+from happysim.sim.runtime.event_queue import Agenda, ns_of
+from happysim.sim.runtime.host import LiveHost
+from happysim.sim.runtime.node import LiveNode
+from happysim.sim.runtime.random_streams import floats
+from happysim.sim.runtime.route import Log, Route, Routes
+from happysim.sim.runtime.stable_fields import FieldsWithSets
+from happysim.sim.runtime.timers import Timers
 from happysim.step.local_step import NEW
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess

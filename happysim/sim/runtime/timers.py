@@ -10,8 +10,8 @@ from collections.abc import Callable
 from fractions import Fraction
 
 from happysim.errors import ScenarioError
-from happysim.sim.agenda import Agenda
-from happysim.sim.clock import Clock
+from happysim.sim.runtime.clock import Clock
+from happysim.sim.runtime.event_queue import Agenda
 
 _NONE = Fraction(0)
 

@@ -14,8 +14,8 @@ from typing import Any, NamedTuple, get_args, get_origin
 from happysim.content.codec import field_names
 from happysim.content.freeze import freeze, thaw
 from happysim.content.stable_set import StableSet
-from happysim.sim.live_node import LiveNode
-from happysim.sim.values import (
+from happysim.sim.runtime.node import LiveNode
+from happysim.sim.runtime.values import (
     SHARED,
     STABLE,
     cannot_change,
