@@ -102,7 +102,7 @@ from happysim.search.replay import replay
 from happysim.search.schedule import Run
 from happysim.search.shrink import shrink
 from happysim.search.uniform import uniform
-from happysim.sim.disk_faults import (
+from happysim.sim.faults.disk import (
     FillDisk,
     LoseUnsynced,
     LyingSync,
@@ -113,9 +113,9 @@ from happysim.sim.disk_faults import (
     TearWrites,
     Wipe,
 )
+from happysim.sim.faults.network import Bridge, Clog, Degrade, Echo, Partition, Ring, Swizzle
+from happysim.sim.faults.node import Crash, Drift, FreezeClock, Jump, Pause, Skew, Slow, Upgrade
 from happysim.sim.nemesis import at, randomly
-from happysim.sim.net_faults import Bridge, Clog, Degrade, Echo, Partition, Ring, Swizzle
-from happysim.sim.node_faults import Crash, Drift, FreezeClock, Jump, Pause, Skew, Slow, Upgrade
 from happysim.sim.policy import simulated
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.scripted import replay_in_time

@@ -13,9 +13,9 @@ from dataclasses import replace
 from happysim.content.prng import Random
 from happysim.model.choice import Choice
 from happysim.model.link import Link
+from happysim.sim.faults.network import Clog, Partition
+from happysim.sim.faults.node import Crash, Pause
 from happysim.sim.nemesis import At
-from happysim.sim.net_faults import Clog, Partition
-from happysim.sim.node_faults import Crash, Pause
 from happysim.sim.runtime.event_queue import NS
 from happysim.sim.simulation import Simulation
 from happysim.sim.swarm import UNNAMED, Menu, Swarm

@@ -21,8 +21,8 @@ from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
 from happysim.model.link import Link
 from happysim.model.script import Operation, Response, Sleep
+from happysim.sim.faults.network import Partition
 from happysim.sim.guide import Guide
-from happysim.sim.net_faults import Partition
 from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.cluster import Cluster, Process
 from happysim.sim.runtime.disk import Disk

@@ -25,10 +25,10 @@ from happysim.model.latency import Latency, lognormal, uniform_latency
 from happysim.model.link import Link
 from happysim.sim.ending_error import noted_errors
 from happysim.sim.faults import Fault
+from happysim.sim.faults.network import Clog, Echo, Partition
+from happysim.sim.faults.node import Crash, Pause
 from happysim.sim.liveness import check_core
 from happysim.sim.nemesis import At, Randomly, plans_of, randomly
-from happysim.sim.net_faults import Clog, Echo, Partition
-from happysim.sim.node_faults import Crash, Pause
 from happysim.sim.policy import Knobs, Simulated, check_count, check_time
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.runtime.event_queue import NS

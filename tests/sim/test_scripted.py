@@ -56,7 +56,7 @@ from happysim import (
     simulate,
     sleep,
 )
-from happysim.sim.net_faults import Echo
+from happysim.sim.faults.network import Echo
 from happysim.sim.scripted import replay_in_time
 from happysim.spec.scenario import scenario_of
 from properties.raft_in_time import every_command_gets_through, five_in_time

@@ -14,8 +14,8 @@ from happysim.model.message import message
 from happysim.model.node import Node, durable, on
 from happysim.search.check import check, explore
 from happysim.search.schedule import follow
+from happysim.sim.faults.node import Upgrade
 from happysim.sim.nemesis import at, randomly
-from happysim.sim.node_faults import Upgrade
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.simulation import Simulation
 from happysim.spec.property import always

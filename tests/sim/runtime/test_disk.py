@@ -22,7 +22,8 @@ from happysim.search.bfs import bfs
 from happysim.search.check import check
 from happysim.search.schedule import follow
 from happysim.search.shrink import shrink
-from happysim.sim.disk_faults import (
+from happysim.sim.faults import Fault
+from happysim.sim.faults.disk import (
     FillDisk,
     LoseUnsynced,
     LyingSync,
@@ -33,9 +34,8 @@ from happysim.sim.disk_faults import (
     TearWrites,
     Wipe,
 )
-from happysim.sim.faults import Fault
+from happysim.sim.faults.node import Crash
 from happysim.sim.nemesis import at, randomly
-from happysim.sim.node_faults import Crash
 from happysim.sim.policy import simulated
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.simulate import simulate

@@ -21,7 +21,7 @@ from happysim import (
     lossy_network,
 )
 from happysim.content.prng import Random
-from happysim.sim.net_faults import Partition
+from happysim.sim.faults.network import Partition
 from tests.sim.models import Counter, ticking
 
 NAMES = tuple(f"n{number}" for number in range(1, 6))

@@ -11,11 +11,11 @@ from happysim.model.choice import Faults, Kind
 from happysim.model.host import Host
 from happysim.model.message import message
 from happysim.model.node import Node, durable, on
-from happysim.sim.disk_faults import FillDisk, Wipe
 from happysim.sim.faults import Fault
+from happysim.sim.faults.disk import FillDisk, Wipe
+from happysim.sim.faults.network import Clog
+from happysim.sim.faults.node import Crash, Drift, FreezeClock, Jump, Pause, Skew, Slow
 from happysim.sim.nemesis import At, at, randomly
-from happysim.sim.net_faults import Clog
-from happysim.sim.node_faults import Crash, Drift, FreezeClock, Jump, Pause, Skew, Slow
 from happysim.sim.policy import simulated
 from happysim.sim.runtime.event_queue import seconds_text
 from happysim.sim.scripted import replay_in_time
