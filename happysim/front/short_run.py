@@ -15,7 +15,7 @@ from fractions import Fraction
 from happysim.model.choice import Choice
 from happysim.search.schedule import first_world, follow
 from happysim.search.shrink import shrink
-from happysim.sim.guide import BEFALLS, Guide
+from happysim.sim.replay.guide import BEFALLS, Guide
 from happysim.sim.runtime.event_queue import NS
 from happysim.smt.realise import Realised, realise_schedule
 from happysim.smt.timing import Timing

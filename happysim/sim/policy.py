@@ -19,10 +19,10 @@ from happysim.model.link import Link
 from happysim.sandbox.hidden_state import HiddenState
 from happysim.sandbox.watchdog import OutOfBudget, Watch, end_with, ended_by_the_watch
 from happysim.sim.ending_error import broken_by, noted_errors
-from happysim.sim.guide import ends_of, in_force
 from happysim.sim.liveness import check_core, draw_core, heal_core, unmet_after
 from happysim.sim.losses import losses
 from happysim.sim.nemesis import At, Randomly, plans_of
+from happysim.sim.replay.guide import ends_of, in_force
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.runtime.event_queue import NS, ns_of, seconds_text
 from happysim.sim.simulation import FullyRecorded, Simulation

@@ -10,9 +10,9 @@ from happysim.errors import HandlerRaised
 from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import Run, follow
 from happysim.sim.ending_error import noted_errors, record_last_step
-from happysim.sim.guide import Guide, Trip, without_waits
-from happysim.sim.guided import GuidedSimulation, TooLong
 from happysim.sim.liveness import unmet_after
+from happysim.sim.replay.guide import Guide, Trip, without_waits
+from happysim.sim.replay.guided import GuidedSimulation, TooLong
 from happysim.sim.runtime.event_queue import NS
 from happysim.spec.property import Property, Sort
 from happysim.spec.verdict import Broken, Course

@@ -2,7 +2,7 @@
 
 A search's shrinker leaves out any choice, and so makes runs that no clock allows: a timer that
 rings before it is due, a node that does nothing though nothing holds it up. Here a candidate is a
-live run (`happysim.sim.guided`), made without some faults, losses or copies. What is kept is what
+live run (`happysim.sim.replay.guided`), made without some faults, losses or copies. What is kept is what
 then happened, so the result is a run that can happen, with its times.
 
 Candidates are tried in a fixed order, and one is kept only if fewer faults and losses are left. So
@@ -17,8 +17,8 @@ from typing import TypeVar
 
 from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import first_world, follow
-from happysim.sim.guide import BEFALLS, STATES, Guide, Trip, ends_of, in_force, is_end
 from happysim.sim.losses import losses
+from happysim.sim.replay.guide import BEFALLS, STATES, Guide, Trip, ends_of, in_force, is_end
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken
 from happysim.trace.again import Again, again_like, course_of, trips_of

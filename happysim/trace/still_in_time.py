@@ -10,8 +10,8 @@ from __future__ import annotations
 from happysim.errors import ScheduleError
 from happysim.search.check import check
 from happysim.search.schedule import Run, first_world, follow
-from happysim.sim.guide import Guide
 from happysim.sim.policy import Simulated
+from happysim.sim.replay.guide import Guide
 from happysim.sim.scripted import replay_in_time
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario

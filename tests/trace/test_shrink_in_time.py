@@ -9,7 +9,7 @@ import pytest
 from happysim import Broken, Jump, Partition, Property, at, check, simulated, swarm
 from happysim.model.choice import Kind
 from happysim.search.schedule import first_world
-from happysim.sim.guide import BEFALLS
+from happysim.sim.replay.guide import BEFALLS
 from happysim.sim.scripted import replay_in_time
 from happysim.trace.shrink_in_time import shrink_in_time
 from properties import bad_nodes

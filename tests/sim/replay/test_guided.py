@@ -28,8 +28,8 @@ from happysim import (
     on,
 )
 from happysim.search.schedule import first_world, follow
-from happysim.sim.guide import Guide, ends_of, in_force
-from happysim.sim.guided import GuidedSimulation, TooLong
+from happysim.sim.replay.guide import Guide, ends_of, in_force
+from happysim.sim.replay.guided import GuidedSimulation, TooLong
 from happysim.sim.simulation import FullyRecorded
 from happysim.spec.scenario import scenario_of
 from happysim.trace.again import trips_of

@@ -8,12 +8,12 @@ from typing import Any
 from happysim.content.freeze import freeze
 from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
+from happysim.sim.replay.scripted_client import ScriptedClient
+from happysim.sim.replay.scripted_node import ScriptedHost, ScriptedNode, ScriptedTimers
+from happysim.sim.replay.scripted_route import ScriptedRoute
 from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.cluster import Cluster, Process
 from happysim.sim.runtime.route import Route
-from happysim.sim.scripted_client import ScriptedClient
-from happysim.sim.scripted_node import ScriptedHost, ScriptedNode, ScriptedTimers
-from happysim.sim.scripted_route import ScriptedRoute
 from happysim.step.local_step import NEW, UP, Event, NodeState, Outcome
 
 

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from happysim import Link, constant
+from happysim.sim.replay.scripted_route import ScriptedRoute
 from happysim.sim.runtime.event_queue import Agenda
 from happysim.sim.runtime.route import Route
-from happysim.sim.scripted_route import ScriptedRoute
 from tests.sim.models import Tick
 
 

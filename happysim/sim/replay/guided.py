@@ -22,7 +22,9 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.link import Link
 from happysim.model.script import Operation, Response, Sleep
 from happysim.sim.faults.network import Partition
-from happysim.sim.guide import Guide
+from happysim.sim.replay.guide import Guide
+from happysim.sim.replay.scripted_node import Impossible, named_option
+from happysim.sim.replay.scripted_steps import NODE_FAULTS
 from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.cluster import Cluster, Process
 from happysim.sim.runtime.disk import Disk
@@ -32,8 +34,6 @@ from happysim.sim.runtime.node import LiveNode
 from happysim.sim.runtime.recorder import Recorder
 from happysim.sim.runtime.route import Route
 from happysim.sim.runtime.timers import Timers
-from happysim.sim.scripted_node import Impossible, named_option
-from happysim.sim.scripted_steps import NODE_FAULTS
 from happysim.sim.simulation import FullyRecorded
 from happysim.sim.timed_text import pairs_of
 from happysim.spec.property import Property
