@@ -103,8 +103,8 @@ from importlib import import_module
 from happysim import explore, shrink
 from happysim.search.check import group_by_scenario
 from happysim.spec.property import Property
-from happysim.trace.format import dumps
-from happysim.trace.record import trace_of
+from happysim.trace.file.format import dumps
+from happysim.trace.file.record import trace_of
 
 for name in ("raft", "lock", "crdt"):
     found = vars(import_module(f"properties.broken.{name}")).values()
@@ -121,8 +121,8 @@ for name in ("raft", "lock", "crdt"):
 IN_TIME = """
 import sys
 from happysim import World, explore, shrink, swarm
-from happysim.trace.format import dumps
-from happysim.trace.record import trace_of
+from happysim.trace.file.format import dumps
+from happysim.trace.file.record import trace_of
 from properties.broken.raft import StepsDownForGood
 from properties.raft import election_safety, who_does_not_lead_will_stand
 

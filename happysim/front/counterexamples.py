@@ -18,9 +18,9 @@ from happysim.search.shrink import shrink
 from happysim.smt.prove import smt
 from happysim.spec.verdict import Broken, Holds, Verdict
 from happysim.trace.diagram import diagram
-from happysim.trace.files import save
-from happysim.trace.format import TraceError
-from happysim.trace.record import trace_of
+from happysim.trace.file.format import TraceError
+from happysim.trace.file.record import trace_of
+from happysim.trace.file.storage import save
 from happysim.trace.shrink_in_time import shrink_in_time
 
 # Decides whether a run is as short as any, where a search takes too long.

@@ -16,7 +16,7 @@ from happysim.front.property_files import cases_in, import_file, parse_target
 from happysim.search.check import group_by_scenario
 from happysim.spec.property import Property
 from happysim.spec.scenario import scenario_of
-from happysim.trace.files import is_trace, read
+from happysim.trace.file.storage import is_trace, read
 from happysim.trace.replay import replay
 
 _SECONDS = 20.0

@@ -29,8 +29,8 @@ from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.captions import captions
 from happysim.trace.changes import raised
-from happysim.trace.files import save
-from happysim.trace.record import home_of, record
+from happysim.trace.file.record import home_of, record
+from happysim.trace.file.storage import save
 from happysim.worlds.rows import Move, is_ignored
 from happysim.worlds.world import World
 

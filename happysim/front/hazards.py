@@ -13,8 +13,8 @@ from happysim.errors import HappysimError
 from happysim.front.plain_console import cell
 from happysim.spec.hazard import Hazard
 from happysim.spec.property import Property
-from happysim.trace.files import read, saved
-from happysim.trace.record import home_of
+from happysim.trace.file.record import home_of
+from happysim.trace.file.storage import read, saved
 from happysim.trace.replay import replay
 
 TRACES = "traces"

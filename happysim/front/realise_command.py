@@ -30,10 +30,10 @@ from happysim.smt.realise import Realisation, Realised, Undecided, Unrealisable,
 from happysim.smt.timing import Timing
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.verdict import Broken, Holds
-from happysim.trace.files import read
-from happysim.trace.format import Trace, TraceError
+from happysim.trace.file.format import Trace, TraceError
+from happysim.trace.file.resolve import resolve, start_of
+from happysim.trace.file.storage import read
 from happysim.trace.replay import replay
-from happysim.trace.resolve import resolve, start_of
 from happysim.worlds.world import World
 
 

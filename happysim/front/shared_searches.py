@@ -26,9 +26,9 @@ from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken, Verdict
-from happysim.trace.files import read, saved
-from happysim.trace.format import Trace
-from happysim.trace.record import home_of
+from happysim.trace.file.format import Trace
+from happysim.trace.file.record import home_of
+from happysim.trace.file.storage import read, saved
 from happysim.trace.replay import replay
 
 # Seconds after which a counterexample is shown before its test has failed, and after which a search

@@ -25,13 +25,13 @@ from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.changes import table
 from happysim.trace.diagram import diagram
-from happysim.trace.files import read, save
-from happysim.trace.format import Trace, TraceError
+from happysim.trace.file.format import Trace, TraceError
+from happysim.trace.file.record import trace_of
+from happysim.trace.file.resolve import resolve, start_of
+from happysim.trace.file.storage import read, save
 from happysim.trace.in_time import ReplayedInTime, replay_trace
 from happysim.trace.picture import plot
-from happysim.trace.record import trace_of
 from happysim.trace.replay import Replayed, replay
-from happysim.trace.resolve import resolve, start_of
 
 _NO_TIMES = (
     "this trace has no times, so not every step of it need be possible in time; "

@@ -12,7 +12,7 @@ from happysim.front.counterexamples import replay_command, show
 from happysim.front.errors_as_text import error_as_text, short_path
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken
-from happysim.trace.files import is_trace, read
+from happysim.trace.file.storage import is_trace, read
 from happysim.trace.replay import Replayed, replay
 
 

@@ -17,7 +17,7 @@ from happysim.sim.runtime.event_queue import NS
 from happysim.spec.property import Property, Sort
 from happysim.spec.verdict import Broken, Course
 from happysim.trace.changes import never_came, times_of_sending
-from happysim.trace.format import Trace
+from happysim.trace.file.format import Trace
 from happysim.worlds.world import World
 
 # A run may take so many steps, and so many times those of the one that it follows.

@@ -12,8 +12,8 @@ from happysim.sim.scripted import replay_in_time
 from happysim.sim.simulation import Simulation
 from happysim.sim.timed_text import Seconds
 from happysim.spec.property import Property, Sort
-from happysim.trace.format import Step, Trace, TraceError
-from happysim.trace.resolve import resolve, start_of
+from happysim.trace.file.format import Step, Trace, TraceError
+from happysim.trace.file.resolve import resolve, start_of
 
 
 @dataclass(frozen=True)

@@ -20,8 +20,8 @@ from happysim.model.choice import OF_MESSAGES, Choice, Kind
 from happysim.search.schedule import follow
 from happysim.spec.property import Property, Sort
 from happysim.step.local_step import DOWN, NEW, UP, NodeState
-from happysim.trace.format import DIGITS, Step
-from happysim.trace.spelling import as_meant, as_spelt
+from happysim.trace.file.format import DIGITS, Step
+from happysim.trace.file.spelling import as_meant, as_spelt
 from happysim.worlds.lookup import find
 from happysim.worlds.rows import Move
 from happysim.worlds.world import World

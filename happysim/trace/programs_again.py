@@ -19,7 +19,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.node import ONE_NODE
 from happysim.spec.property import Property
 from happysim.step.process import NodeProcess
-from happysim.trace.format import Trace
+from happysim.trace.file.format import Trace
 from happysim.trace.program_captions import PACES, picks_of
 from happysim.worlds.world import World
 

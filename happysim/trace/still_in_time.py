@@ -17,7 +17,7 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken
 from happysim.trace.again import again, course_of, guide_of, trips_of
-from happysim.trace.format import Trace
+from happysim.trace.file.format import Trace
 
 # Where the code has changed, what is drawn anew may hide a mistake: so many runs are made.
 _RUNS_MAX = 5

@@ -16,7 +16,7 @@ from happysim.front.explore_command import subject_of
 from happysim.front.explored import Explored, ExploreError, Subject, properties_over
 from happysim.front.options import UsageError
 from happysim.spec.scenario import scenario_of
-from happysim.trace.files import read
+from happysim.trace.file.storage import read
 from tests.support.project import Project
 
 

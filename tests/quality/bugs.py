@@ -13,7 +13,7 @@ from happysim.front.property_items import PropertyItem
 from happysim.front.shared_searches import searches_of
 from happysim.search.shrink import shrink
 from happysim.spec.property import Sort
-from happysim.trace.record import home_of
+from happysim.trace.file.record import home_of
 
 # What to do where a mistake is missing in the table of a test.
 ADD_LENGTH = (

@@ -17,10 +17,10 @@ from happysim.front.realise_command import RealisedTrace, realise_trace
 from happysim.sim.scripted import replay_in_time
 from happysim.smt.realise import Realised, Undecided, Unrealisable, realise
 from happysim.smt.timing import Timing
-from happysim.trace.files import read, save
-from happysim.trace.format import Trace, TraceError
+from happysim.trace.file.format import Trace, TraceError
+from happysim.trace.file.record import trace_of
+from happysim.trace.file.storage import read, save
 from happysim.trace.in_time import replay_trace
-from happysim.trace.record import trace_of
 from happysim.trace.replay import replay
 from properties.broken.lease import one_client_believes_to_have_the_lock
 from properties.broken.raft_leases import a_lease_outlasts_a_term

@@ -16,8 +16,8 @@ import pytest
 from happysim import Holds, check
 from happysim.front.cli import main
 from happysim.front.property_files import import_file
-from happysim.trace.files import save
-from happysim.trace.record import trace_of
+from happysim.trace.file.record import trace_of
+from happysim.trace.file.storage import save
 
 LOCK = '''
 """A lease lock, and a store that must refuse writers that overslept their lease."""

@@ -10,11 +10,11 @@ import pytest
 
 from happysim import Broken, check, swarm
 from happysim.spec.property import Sort
-from happysim.trace.files import read
-from happysim.trace.format import Trace, TraceError, dumps
+from happysim.trace.file.format import Trace, TraceError, dumps
+from happysim.trace.file.parser import loads
+from happysim.trace.file.record import trace_of
+from happysim.trace.file.storage import read
 from happysim.trace.in_time import replay_trace
-from happysim.trace.reading import loads
-from happysim.trace.record import trace_of
 from properties.broken.primary_backup import two_copies_differ
 from properties.broken.raft import same_term_double_vote
 from properties.broken.raft_in_time import a_read_by_lease_is_stale

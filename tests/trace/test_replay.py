@@ -18,12 +18,12 @@ import pytest
 from happysim import Broken, Holds, Property, bfs, check, explore
 from happysim.search.schedule import first_world, follow
 from happysim.spec.property import no_handler_raises
-from happysim.trace.files import read, save
-from happysim.trace.format import Trace, TraceError, dumps
-from happysim.trace.reading import loads
-from happysim.trace.record import home_of, record, trace_of
+from happysim.trace.file.format import Trace, TraceError, dumps
+from happysim.trace.file.parser import loads
+from happysim.trace.file.record import home_of, record, trace_of
+from happysim.trace.file.resolve import resolve
+from happysim.trace.file.storage import read, save
 from happysim.trace.replay import Replayed, replay
-from happysim.trace.resolve import resolve
 from tests.support.project import fresh_imports
 
 # A store that takes what comes, in order of arrival; two writes may overtake each other.

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from happysim import check, simulated
-from happysim.trace.format import dumps
-from happysim.trace.reading import loads
-from happysim.trace.record import trace_of
+from happysim.trace.file.format import dumps
+from happysim.trace.file.parser import loads
+from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay
 from tests.support.saved_programs import beside_a_node, never_done
 

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from happysim.trace.files import read
-from happysim.trace.format import dumps
+from happysim.trace.file.format import dumps
+from happysim.trace.file.parser import loads
+from happysim.trace.file.storage import read
 from happysim.trace.in_time import replay_trace
-from happysim.trace.reading import loads
 from happysim.trace.replay import replay
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -49,7 +49,7 @@ from happysim import (
     unordered,
 )
 from happysim.errors import HappysimError
-from happysim.trace.record import trace_of
+from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay
 from tests.programs.net.test_network import Store, asks_in_time
 from tests.support.programs import assert_holds, verdict_on

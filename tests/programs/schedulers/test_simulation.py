@@ -40,7 +40,7 @@ from happysim import (
 )
 from happysim.errors import HandlerRaised
 from happysim.search.until_raised import until_raised
-from happysim.trace.record import trace_of
+from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay as replay_trace
 from tests.programs.net.test_network import Store, ask
 from tests.programs.schedulers.test_search_with_nodes import adding

@@ -8,8 +8,8 @@ import pytest
 
 from happysim import Node, World, durable
 from happysim.search.schedule import Run
-from happysim.trace.first_world import difference
-from happysim.trace.record import record
+from happysim.trace.file.first_world import difference
+from happysim.trace.file.record import record
 
 
 class Base(Node):

@@ -9,7 +9,7 @@ from typing import Any
 from happysim.model.choice import Choice, Kind
 from happysim.sim.runtime.event_queue import NS
 from happysim.spec.verdict import Course
-from happysim.trace.format import (
+from happysim.trace.file.format import (
     MAGIC,
     NAME,
     UNLIMITED,
@@ -20,8 +20,8 @@ from happysim.trace.format import (
     Trace,
     TraceError,
 )
-from happysim.trace.saved_lines import INDENT, lines_of
-from happysim.trace.spelling import FORMS, as_meant, is_choice, odd_character
+from happysim.trace.file.saved_lines import INDENT, lines_of
+from happysim.trace.file.spelling import FORMS, as_meant, is_choice, odd_character
 
 # Headers that hold a text of their own, whatever characters are in it.
 _FREE = ("reason: ", "argument: ")

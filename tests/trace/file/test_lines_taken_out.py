@@ -10,12 +10,12 @@ import pytest
 
 from happysim import Host, Node, World, always, check, message, on
 from happysim.spec.property import Property
-from happysim.trace.files import read, save
-from happysim.trace.format import TraceError
-from happysim.trace.record import trace_of
+from happysim.trace.file.format import TraceError
+from happysim.trace.file.record import trace_of
+from happysim.trace.file.storage import read, save
 from happysim.trace.replay import replay
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 
 
 @message
@@ -77,7 +77,7 @@ def test_a_property_that_was_mended_is_whole_though_the_file_was_changed(
     lines: tuple[Path, list[str]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     path, text = lines
-    monkeypatch.setattr("tests.trace.test_lines_taken_out.LIMIT", [7])
+    monkeypatch.setattr("tests.trace.file.test_lines_taken_out.LIMIT", [7])
     path.write_text("".join([*text[:1], "# a comment\n", *text[1:]]))
     for name in (path, path.with_name("renamed.trace")):
         path = path.rename(name)

@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Any
 
 from happysim.model.node import Node
-from happysim.trace.format import ClassName, TraceError
-from happysim.trace.imports import import_below
+from happysim.trace.file.format import ClassName, TraceError
+from happysim.trace.file.imports import import_below
 
 _PROTOCOLS = "happysim.protocols"
 _FOLDER = "properties"

@@ -13,9 +13,9 @@ from happysim.spec.property import NO_RAISE, Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken, Course, Holds
 from happysim.trace.changes import changes, times_of_sending
-from happysim.trace.class_names import name_of
-from happysim.trace.first_world import checksum, fields_of
-from happysim.trace.format import DIGITS, Step, Trace, argument_text
+from happysim.trace.file.class_names import name_of
+from happysim.trace.file.first_world import checksum, fields_of
+from happysim.trace.file.format import DIGITS, Step, Trace, argument_text
 from happysim.worlds.world import World
 
 

@@ -17,7 +17,7 @@ from happysim.content.freeze import freeze
 from happysim.errors import FreezeError
 from happysim.model.node import Node
 from happysim.step.process import NodeProcess
-from happysim.trace.format import Trace
+from happysim.trace.file.format import Trace
 from happysim.worlds.rows import DAMAGE, DISK, STATUS
 from happysim.worlds.world import World
 

@@ -6,9 +6,9 @@ import codecs
 import os
 from pathlib import Path
 
-from happysim.trace.format import MAGIC, VERSION, Trace, TraceError, dumps, file_name
-from happysim.trace.reading import loads
-from happysim.trace.saved_lines import lines_of
+from happysim.trace.file.format import MAGIC, VERSION, Trace, TraceError, dumps, file_name
+from happysim.trace.file.parser import loads
+from happysim.trace.file.saved_lines import lines_of
 
 
 def saved(prop: str, folder: Path) -> list[Path]:

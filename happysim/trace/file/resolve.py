@@ -15,9 +15,9 @@ from happysim.errors import HappysimError
 from happysim.search.schedule import first_world
 from happysim.spec.property import NO_RAISE, Property, no_handler_raises
 from happysim.spec.scenario import Scenario
-from happysim.trace.class_names import class_of
-from happysim.trace.format import ClassName, Trace, TraceError
-from happysim.trace.imports import import_below
+from happysim.trace.file.class_names import class_of
+from happysim.trace.file.format import ClassName, Trace, TraceError
+from happysim.trace.file.imports import import_below
 from happysim.worlds.world import World
 
 

@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 
 from happysim.content.describe import describe
 from happysim.content.freeze import freeze
-from happysim.trace.content_texts import as_described, message_as_described
-from happysim.trace.spelling import as_meant, is_choice, odd_character
+from happysim.trace.file.content_texts import as_described, message_as_described
+from happysim.trace.file.spelling import as_meant, is_choice, odd_character
 from properties.sizes import sized
 
 

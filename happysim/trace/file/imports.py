@@ -8,8 +8,8 @@ import sys
 from pathlib import Path
 from types import ModuleType
 
-from happysim.trace.format import TraceError
-from happysim.trace.stated_in import ProjectText, file_of
+from happysim.trace.file.format import TraceError
+from happysim.trace.file.stated_in import ProjectText, file_of
 
 
 def import_below(root: Path, module_name: str, where: str, name: str = "") -> ModuleType:

@@ -17,9 +17,9 @@ from hypothesis import strategies as st
 from happysim import Choice, Faults, Host, Kind, Node, Script, World, action, call, message, on
 from happysim.search.schedule import Run, follow
 from happysim.spec.verdict import Course
-from happysim.trace.format import ClassName, Step, Trace, TraceError, dumps
-from happysim.trace.reading import loads
-from happysim.trace.record import record
+from happysim.trace.file.format import ClassName, Step, Trace, TraceError, dumps
+from happysim.trace.file.parser import loads
+from happysim.trace.file.record import record
 from properties.sizes import sized
 
 # What could be taken for a part of the format, or does not stand on one line.
@@ -338,8 +338,8 @@ def test_reading_a_literal_runs_no_code(monkeypatch: pytest.MonkeyPatch) -> None
 SETS = """
 from happysim import Node, World
 from happysim.search.schedule import Run
-from happysim.trace.format import dumps
-from happysim.trace.record import record
+from happysim.trace.file.format import dumps
+from happysim.trace.file.record import record
 
 names = {chr(97 + i) * 3 for i in range(20)}
 run = Run((), (World.of(Node("n")),))

@@ -13,10 +13,10 @@ from hypothesis import strategies as st
 
 from happysim import Broken, check
 from happysim.front.property_files import import_file
-from happysim.trace.files import read
-from happysim.trace.format import TraceError, dumps
-from happysim.trace.reading import loads
-from happysim.trace.record import trace_of
+from happysim.trace.file.format import TraceError, dumps
+from happysim.trace.file.parser import loads
+from happysim.trace.file.record import trace_of
+from happysim.trace.file.storage import read
 from happysim.trace.replay import replay
 from properties.sizes import sized
 from tests.support.project import LOCK, fresh_imports

@@ -13,7 +13,7 @@ import unicodedata
 from dataclasses import replace
 
 from happysim.model.choice import OF_MESSAGES, Choice, Kind
-from happysim.trace.content_texts import as_described, message_as_described
+from happysim.trace.file.content_texts import as_described, message_as_described
 
 # What no line that we write can hold: characters that control, that cannot be seen, or that look
 # like a blank. Which others are printable depends on the version of Python.

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from happysim.trace.files import is_trace, read, save
-from happysim.trace.format import TraceError, dumps
-from happysim.trace.reading import loads
+from happysim.trace.file.format import TraceError, dumps
+from happysim.trace.file.parser import loads
+from happysim.trace.file.storage import is_trace, read, save
 
 TEXT = """happysim trace 1
 property: properties.lock:unfenced
