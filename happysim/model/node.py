@@ -158,7 +158,7 @@ class Node:
     # Fields that no text shows: the names of a program's states differ between versions of Python.
     happysim_hidden: ClassVar[frozenset[str]] = frozenset()
     happysim_is_program: ClassVar[bool] = False
-    # Of a program, the timer by which it goes on: see `happysim.trace.programs_again`.
+    # Of a program, the timer by which it goes on: see `happysim.trace.divergence.changed_programs`.
     happysim_goes_on: ClassVar[str] = ""
     # Of a node that runs several programs: their names, each with how its fields begin.
     happysim_members: ClassVar[dict[str, str]] = {}

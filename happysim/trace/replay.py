@@ -13,16 +13,22 @@ from happysim.search.liveness.lassos import follow_lasso
 from happysim.search.liveness.piles import can_pile_up
 from happysim.search.schedule import Run, follow
 from happysim.spec.property import Property, PropertyError, Sort
-from happysim.trace.another_order import ADVICE, advice_on, advice_on_first
 from happysim.trace.changes import changes, raised
+from happysim.trace.divergence.changed_programs import as_saved, as_wished, programs_of
+from happysim.trace.divergence.extra_clock_reads import with_more_looks
+from happysim.trace.divergence.impossible_steps import (
+    cut_off,
+    impossible,
+    is_recorded,
+    misplaced,
+    misspelt,
+)
+from happysim.trace.divergence.new_fields import is_as_recorded, new_fields
+from happysim.trace.divergence.set_order import ADVICE, advice_on, advice_on_first
+from happysim.trace.divergence.stale_names import stale_name
 from happysim.trace.file.first_world import difference
 from happysim.trace.file.format import Step, Trace, TraceError
 from happysim.trace.file.resolve import resolve, start_of
-from happysim.trace.more_looks import with_more_looks
-from happysim.trace.never_taken import cut_off, impossible, is_recorded, misplaced, misspelt
-from happysim.trace.new_fields import is_as_recorded, new_fields
-from happysim.trace.programs_again import as_saved, as_wished, programs_of
-from happysim.trace.stale_names import stale_name
 from happysim.trace.still_in_time import judged_in_time
 from happysim.worlds.world import World
 

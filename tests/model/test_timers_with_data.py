@@ -29,11 +29,11 @@ from happysim.search.schedule import follow
 from happysim.sim.scripted import replay_in_time
 from happysim.smt.realise import Realised, realise_schedule
 from happysim.smt.timing import Timing
+from happysim.trace.divergence.stale_names import stale_name
 from happysim.trace.file.format import dumps
 from happysim.trace.file.parser import loads
 from happysim.trace.file.record import record
 from happysim.trace.replay import replay
-from happysim.trace.stale_names import stale_name
 
 
 @message

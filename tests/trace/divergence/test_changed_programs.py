@@ -6,8 +6,8 @@ import asyncio
 
 from happysim import World, always, check, program
 from happysim.search.schedule import follow
+from happysim.trace.divergence.changed_programs import as_wished, programs_of
 from happysim.trace.file.record import trace_of
-from happysim.trace.programs_again import as_wished, programs_of
 
 
 async def counts(has_other_task, with_lock):

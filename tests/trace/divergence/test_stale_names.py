@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from happysim import Faults, Host, Node, Script, World, action, call, message, on
-from happysim.trace.stale_names import stale_name
+from happysim.trace.divergence.stale_names import stale_name
 
 
 @message

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from happysim.trace.another_order import advice_on
+from happysim.trace.divergence.set_order import advice_on
 
 SETS = """
 from happysim import Host, Node, World, action, always, message, on
