@@ -168,7 +168,7 @@ from happysim.spec.transactions.isolated import Aborted, Transact, isolated
 from happysim.spec.transactions.isolation import isolation
 from happysim.spec.transactions.transaction import Transaction
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
-from happysim.trace.shrink_in_time import shrink_in_time
+from happysim.trace.timed.shrink import shrink_in_time
 from happysim.worlds.events import HistoryError
 from happysim.worlds.history import Call, History
 from happysim.worlds.view import NodeView

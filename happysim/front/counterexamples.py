@@ -21,7 +21,7 @@ from happysim.trace.diagram import diagram
 from happysim.trace.file.format import TraceError
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import save
-from happysim.trace.shrink_in_time import shrink_in_time
+from happysim.trace.timed.shrink import shrink_in_time
 
 # Decides whether a run is as short as any, where a search takes too long.
 _SHORTEST_BY = smt(seconds=5.0)

@@ -21,8 +21,8 @@ from happysim.smt.realise import Realised, realise_schedule
 from happysim.smt.timing import Timing
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken, Course
-from happysim.trace.again import again_like, trips_of
-from happysim.trace.shrink_in_time import shrink_in_time
+from happysim.trace.timed.guided import again_like, trips_of
+from happysim.trace.timed.shrink import shrink_in_time
 from happysim.worlds.world import World
 
 # Shorter ones are read as they are.

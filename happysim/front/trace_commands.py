@@ -29,9 +29,9 @@ from happysim.trace.file.format import Trace, TraceError
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.resolve import resolve, start_of
 from happysim.trace.file.storage import read, save
-from happysim.trace.in_time import ReplayedInTime, replay_trace
 from happysim.trace.picture import plot
 from happysim.trace.replay import Replayed, replay
+from happysim.trace.timed.strict import ReplayedInTime, replay_trace
 
 _NO_TIMES = (
     "this trace has no times, so not every step of it need be possible in time; "

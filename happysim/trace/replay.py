@@ -29,7 +29,7 @@ from happysim.trace.divergence.stale_names import stale_name
 from happysim.trace.file.first_world import difference
 from happysim.trace.file.format import Step, Trace, TraceError
 from happysim.trace.file.resolve import resolve, start_of
-from happysim.trace.still_in_time import judged_in_time
+from happysim.trace.timed.recheck import judged_in_time
 from happysim.worlds.world import World
 
 _REMEDY = "Save the trace anew, or put the line right."

@@ -20,8 +20,8 @@ from happysim.smt.timing import Timing
 from happysim.trace.file.format import Trace, TraceError
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read, save
-from happysim.trace.in_time import replay_trace
 from happysim.trace.replay import replay
+from happysim.trace.timed.strict import replay_trace
 from properties.broken.lease import one_client_believes_to_have_the_lock
 from properties.broken.raft_leases import a_lease_outlasts_a_term
 

@@ -12,8 +12,8 @@ import pytest
 from happysim.trace.file.format import dumps
 from happysim.trace.file.parser import loads
 from happysim.trace.file.storage import read
-from happysim.trace.in_time import replay_trace
 from happysim.trace.replay import replay
+from happysim.trace.timed.strict import replay_trace
 
 ROOT = Path(__file__).resolve().parents[2]
 TRACES = sorted((ROOT / "tests/trace/version_1").glob("*.trace"))

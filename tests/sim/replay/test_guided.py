@@ -32,7 +32,7 @@ from happysim.sim.replay.guide import Guide, ends_of, in_force
 from happysim.sim.replay.guided import GuidedSimulation, TooLong
 from happysim.sim.simulation import FullyRecorded
 from happysim.spec.scenario import scenario_of
-from happysim.trace.again import trips_of
+from happysim.trace.timed.guided import trips_of
 
 
 @message

@@ -21,7 +21,7 @@ from happysim.sim.losses import losses
 from happysim.sim.replay.guide import BEFALLS, STATES, Guide, Trip, ends_of, in_force, is_end
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken
-from happysim.trace.again import Again, again_like, course_of, trips_of
+from happysim.trace.timed.guided import Again, again_like, course_of, trips_of
 from happysim.worlds.program_forms import is_stuck
 
 _T = TypeVar("_T")

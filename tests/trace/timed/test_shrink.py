@@ -11,7 +11,7 @@ from happysim.model.choice import Kind
 from happysim.search.schedule import first_world
 from happysim.sim.replay.guide import BEFALLS
 from happysim.sim.scripted import replay_in_time
-from happysim.trace.shrink_in_time import shrink_in_time
+from happysim.trace.timed.shrink import shrink_in_time
 from properties import bad_nodes
 from properties.broken.bad_links import a_copy_counts_twice, a_write_comes_late
 from properties.broken.bad_nodes import (

@@ -14,12 +14,12 @@ from happysim.trace.file.format import Trace, TraceError, dumps
 from happysim.trace.file.parser import loads
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read
-from happysim.trace.in_time import replay_trace
+from happysim.trace.timed.strict import replay_trace
 from properties.broken.primary_backup import two_copies_differ
 from properties.broken.raft import same_term_double_vote
 from properties.broken.raft_in_time import a_read_by_lease_is_stale
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 
 
 def timed() -> list[Path]:

@@ -16,8 +16,8 @@ from happysim.sim.scripted import replay_in_time
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken
-from happysim.trace.again import again, course_of, guide_of, trips_of
 from happysim.trace.file.format import Trace
+from happysim.trace.timed.guided import again, course_of, guide_of, trips_of
 
 # Where the code has changed, what is drawn anew may hide a mistake: so many runs are made.
 _RUNS_MAX = 5
