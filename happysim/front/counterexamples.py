@@ -17,10 +17,10 @@ from happysim.search.schedule import first_world
 from happysim.search.shrink import shrink
 from happysim.smt.prove import smt
 from happysim.spec.verdict import Broken, Holds, Verdict
-from happysim.trace.diagram import diagram
 from happysim.trace.file.format import TraceError
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import save
+from happysim.trace.render.diagram import diagram
 from happysim.trace.timed.shrink import shrink_in_time
 
 # Decides whether a run is as short as any, where a search takes too long.

@@ -13,7 +13,7 @@ from happysim.front.trace_commands import summary_of
 from happysim.search.schedule import Run
 from happysim.trace.changes import changes, raised
 from happysim.trace.file.storage import read
-from happysim.trace.parting import Difference, Parting, parting
+from happysim.trace.render.diff import Difference, Parting, parting
 from happysim.trace.replay import replay
 
 

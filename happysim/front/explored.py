@@ -27,10 +27,10 @@ from happysim.sim.policy import Simulated
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken, Holds
-from happysim.trace.captions import captions
 from happysim.trace.changes import raised
 from happysim.trace.file.record import home_of, record
 from happysim.trace.file.storage import save
+from happysim.trace.render.captions import captions
 from happysim.worlds.rows import Move, is_ignored
 from happysim.worlds.world import World
 

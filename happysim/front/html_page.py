@@ -1,6 +1,6 @@
 """HTML page: a run to step through in a browser, as one file that needs nothing but itself.
 
-It draws what `trace/diagram.py` does, and what a page can do beyond that: each message is a line
+It draws what `trace/render/diagram.py` does, and what a page can do beyond that: each message is a line
 from where it was sent to where it arrived, and beside the picture stands the world after the step
 that is chosen, with what it changed. The files in `web/` draw; this one says what there is to draw,
 here and in the explorer. Texts of a run reach the page as data and are never read as HTML.
@@ -16,8 +16,8 @@ from happysim.content.plain_text import plain
 from happysim.front.options import UsageError
 from happysim.model.choice import Choice
 from happysim.search.schedule import Run
-from happysim.trace.captions import captions, states_of
 from happysim.trace.changes import raised, sent_at
+from happysim.trace.render.captions import captions, states_of
 from happysim.worlds.world import World
 
 WEB = Path(__file__).with_name("web")

@@ -24,12 +24,12 @@ from happysim.sim.policy import Simulated
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.changes import table
-from happysim.trace.diagram import diagram
 from happysim.trace.file.format import Trace, TraceError
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.resolve import resolve, start_of
 from happysim.trace.file.storage import read, save
-from happysim.trace.picture import plot
+from happysim.trace.render.diagram import diagram
+from happysim.trace.render.plot import plot
 from happysim.trace.replay import Replayed, replay
 from happysim.trace.timed.strict import ReplayedInTime, replay_trace
 

@@ -22,7 +22,7 @@ from happysim.programs.http_clients import APP
 from happysim.programs.program import program
 from happysim.search.schedule import first_world, follow
 from happysim.spec.verdict import Broken
-from happysim.trace.program_captions import program_step
+from happysim.trace.render.program_captions import program_step
 
 # Steps that tell a reader nothing, unless they move the app's own code.
 _PLAIN = ("connects to", "it goes on", "it begins", "the end")

@@ -8,7 +8,7 @@ import pytest
 
 from happysim import Host, Node, World, action
 from happysim.search.schedule import follow
-from happysim.trace.parting import parting
+from happysim.trace.render.diff import parting
 from tests.support.project import Project
 
 

@@ -20,7 +20,7 @@ from happysim.model.node import ONE_NODE
 from happysim.spec.property import Property
 from happysim.step.process import NodeProcess
 from happysim.trace.file.format import Trace
-from happysim.trace.program_captions import PACES, picks_of
+from happysim.trace.render.program_captions import PACES, picks_of
 from happysim.worlds.world import World
 
 _WORLDS_MAX = 5_000

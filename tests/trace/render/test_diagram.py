@@ -1,6 +1,6 @@
 """What a person sees of a run: pictures and tables, compared with the files in `golden`.
 
-`GOLDEN=write pytest tests/trace/test_diagram.py` writes them anew; read the diff.
+`GOLDEN=write pytest tests/trace/render/test_diagram.py` writes them anew; read the diff.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ from happysim.search.schedule import Run, follow
 from happysim.spec.property import no_handler_raises
 from happysim.spec.scenario import scenario_of
 from happysim.trace.changes import Change, changes, raised, replaced, sent_at, table
-from happysim.trace.diagram import diagram
+from happysim.trace.render.diagram import diagram
 from happysim.worlds.renumber import renumber
 from happysim.worlds.tables import Tables
 from properties.sizes import sized

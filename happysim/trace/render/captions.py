@@ -13,7 +13,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import Run
 from happysim.sim.runtime.event_queue import NS
 from happysim.trace.changes import Change, changes, replaced, sent_at, set_anew
-from happysim.trace.program_captions import down_programs, program_step
+from happysim.trace.render.program_captions import down_programs, program_step
 from happysim.worlds.rows import DISK, STATUS, SYNCED
 from happysim.worlds.world import World
 

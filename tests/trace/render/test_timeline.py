@@ -14,8 +14,8 @@ from happysim import Clog, Crash, Partition, Pause, Simulation, Swizzle, at, ran
 from happysim.model.choice import Kind
 from happysim.search.schedule import Run, follow
 from happysim.spec.scenario import scenario_of
-from happysim.trace.picture import PlotError, plot
-from happysim.trace.timeline import Message, Moment, timeline
+from happysim.trace.render.plot import PlotError, plot
+from happysim.trace.render.timeline import Message, Moment, timeline
 from tests.sim.models import ticking
 
 

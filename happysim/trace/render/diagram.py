@@ -31,9 +31,9 @@ from dataclasses import dataclass
 from happysim.content.painted_text import Span, clip, painted
 from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import Run
-from happysim.trace.captions import STRAY, Caption, captions, states_of
 from happysim.trace.changes import raised
-from happysim.trace.program_captions import columns_of
+from happysim.trace.render.captions import STRAY, Caption, captions, states_of
+from happysim.trace.render.program_captions import columns_of
 
 _WIDTH = 100
 # Distances between columns: what an arrow and its head need, what a reader needs, what looks good.

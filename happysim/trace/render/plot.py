@@ -19,8 +19,8 @@ from happysim.errors import HappysimError
 from happysim.model.choice import Kind
 from happysim.search.schedule import Run
 from happysim.trace.changes import raised
-from happysim.trace.time_axis import TimeAxis
-from happysim.trace.timeline import Message, Moment, Timeline, timeline
+from happysim.trace.render.time_axis import TimeAxis
+from happysim.trace.render.timeline import Message, Moment, Timeline, timeline
 
 _WIDTH, _INCHES_A_LANE, _INCHES_AROUND = 12.0, 0.75, 1.3
 # Texts: their size, and how much of the width of a picture a letter takes, at the most.

@@ -6,7 +6,7 @@ from itertools import pairwise
 
 import pytest
 
-from happysim.trace.time_axis import TimeAxis
+from happysim.trace.render.time_axis import TimeAxis
 
 
 def test_moments_close_together_are_kept_apart_and_in_order() -> None:
