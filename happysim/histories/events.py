@@ -12,9 +12,9 @@ from decimal import Decimal, InvalidOperation
 from typing import Any
 
 from happysim.histories.faults import faults_of, is_fault
-from happysim.histories.outcomes import outcome_of
+from happysim.histories.fields.outcomes import outcome_of
+from happysim.histories.fields.times import Clock
 from happysim.histories.recording import FileError, Record, RecordedCall, Recording, Records
-from happysim.histories.times import Clock
 
 
 def calls_of_events(records: Records, clock: Clock | None) -> Recording:

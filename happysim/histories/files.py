@@ -13,12 +13,12 @@ from pathlib import Path
 from typing import NamedTuple
 
 from happysim.histories.events import calls_of_events
+from happysim.histories.fields.numbers import LOST, Numbers, are_rounded, plain_letters
+from happysim.histories.fields.times import Clock, TimeText, read_times
 from happysim.histories.formats import records_of
-from happysim.histories.numbers import LOST, Numbers, are_rounded, plain_letters
 from happysim.histories.operations import Operations, TimedCall, in_lanes, kind_of, timed_calls
 from happysim.histories.recording import FileError, Record, Recording, Records
 from happysim.histories.text import text_of
-from happysim.histories.times import Clock, TimeText, read_times
 from happysim.histories.transactions import (
     FileTransactions,
     is_transaction,

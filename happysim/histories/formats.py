@@ -7,11 +7,11 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any
 
-from happysim.histories.columns import fields_of, plain_name
 from happysim.histories.edn import Map, read_edn
+from happysim.histories.fields.columns import fields_of, plain_name
+from happysim.histories.fields.outcomes import is_outcome
 from happysim.histories.json_values import read_json
 from happysim.histories.log_lines import read_log
-from happysim.histories.outcomes import is_outcome
 from happysim.histories.recording import FileError, Record, Records
 from happysim.histories.rejoined import rejoined
 from happysim.histories.table import read_table

@@ -9,9 +9,9 @@ from functools import lru_cache
 from math import inf
 from typing import Any, NamedTuple
 
-from happysim.histories.numbers import Numbers, plain_letters
+from happysim.histories.fields.numbers import Numbers, plain_letters
+from happysim.histories.fields.values import Values, pair_of
 from happysim.histories.recording import FileError, Record, RecordedCall
-from happysim.histories.values import Values, pair_of
 from happysim.spec.objects import Append, Cas, Delete, Get, Put, PutIf, Read, Write
 from happysim.spec.queue_and_lock import Acquire, Dequeue, Enqueue, Release
 from happysim.worlds.events import lanes_of

@@ -12,7 +12,7 @@ import re
 import unicodedata
 from collections.abc import Iterator, Sequence
 
-from happysim.histories.columns import field_of, fields_of, unit_of
+from happysim.histories.fields.columns import field_of, fields_of, unit_of
 from happysim.histories.recording import FileError, Record, Records
 
 _SEPARATORS = ",;\t|"

@@ -11,7 +11,8 @@ from decimal import Decimal
 from typing import Any
 
 from happysim.histories.faults import is_fault
-from happysim.histories.outcomes import OUTCOMES, outcome_of, word_of
+from happysim.histories.fields.outcomes import OUTCOMES, outcome_of, word_of
+from happysim.histories.fields.times import Clock, places
 from happysim.histories.recording import (
     Fault,
     FileError,
@@ -20,7 +21,6 @@ from happysim.histories.recording import (
     Recording,
     Records,
 )
-from happysim.histories.times import Clock, places
 
 # Between units of time lies a factor of 1000 or more.
 _UNITS_APART = 1000

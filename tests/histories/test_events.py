@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from happysim import Append, Cas, Get, History, Put, Read, Write
-from happysim.histories.dates import dated
+from happysim.histories.fields.dates import dated
 from happysim.histories.files import read_history
 from happysim.histories.recording import FileError
 from tests.histories.recorded import verdict

@@ -7,9 +7,9 @@ from collections.abc import Iterable, Sequence
 from decimal import Decimal, localcontext
 from typing import NamedTuple
 
-from happysim.histories.columns import unit_of
-from happysim.histories.dates import dated
-from happysim.histories.numbers import LOST, Numbers, are_rounded, has_lost_digits
+from happysim.histories.fields.columns import unit_of
+from happysim.histories.fields.dates import dated
+from happysim.histories.fields.numbers import LOST, Numbers, are_rounded, has_lost_digits
 from happysim.histories.recording import FileError
 
 # Powers of ten; minutes have none.

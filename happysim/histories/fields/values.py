@@ -11,7 +11,7 @@ import unicodedata
 from decimal import Decimal
 from typing import Any
 
-from happysim.histories.numbers import LOST, Numbers, has_lost_digits, plain_letters
+from happysim.histories.fields.numbers import LOST, Numbers, has_lost_digits, plain_letters
 from happysim.histories.recording import FileError
 
 _EMPTY = {"", "nil", "null", "none", "n/a", "#n/a", "nan"}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import lru_cache
 
-from happysim.histories.numbers import plain_letters
+from happysim.histories.fields.numbers import plain_letters
 from happysim.histories.recording import FileError, Record
 
 _WORDS = {
