@@ -15,10 +15,11 @@ from typing import NamedTuple
 from happysim.histories.events import calls_of_events
 from happysim.histories.fields.numbers import LOST, Numbers, are_rounded, plain_letters
 from happysim.histories.fields.times import Clock, TimeText, read_times
-from happysim.histories.formats import records_of
+from happysim.histories.formats.detect import records_of
+from happysim.histories.formats.encoding import text_of
+from happysim.histories.formats.workbook import MARKS, text_of_workbook
 from happysim.histories.operations import Operations, TimedCall, in_lanes, kind_of, timed_calls
 from happysim.histories.recording import FileError, Record, Recording, Records
-from happysim.histories.text import text_of
 from happysim.histories.transactions import (
     FileTransactions,
     is_transaction,
@@ -26,7 +27,6 @@ from happysim.histories.transactions import (
     transactions_without_clients,
 )
 from happysim.histories.whole_calls import calls_of_wholes
-from happysim.histories.workbook import MARKS, text_of_workbook
 from happysim.spec.transactions.transaction import Transaction
 from happysim.worlds.events import without_collecting
 from happysim.worlds.history import History

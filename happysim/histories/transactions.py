@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from happysim.histories.edn import read_edn
 from happysim.histories.fields.outcomes import outcome_of
 from happysim.histories.fields.values import Values
-from happysim.histories.json_values import read_json
+from happysim.histories.formats.edn import read_edn
+from happysim.histories.formats.json_values import read_json
 from happysim.histories.recording import FileError, RecordedCall, Recording, Records
 from happysim.spec.transactions.transaction import (
     ABORTED,

@@ -10,9 +10,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from happysim.histories.edn import read_edn
 from happysim.histories.files import history_of
-from happysim.histories.json_values import read_json
+from happysim.histories.formats.edn import read_edn
+from happysim.histories.formats.json_values import read_json
 from happysim.histories.recording import FileError
 from happysim.spec.linearizability import linearize
 from happysim.spec.objects import Read, Register, Write

@@ -7,14 +7,14 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any
 
-from happysim.histories.edn import Map, read_edn
 from happysim.histories.fields.columns import fields_of, plain_name
 from happysim.histories.fields.outcomes import is_outcome
-from happysim.histories.json_values import read_json
-from happysim.histories.log_lines import read_log
+from happysim.histories.formats.delimited import read_table
+from happysim.histories.formats.edn import Map, read_edn
+from happysim.histories.formats.jepsen_log import read_log
+from happysim.histories.formats.json_values import read_json
+from happysim.histories.formats.rejoined import rejoined
 from happysim.histories.recording import FileError, Record, Records
-from happysim.histories.rejoined import rejoined
-from happysim.histories.table import read_table
 
 _ASIDE = re.compile(r"(?:\s+|;[^\n]*|//[^\n]*|\#(?![_{])[^\n{\[(]*|,)*")
 _FIRST_KEY = re.compile(r"\{\s*(\"|:)")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from happysim.histories.edn import read_edn
+from happysim.histories.formats.edn import read_edn
 from happysim.histories.recording import FileError, Record, Records
 
 _LINE = re.compile(r"(?:^|\s)(\d+|:?nemesis)\s+:(invoke|ok|fail|info)\s+:([^\s,]+)[ \t]*(.*)$")

@@ -7,8 +7,8 @@ import io
 from datetime import datetime
 from typing import Any
 
+from happysim.histories.formats.delimited import read_table
 from happysim.histories.recording import FileError
-from happysim.histories.table import read_table
 
 # How a file begins that is a workbook: an archive of XML, or what came before that.
 MARKS = (b"PK\3\4", b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1")

@@ -11,7 +11,7 @@ import re
 from bisect import bisect_left
 from typing import Any
 
-from happysim.histories.edn import Map
+from happysim.histories.formats.edn import Map
 from happysim.histories.recording import FileError
 
 _BETWEEN = re.compile(r"(?:[\s,]+|//[^\n]*|\#[^\n]*)*")
