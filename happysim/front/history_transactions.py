@@ -9,8 +9,8 @@ from rich.console import Console
 
 from happysim.front.options import UsageError
 from happysim.front.results import ResultStatus
+from happysim.histories.calls.transactions import FileTransactions
 from happysim.histories.recording import FileError
-from happysim.histories.transactions import FileTransactions
 from happysim.spec.transactions.isolation import isolation
 from happysim.spec.transactions.level import Order, level_of
 from happysim.spec.transactions.transaction import APPEND, WRITE, names

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import fields, is_dataclass
 
-from happysim.histories.operations import TimedCall
+from happysim.histories.calls.operations import TimedCall
 from happysim.histories.recording import Recording
 from happysim.spec.objects import Get, Read
 from happysim.spec.queue_and_lock import Dequeue

@@ -12,21 +12,27 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from happysim.histories.events import calls_of_events
-from happysim.histories.fields.numbers import LOST, Numbers, are_rounded, plain_letters
-from happysim.histories.fields.times import Clock, TimeText, read_times
-from happysim.histories.formats.detect import records_of
-from happysim.histories.formats.encoding import text_of
-from happysim.histories.formats.workbook import MARKS, text_of_workbook
-from happysim.histories.operations import Operations, TimedCall, in_lanes, kind_of, timed_calls
-from happysim.histories.recording import FileError, Record, Recording, Records
-from happysim.histories.transactions import (
+from happysim.histories.calls.events import calls_of_events
+from happysim.histories.calls.operations import (
+    Operations,
+    TimedCall,
+    in_lanes,
+    kind_of,
+    timed_calls,
+)
+from happysim.histories.calls.transactions import (
     FileTransactions,
     is_transaction,
     transactions_of,
     transactions_without_clients,
 )
-from happysim.histories.whole_calls import calls_of_wholes
+from happysim.histories.calls.whole_calls import calls_of_wholes
+from happysim.histories.fields.numbers import LOST, Numbers, are_rounded, plain_letters
+from happysim.histories.fields.times import Clock, TimeText, read_times
+from happysim.histories.formats.detect import records_of
+from happysim.histories.formats.encoding import text_of
+from happysim.histories.formats.workbook import MARKS, text_of_workbook
+from happysim.histories.recording import FileError, Record, Recording, Records
 from happysim.spec.transactions.transaction import Transaction
 from happysim.worlds.events import without_collecting
 from happysim.worlds.history import History

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from happysim.content.freeze import Frozen, freeze, thaw
-from happysim.histories.operations import TimedCall
+from happysim.histories.calls.operations import TimedCall
 from happysim.spec.linearizability import linearize
 from happysim.spec.objects import (
     Append,

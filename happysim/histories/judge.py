@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from typing import Any
 
 from happysim.content.freeze import Frozen, freeze
+from happysim.histories.calls.operations import TimedCall
 from happysim.histories.files import FileHistory
 from happysim.histories.locks import wrong_in_lock
-from happysim.histories.operations import TimedCall
 from happysim.histories.queues import wrong_in_queue
 from happysim.histories.smallest import WrongPart, smallest_part
 from happysim.spec.linearizability import Linearization, Outcome, linearize

@@ -11,7 +11,7 @@ from bisect import bisect_left
 from collections.abc import Sequence
 from itertools import accumulate, pairwise
 
-from happysim.histories.operations import TimedCall
+from happysim.histories.calls.operations import TimedCall
 from happysim.spec.queue_and_lock import Acquire, Release
 
 

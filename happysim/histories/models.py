@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from happysim.histories.operations import TimedCall
+from happysim.histories.calls.operations import TimedCall
 from happysim.histories.recording import FileError
 from happysim.spec.objects import (
     Append,

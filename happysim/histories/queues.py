@@ -16,7 +16,7 @@ from math import inf
 from typing import NamedTuple
 
 from happysim.content.freeze import Frozen, freeze
-from happysim.histories.operations import TimedCall
+from happysim.histories.calls.operations import TimedCall
 from happysim.spec.queue_and_lock import Dequeue, Enqueue
 
 

@@ -11,10 +11,10 @@ from dataclasses import dataclass
 from typing import Any
 
 from happysim.content.freeze import freeze
+from happysim.histories.calls.operations import TimedCall, in_lanes
+from happysim.histories.calls.transactions import FileTransactions
 from happysim.histories.files import FileHistory
-from happysim.histories.operations import TimedCall, in_lanes
 from happysim.histories.recording import FileError, RecordedCall, Recording
-from happysim.histories.transactions import FileTransactions
 from happysim.spec.objects import Get, KeyValue, Put, SequentialObject, UnknownOperation
 from happysim.spec.transactions.isolated import Transact
 from happysim.spec.transactions.transaction import ABORTED, APPEND, READ, UNKNOWN, Transaction

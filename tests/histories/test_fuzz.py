@@ -18,8 +18,8 @@ from happysim.spec.linearizability import linearize
 from happysim.spec.objects import Read, Register, Write
 from happysim.worlds.history import History
 from properties.sizes import sized
+from tests.histories.calls.test_events import FORMS
 from tests.histories.recorded import table
-from tests.histories.test_events import FORMS
 
 SCALARS = st.none() | st.booleans() | st.integers() | st.text(max_size=5)
 VALUES = st.recursive(SCALARS, lambda inner: st.lists(inner, max_size=3).map(tuple), max_leaves=8)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import random
 from collections import Counter
 
+from happysim.histories.calls.operations import TimedCall
 from happysim.histories.locks import wrong_in_lock
-from happysim.histories.operations import TimedCall
 from happysim.spec.linearizability import linearize
 from happysim.spec.queue_and_lock import Acquire, Lock, Release
 from happysim.worlds.history import History

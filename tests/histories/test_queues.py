@@ -5,9 +5,9 @@ from __future__ import annotations
 import random
 from collections import Counter
 
+from happysim.histories.calls.operations import TimedCall
 from happysim.histories.files import history_of
 from happysim.histories.judge import judge, wrong_part
-from happysim.histories.operations import TimedCall
 from happysim.histories.queues import wrong_in_queue
 from happysim.spec.linearizability import linearize
 from happysim.spec.queue_and_lock import Dequeue, Enqueue, Queue

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
+from happysim.histories.calls.operations import TimedCall
 from happysim.histories.free_calls import FreeCalls
-from happysim.histories.operations import TimedCall
 from happysim.histories.smallest import _first, smallest_part
 from happysim.spec.linearizability import linearize
 from happysim.spec.objects import Cas, CasRegister, Get, KeyValue, Put, Read, Register, Write

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from decimal import Decimal
 from typing import Any
 
-from happysim.histories.faults import is_fault
+from happysim.histories.calls.faults import is_fault
 from happysim.histories.fields.outcomes import OUTCOMES, outcome_of, word_of
 from happysim.histories.fields.times import Clock, places
 from happysim.histories.recording import (

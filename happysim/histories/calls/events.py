@@ -11,7 +11,7 @@ from dataclasses import replace
 from decimal import Decimal, InvalidOperation
 from typing import Any
 
-from happysim.histories.faults import faults_of, is_fault
+from happysim.histories.calls.faults import faults_of, is_fault
 from happysim.histories.fields.outcomes import outcome_of
 from happysim.histories.fields.times import Clock
 from happysim.histories.recording import FileError, Record, RecordedCall, Recording, Records
