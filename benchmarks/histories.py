@@ -31,8 +31,8 @@ from typing import Any
 
 from happysim import Append, Cas, CasRegister, Get, History, KeyValue, Put, Read, Register, Write
 from happysim.content.prng import Random
+from happysim.histories.check.models import model_of
 from happysim.histories.files import read_history
-from happysim.histories.models import model_of
 from happysim.spec.linearizability import linearize
 from tests.support.histories import RECORDED, Timed
 

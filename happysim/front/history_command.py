@@ -23,13 +23,13 @@ from happysim.front.property_files import import_file
 from happysim.front.results import ResultStatus
 from happysim.front.terminal import diagram_options, print_picture
 from happysim.histories.calls.transactions import FileTransactions
+from happysim.histories.check.models import MODELS, model_of
+from happysim.histories.check.registers import Registers, calls_of_registers
+from happysim.histories.check.verdict import judge, wrong_part
 from happysim.histories.fields.values import Values
 from happysim.histories.files import FileHistory, read_file, read_history
-from happysim.histories.judge import judge, wrong_part
 from happysim.histories.lanes import lanes
-from happysim.histories.models import MODELS, model_of
 from happysim.histories.recording import FileError
-from happysim.histories.registers import Registers, calls_of_registers
 from happysim.spec.objects import SequentialObject, as_object
 
 _WIDTH = 100

@@ -8,10 +8,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 from happysim.front.options import UsageError
+from happysim.histories.check.minimize import WrongPart
+from happysim.histories.check.verdict import COARSE, limits_for
 from happysim.histories.files import FileHistory
-from happysim.histories.judge import COARSE, limits_for
 from happysim.histories.recording import FileError
-from happysim.histories.smallest import WrongPart
 from happysim.spec.contracts.consistency import consistency
 from happysim.spec.contracts.contract import contract_of
 from happysim.spec.objects import SequentialObject

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from happysim.front.history_page import history_data
+from happysim.histories.check.minimize import smallest_part
 from happysim.histories.files import history_of
 from happysim.histories.lanes import lanes
-from happysim.histories.smallest import smallest_part
 from happysim.spec.linearizability import Linearization, linearize
 from happysim.spec.objects import Register
 from happysim.worlds.history import History
@@ -66,7 +66,7 @@ def test_limits_reach_the_search(project: Project, monkeypatch: pytest.MonkeyPat
         limits.update(given)
         return linearize(history, object)
 
-    monkeypatch.setattr("happysim.histories.judge.linearize", search)
+    monkeypatch.setattr("happysim.histories.check.verdict.linearize", search)
     project.run("history", "check", "good.csv", "--seconds", "5", "--memory-mib", "900")
     assert limits == {"budget": None, "seconds": 5, "memory_mib": 900}
     project.run("history", "check", "good.csv")

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from happysim.histories.check.models import model_of
 from happysim.histories.files import read_history
-from happysim.histories.models import model_of
 from happysim.spec.linearizability import linearize
 
 # client, op, value, invoked, returned, result

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from happysim.content.freeze import freeze
+from happysim.histories.check.models import model_of
 from happysim.histories.files import read_history
-from happysim.histories.models import model_of
 from happysim.spec.linearizability import Outcome, linearize
 from happysim.spec.objects import (
     Append,

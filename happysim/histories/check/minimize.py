@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 from happysim.content.freeze import Frozen, freeze
 from happysim.histories.calls.operations import TimedCall
-from happysim.histories.free_calls import FreeCalls, TooMuch
+from happysim.histories.check.free_calls import FreeCalls, TooMuch
 from happysim.spec.linearizability import Linearization, linearize
 from happysim.spec.nondeterministic import Answered, NondeterministicObject, Subsets
 from happysim.spec.objects import SequentialObject, as_object

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from happysim.histories.calls.operations import TimedCall
-from happysim.histories.free_calls import FreeCalls
-from happysim.histories.smallest import _first, smallest_part
+from happysim.histories.check.free_calls import FreeCalls
+from happysim.histories.check.minimize import _first, smallest_part
 from happysim.spec.linearizability import linearize
 from happysim.spec.objects import Cas, CasRegister, Get, KeyValue, Put, Read, Register, Write
 from happysim.spec.queue_and_lock import Acquire, Dequeue, Enqueue, Lock, Queue, Release
@@ -128,7 +128,7 @@ def test_parts_are_wrong_and_minimal_by_brute_force() -> None:
 
 
 def test_a_part_that_is_too_much_to_find_is_the_beginning(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("happysim.histories.free_calls._BUDGET", 0)
+    monkeypatch.setattr("happysim.histories.check.free_calls._BUDGET", 0)
     calls = one_after_another(*WRITES[:3], (Read(), 1), *WRITES[3:9])
     part = smallest_part(calls, Register(), linearize(History.timed(calls), Register()))
     assert not part.is_smallest

@@ -6,9 +6,9 @@ import random
 from collections import Counter
 
 from happysim.histories.calls.operations import TimedCall
+from happysim.histories.check.queues import wrong_in_queue
+from happysim.histories.check.verdict import judge, wrong_part
 from happysim.histories.files import history_of
-from happysim.histories.judge import judge, wrong_part
-from happysim.histories.queues import wrong_in_queue
 from happysim.spec.linearizability import linearize
 from happysim.spec.queue_and_lock import Dequeue, Enqueue, Queue
 from happysim.worlds.history import History

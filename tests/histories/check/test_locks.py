@@ -6,7 +6,7 @@ import random
 from collections import Counter
 
 from happysim.histories.calls.operations import TimedCall
-from happysim.histories.locks import wrong_in_lock
+from happysim.histories.check.locks import wrong_in_lock
 from happysim.spec.linearizability import linearize
 from happysim.spec.queue_and_lock import Acquire, Lock, Release
 from happysim.worlds.history import History

@@ -7,10 +7,10 @@ from typing import Any
 
 from happysim.content.freeze import Frozen, freeze
 from happysim.histories.calls.operations import TimedCall
+from happysim.histories.check.locks import wrong_in_lock
+from happysim.histories.check.minimize import WrongPart, smallest_part
+from happysim.histories.check.queues import wrong_in_queue
 from happysim.histories.files import FileHistory
-from happysim.histories.locks import wrong_in_lock
-from happysim.histories.queues import wrong_in_queue
-from happysim.histories.smallest import WrongPart, smallest_part
 from happysim.spec.linearizability import Linearization, Outcome, linearize
 from happysim.spec.objects import SequentialObject
 from happysim.spec.queue_and_lock import Lock, Queue
