@@ -28,8 +28,8 @@ from happysim.histories.check.registers import Registers, calls_of_registers
 from happysim.histories.check.verdict import judge, wrong_part
 from happysim.histories.fields.values import Values
 from happysim.histories.files import FileHistory, read_file, read_history
-from happysim.histories.lanes import lanes
 from happysim.histories.recording import FileError
+from happysim.histories.render.lanes import lanes
 from happysim.spec.objects import SequentialObject, as_object
 
 _WIDTH = 100

@@ -11,10 +11,10 @@ from typing import Any
 
 from happysim.content.plain_text import plain
 from happysim.front.html_page import filled, write_page
-from happysim.histories.brief import beginning, brief, span_of
 from happysim.histories.check.minimize import WrongPart
 from happysim.histories.files import FileHistory
-from happysim.histories.lanes import marks
+from happysim.histories.render.labels import beginning, brief, span_of
+from happysim.histories.render.lanes import marks
 
 
 def save_history_page(

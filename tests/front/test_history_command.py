@@ -11,7 +11,7 @@ import pytest
 from happysim.front.history_page import history_data
 from happysim.histories.check.minimize import smallest_part
 from happysim.histories.files import history_of
-from happysim.histories.lanes import lanes
+from happysim.histories.render.lanes import lanes
 from happysim.spec.linearizability import Linearization, linearize
 from happysim.spec.objects import Register
 from happysim.worlds.history import History

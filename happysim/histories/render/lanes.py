@@ -15,9 +15,9 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from happysim.content.painted_text import Span, clip, painted
-from happysim.histories.brief import brief, span_of, time_at
 from happysim.histories.check.minimize import WrongPart
 from happysim.histories.files import FileHistory
+from happysim.histories.render.labels import brief, span_of, time_at
 
 _LABEL_MAX, _NAME_MAX, _ROWS_MAX = 24, 16, 12
 
