@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from happysim.spec.frontier import Frontiers
-from happysim.spec.given_up import LastMoments
 from happysim.spec.linearizability import Outcome, linearize
+from happysim.spec.linearizability.frontier import Frontiers
+from happysim.spec.linearizability.timeouts import LastMoments
 from happysim.spec.objects import SequentialObject, as_object
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import scenario_of

@@ -32,8 +32,8 @@ from happysim import (
 )
 from happysim.content.prng import Random
 from happysim.spec import queue_and_lock as shipped
-from happysim.spec.orders import numbering
-from happysim.spec.orders.calls import Calls
+from happysim.spec.linearizability import numbering
+from happysim.spec.linearizability.calls import Calls
 
 # Histories that were recorded from real systems, with their verdicts, where there are any.
 RECORDED = next(

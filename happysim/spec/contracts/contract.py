@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from happysim.spec.given_up import client_of
+from happysim.spec.linearizability.timeouts import client_of
 from happysim.worlds.events import Events, HistoryError
 
 READ_YOUR_WRITES, MONOTONIC_READS = "read your writes", "monotonic reads"

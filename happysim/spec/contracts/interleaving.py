@@ -19,10 +19,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from happysim.spec.contracts.contract import sessions_of
+from happysim.spec.linearizability.calls import APPEND, CAS, CAS_BLIND, READ, TRUE, WRITE, answer
+from happysim.spec.linearizability.limits import Limits
+from happysim.spec.linearizability.numbering import numbered, rows_by_key
 from happysim.spec.objects import SequentialObject
-from happysim.spec.orders.calls import APPEND, CAS, CAS_BLIND, READ, TRUE, WRITE, answer
-from happysim.spec.orders.limits import Limits
-from happysim.spec.orders.numbering import numbered, rows_by_key
 from happysim.worlds.events import Events
 
 # A part, and the number of a value there.

@@ -15,8 +15,8 @@ from happysim.spec.contracts.contract import Finding, Reason
 from happysim.spec.contracts.interleaving import Entries, Interleaving, Value
 from happysim.spec.contracts.sessions import against_sequential
 from happysim.spec.contracts.sources import Sources, obstacle
+from happysim.spec.linearizability.limits import Limits
 from happysim.spec.objects import SequentialObject
-from happysim.spec.orders.limits import Limits
 from happysim.worlds.events import Events
 
 # Configurations for a question about some of the calls, and work for all that shorten a refutation.

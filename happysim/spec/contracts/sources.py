@@ -7,6 +7,8 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from happysim.content.freeze import Frozen, freeze
+from happysim.spec.linearizability.judges import STEPS
+from happysim.spec.linearizability.limits import Limits
 from happysim.spec.objects import (
     Append,
     Delete,
@@ -18,8 +20,6 @@ from happysim.spec.objects import (
     Write,
     kind_of,
 )
-from happysim.spec.orders.judges import STEPS
-from happysim.spec.orders.limits import Limits
 from happysim.worlds.events import Events
 
 INITIAL = -1  # stands for the write of what was there at first

@@ -31,7 +31,7 @@ from happysim.spec.contracts.interleaving import Entries
 from happysim.spec.contracts.sequential import FewCalls
 from happysim.spec.contracts.sessions import against_sequential
 from happysim.spec.contracts.sources import Sources, obstacle
-from happysim.spec.orders.limits import Limits
+from happysim.spec.linearizability.limits import Limits
 from tests.support.histories import KINDS, Kind, Timed, same, some_calls
 
 

@@ -20,7 +20,7 @@ from bisect import bisect
 from typing import Any
 
 from happysim.content.freeze import Frozen, freeze, thaw
-from happysim.spec.answers import Answers
+from happysim.spec.linearizability.model_calls import Answers
 from happysim.spec.nondeterministic import NondeterministicObject
 from happysim.spec.objects import SequentialObject
 from happysim.worlds.history import Call, History, Record, SharedRecord

@@ -6,7 +6,7 @@ import heapq
 from bisect import bisect_left, insort
 from typing import NamedTuple
 
-from happysim.spec.orders.calls import AHEAD, APPEND, CAS, CAS_BLIND, READ, WRITE, Calls
+from happysim.spec.linearizability.calls import AHEAD, APPEND, CAS, CAS_BLIND, READ, WRITE, Calls
 
 
 class Configuration(NamedTuple):

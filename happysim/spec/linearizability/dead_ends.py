@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from happysim.spec.orders.calls import DeadEnd, answer
-from happysim.spec.orders.parts import Part
+from happysim.spec.linearizability.calls import DeadEnd, answer
+from happysim.spec.linearizability.parts import Part
 from happysim.worlds.events import Events
 
 _SHOWN = 6  # calls of an order that are shown, from its end

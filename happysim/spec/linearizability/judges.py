@@ -9,7 +9,10 @@ from __future__ import annotations
 from typing import Any
 
 from happysim.content.freeze import Frozen, freeze, thaw
-from happysim.spec.answers import Answers
+from happysim.spec.linearizability import calls as search
+from happysim.spec.linearizability.calls import Step
+from happysim.spec.linearizability.contents import Contents
+from happysim.spec.linearizability.model_calls import Answers
 from happysim.spec.objects import (
     Append,
     Cas,
@@ -27,9 +30,6 @@ from happysim.spec.objects import (
     joined,
     may_grow,
 )
-from happysim.spec.orders import calls as search
-from happysim.spec.orders.calls import Step
-from happysim.spec.orders.contents import Contents
 
 # For each object, the step of each of its operations, with the places of a and b in its content.
 _REGISTER: dict[object, Step] = {Read: (search.READ, 0, 0), Write: (search.WRITE, 1, 0)}

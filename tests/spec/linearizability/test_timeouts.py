@@ -24,7 +24,7 @@ from happysim import (
     on,
 )
 from happysim.content.prng import Random
-from happysim.spec.given_up import LastMoments
+from happysim.spec.linearizability.timeouts import LastMoments
 from happysim.worlds.history import History
 
 

@@ -10,8 +10,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from happysim.content.freeze import freeze
-from happysim.spec.frontier import Frontiers
 from happysim.spec.linearizability import Outcome, linearize
+from happysim.spec.linearizability.frontier import Frontiers
 from happysim.spec.objects import Cas, CasRegister, Get, KeyValue, Put, Read, Register, Write
 from happysim.worlds.history import History
 from happysim.worlds.history_table import HistoryTable

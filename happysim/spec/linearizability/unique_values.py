@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import NamedTuple
 
-from happysim.spec.orders.calls import READ, WRITE, Calls
+from happysim.spec.linearizability.calls import READ, WRITE, Calls
 
 _BEFORE_ALL = -1
 

@@ -36,12 +36,12 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import TYPE_CHECKING, Any
 
-from happysim.spec.given_up import LastMoments
+from happysim.spec.linearizability.dead_ends import progress, refutation
+from happysim.spec.linearizability.limits import Limits
+from happysim.spec.linearizability.parts import Part, parts_of
+from happysim.spec.linearizability.timeouts import LastMoments
 from happysim.spec.nondeterministic import determinized
 from happysim.spec.objects import SequentialObject, as_object
-from happysim.spec.orders.dead_ends import progress, refutation
-from happysim.spec.orders.limits import Limits
-from happysim.spec.orders.parts import Part, parts_of
 from happysim.worlds.events import Events, HistoryError, without_collecting
 from happysim.worlds.history import Call, History
 

@@ -12,10 +12,10 @@ from typing import Any, NamedTuple
 
 from happysim.content.codec import native_part
 from happysim.content.freeze import Frozen, freeze
+from happysim.spec.linearizability.calls import APPEND, ASKED, FALSE, READ, Calls, Step
+from happysim.spec.linearizability.contents import Contents
+from happysim.spec.linearizability.judges import STEPS, ObjectJudge, ValueJudge
 from happysim.spec.objects import KeyValue, ObjectError, SequentialObject
-from happysim.spec.orders.calls import APPEND, ASKED, FALSE, READ, Calls, Step
-from happysim.spec.orders.contents import Contents
-from happysim.spec.orders.judges import STEPS, ObjectJudge, ValueJudge
 from happysim.worlds.events import Events
 
 

@@ -5,7 +5,7 @@ Both find the same order, the same dead end and the same count.
 
 from __future__ import annotations
 
-from happysim.spec.orders.calls import (
+from happysim.spec.linearizability.calls import (
     APPEND,
     ASKED,
     CAS,
@@ -19,8 +19,8 @@ from happysim.spec.orders.calls import (
     Judge,
     answer,
 )
-from happysim.spec.orders.lineup import APPENDED, Configuration, Lineup
-from happysim.spec.orders.unique_values import unique_values
+from happysim.spec.linearizability.lineup import APPENDED, Configuration, Lineup
+from happysim.spec.linearizability.unique_values import unique_values
 
 # Stands for every value but the present one.
 TO_ANY = -1

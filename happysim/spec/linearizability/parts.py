@@ -8,12 +8,12 @@ from functools import partial
 from typing import Any
 
 from happysim.content.codec import native_part
+from happysim.spec.linearizability.calls import Calls
+from happysim.spec.linearizability.judges import ObjectJudge, ValueJudge
+from happysim.spec.linearizability.limits import Limits
+from happysim.spec.linearizability.numbering import numbered, rows_by_key
+from happysim.spec.linearizability.search import OrderSearch
 from happysim.spec.objects import SequentialObject
-from happysim.spec.orders.calls import Calls
-from happysim.spec.orders.judges import ObjectJudge, ValueJudge
-from happysim.spec.orders.limits import Limits
-from happysim.spec.orders.numbering import numbered, rows_by_key
-from happysim.spec.orders.search import OrderSearch
 from happysim.worlds.events import Events
 
 # Of the row of an open call: which of other completed and open ones, by place, come too late.
