@@ -22,7 +22,7 @@ from typing import Any, NamedTuple
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from happysim import Broken, Faults, Property, Unknown, Verdict, World, bfs, explore, smt
-from happysim.front.property_files import import_file, properties_in
+from happysim.front.discovery.property_files import import_file, properties_in
 from happysim.protocols.raft import RaftNode
 from happysim.smt.induction import induction
 from happysim.smt.margin import margin

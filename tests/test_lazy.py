@@ -33,7 +33,7 @@ def test_what_every_run_of_pytest_loads_is_next_to_nothing() -> None:
         "happysim._lazy",
         "happysim.front",
         "happysim.front.pytest_plugin",
-        "happysim.front.source_files",
+        "happysim.front.discovery.source_files",
     }
     assert not loaded & {"rich", "z3", "hypothesis"}
 

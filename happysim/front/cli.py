@@ -19,6 +19,8 @@ from rich.console import Console
 
 from happysim.front.check_command import add_check
 from happysim.front.diff_command import add_diff
+from happysim.front.discovery.property_files import collect_properties, import_file, parse_target
+from happysim.front.discovery.source_files import FOLDER, files_of
 from happysim.front.doctor import report as examination
 from happysim.front.doctor import version_of
 from happysim.front.errors_as_text import error_as_text
@@ -28,12 +30,10 @@ from happysim.front.history_command import add_history
 from happysim.front.mutation.command import add_mutate
 from happysim.front.options import BAD_INPUT, UsageError
 from happysim.front.plain_console import PlainConsole
-from happysim.front.property_files import collect_properties, import_file, parse_target
 from happysim.front.realise_command import add_realise
 from happysim.front.results import (
     ResultStatus,
 )
-from happysim.front.source_files import FOLDER, files_of
 from happysim.front.trace_commands import add_traces
 from happysim.front.try_options import add_try
 from happysim.search.check import group_by_scenario

@@ -10,9 +10,9 @@ from typing import Any
 from rich.console import Console
 
 from happysim.errors import HappysimError
+from happysim.front.discovery.property_files import cases_in, import_file, parse_target
 from happysim.front.explored import Explored, Subject, properties_over
 from happysim.front.options import UsageError, positive
-from happysim.front.property_files import cases_in, import_file, parse_target
 from happysim.search.check import group_by_scenario
 from happysim.spec.property import Property
 from happysim.spec.scenario import scenario_of

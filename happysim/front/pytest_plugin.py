@@ -23,7 +23,7 @@ from typing import Any
 
 import pytest
 
-from happysim.front.source_files import (
+from happysim.front.discovery.source_files import (
     FOLDER,
     files_of,
     has_name_for_properties,

@@ -11,8 +11,8 @@ from typing import Any
 from xdist.scheduler import LoadScheduling
 
 from happysim.errors import HappysimError
-from happysim.front.property_files import import_file, properties_in
-from happysim.front.source_files import (
+from happysim.front.discovery.property_files import import_file, properties_in
+from happysim.front.discovery.source_files import (
     FOLDER,
     has_name_for_properties,
     seems_to_state_properties,

@@ -13,7 +13,7 @@ import pytest
 
 from happysim import explore
 from happysim.errors import ScenarioError
-from happysim.front.property_files import properties_in
+from happysim.front.discovery.property_files import properties_in
 from happysim.protocols.phi_accrual import PhiAccrualDetector
 from happysim.search.check import group_by_scenario
 from happysim.sim.swarm import Swarm

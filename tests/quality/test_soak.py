@@ -19,7 +19,7 @@ from typing import Any
 import pytest
 
 from happysim import Node, Property, Report, Scenario, explore
-from happysim.front.property_files import properties_in
+from happysim.front.discovery.property_files import properties_in
 from happysim.search.check import group_by_scenario
 from happysim.sim.swarm import Swarm
 from happysim.spec.property import Sort

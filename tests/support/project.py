@@ -15,7 +15,7 @@ import pytest
 
 from happysim import Holds, check
 from happysim.front.cli import main
-from happysim.front.property_files import import_file
+from happysim.front.discovery.property_files import import_file
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import save
 

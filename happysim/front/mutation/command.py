@@ -14,14 +14,14 @@ from typing import Any
 
 from rich.console import Console
 
+from happysim.front.discovery.property_files import Target, parse_target
+from happysim.front.discovery.source_files import FOLDER, seems_to_state_properties
 from happysim.front.mutation.apart import TIME_RAN_OUT, Job, apart
 from happysim.front.mutation.mutants import Mutant, sample
 from happysim.front.mutation.trial import Baseline, Fate, baseline, trial
 from happysim.front.mutation.wanted import PRAGMA, wanted_mutants
 from happysim.front.options import UsageError, count, positive
-from happysim.front.property_files import Target, parse_target
 from happysim.front.results import ResultStatus
-from happysim.front.source_files import FOLDER, seems_to_state_properties
 from happysim.kernel.memory import machine_mib
 from happysim.search.exhaustive import SHARE_OF_MEMORY
 

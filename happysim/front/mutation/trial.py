@@ -17,9 +17,9 @@ from pathlib import Path
 from types import CodeType
 from typing import Any
 
+from happysim.front.discovery.property_files import Target, collect_properties, expectations
 from happysim.front.errors_as_text import error_as_text
 from happysim.front.progress import ProgressLog
-from happysim.front.property_files import Target, collect_properties, expectations
 from happysim.front.results import ResultStatus, result_of
 from happysim.model.node import Node
 from happysim.search.branches import tracing

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from happysim.front.discovery.property_files import cases_in
 from happysim.front.explore_command import subject_of
 from happysim.front.options import UsageError
-from happysim.front.property_files import cases_in
 from tests.front.plugin.conftest import Runner
 from tests.support.project import Project, fresh_imports
 

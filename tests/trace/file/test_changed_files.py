@@ -12,7 +12,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from happysim import Broken, check
-from happysim.front.property_files import import_file
+from happysim.front.discovery.property_files import import_file
 from happysim.trace.file.format import TraceError, dumps
 from happysim.trace.file.parser import loads
 from happysim.trace.file.record import trace_of

@@ -15,7 +15,7 @@ from types import ModuleType
 from typing import Any
 
 from happysim.errors import ScenarioError
-from happysim.front.marks import marks_of
+from happysim.front.discovery.marks import marks_of
 from happysim.spec.property import Property
 from happysim.spec.scenario import scenario_of
 

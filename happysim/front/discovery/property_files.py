@@ -13,10 +13,10 @@ from pathlib import Path
 from types import FunctionType, ModuleType
 
 from happysim.errors import HappysimError, ScenarioError
+from happysim.front.discovery.marks import Expectation, expectation_of
+from happysim.front.discovery.property_cases import cases_of
+from happysim.front.discovery.source_files import FOLDER, files_of
 from happysim.front.errors_as_text import short_path
-from happysim.front.marks import Expectation, expectation_of
-from happysim.front.property_cases import cases_of
-from happysim.front.source_files import FOLDER, files_of
 from happysim.spec.property import Property, always
 from happysim.spec.scenario import Scenario
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from happysim.front.property_files import (
+from happysim.front.discovery.property_files import (
     CollectError,
     Target,
     collect_properties,
@@ -15,7 +15,7 @@ from happysim.front.property_files import (
     parse_target,
     properties_in,
 )
-from happysim.front.source_files import files_of
+from happysim.front.discovery.source_files import files_of
 from tests.support.project import Project, fresh_imports
 
 STATED = "\n@always(counting)\ndef small(world):\n    return world['a'].n < 4\n"
