@@ -26,7 +26,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 from benchmarks.evidence.table import table
 from happysim import Property, Scenario, explore
 from happysim.front.discovery.property_files import import_file, properties_in
-from happysim.front.results import ResultStatus, result_of
+from happysim.front.reporting.results import ResultStatus, result_of
 from happysim.search.check import group_by_scenario
 
 ROOT = Path(__file__).resolve().parents[1]

@@ -15,8 +15,8 @@ from happysim.errors import (
     ScenarioError,
     ScheduleError,
 )
-from happysim.front.counterexamples import show
 from happysim.front.hypothesis_strategies import runs
+from happysim.front.reporting.counterexamples import show
 from happysim.histories.files import read_transactions
 from happysim.model.adopted import adopt
 from happysim.model.awaited import run_script

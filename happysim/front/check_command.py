@@ -15,24 +15,24 @@ from rich.console import Console
 from rich.table import Table
 
 from happysim.content.plain_text import plain
-from happysim.front.coverage_text import coverage_text, never_ran
 from happysim.front.discovery.marks import Expectation
 from happysim.front.discovery.property_files import collect_properties, expectations, parse_target
 from happysim.front.discovery.source_files import FOLDER
 from happysim.front.doctor import slower_kernel
-from happysim.front.errors_as_text import error_as_text
-from happysim.front.growth import growth_in
 from happysim.front.options import BAD_INPUT
-from happysim.front.plain_console import cell
 from happysim.front.policies import add_search, check_shared, search_of
-from happysim.front.progress import Progress
-from happysim.front.results import (
+from happysim.front.reporting.coverage_text import coverage_text, never_ran
+from happysim.front.reporting.errors_as_text import error_as_text
+from happysim.front.reporting.growth import growth_in
+from happysim.front.reporting.plain_console import cell
+from happysim.front.reporting.progress import Progress
+from happysim.front.reporting.results import (
     PropertyResult,
     ResultStatus,
     error_behind,
     result_of,
 )
-from happysim.front.terminal import print_counterexample
+from happysim.front.reporting.terminal import print_counterexample
 from happysim.front.turns import after_turn, in_turns, within
 from happysim.kernel.contract import Exploration
 from happysim.kernel.switch import kernel

@@ -23,15 +23,15 @@ from happysim.front.discovery.property_files import collect_properties, import_f
 from happysim.front.discovery.source_files import FOLDER, files_of
 from happysim.front.doctor import report as examination
 from happysim.front.doctor import version_of
-from happysim.front.errors_as_text import error_as_text
 from happysim.front.explore_command import add_explore
 from happysim.front.hazards import hazards_in, show_hazards
 from happysim.front.history_command import add_history
 from happysim.front.mutation.command import add_mutate
 from happysim.front.options import BAD_INPUT, UsageError
-from happysim.front.plain_console import PlainConsole
 from happysim.front.realise_command import add_realise
-from happysim.front.results import (
+from happysim.front.reporting.errors_as_text import error_as_text
+from happysim.front.reporting.plain_console import PlainConsole
+from happysim.front.reporting.results import (
     ResultStatus,
 )
 from happysim.front.trace_commands import add_traces

@@ -10,7 +10,7 @@ from rich.console import Console
 from rich.table import Table
 
 from happysim.errors import HappysimError
-from happysim.front.plain_console import cell
+from happysim.front.reporting.plain_console import cell
 from happysim.spec.hazard import Hazard
 from happysim.spec.property import Property
 from happysim.trace.file.record import home_of

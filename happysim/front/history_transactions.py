@@ -8,7 +8,7 @@ from pathlib import Path
 from rich.console import Console
 
 from happysim.front.options import UsageError
-from happysim.front.results import ResultStatus
+from happysim.front.reporting.results import ResultStatus
 from happysim.histories.calls.transactions import FileTransactions
 from happysim.histories.recording import FileError
 from happysim.spec.transactions.isolation import isolation

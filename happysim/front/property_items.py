@@ -10,11 +10,17 @@ from typing import Any
 import pytest
 
 from happysim.errors import HappysimError
-from happysim.front.counterexamples import save_trace, show, shrink_and_prove
 from happysim.front.discovery.property_cases import argument_names, with_arguments
 from happysim.front.discovery.property_files import import_file, properties_in
-from happysim.front.errors_as_text import error_as_text
-from happysim.front.results import PropertyResult, ResultStatus, error_behind, raised_in, result_of
+from happysim.front.reporting.counterexamples import save_trace, show, shrink_and_prove
+from happysim.front.reporting.errors_as_text import error_as_text
+from happysim.front.reporting.results import (
+    PropertyResult,
+    ResultStatus,
+    error_behind,
+    raised_in,
+    result_of,
+)
 from happysim.front.shared_searches import SharedSearches, searches_of
 from happysim.spec.property import Property
 from happysim.spec.report import Report

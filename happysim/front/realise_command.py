@@ -14,7 +14,6 @@ from typing import Any
 
 from rich.console import Console
 
-from happysim.front.counterexamples import save_trace
 from happysim.front.options import (
     add_timers,
     check_timers,
@@ -23,7 +22,8 @@ from happysim.front.options import (
     range_text,
     seconds_range,
 )
-from happysim.front.results import ResultStatus
+from happysim.front.reporting.counterexamples import save_trace
+from happysim.front.reporting.results import ResultStatus
 from happysim.sim.scripted import replay_in_time
 from happysim.sim.simulation import Simulation
 from happysim.smt.realise import Realisation, Realised, Undecided, Unrealisable, realise_schedule

@@ -9,12 +9,12 @@ from typing import Any
 
 from rich.console import Console
 
-from happysim.front.counterexamples import is_timed
-from happysim.front.errors_as_text import short_path
 from happysim.front.html_page import save_page
 from happysim.front.options import BAD_INPUT, Range, UsageError, add_timers, check_timers
-from happysim.front.results import ResultStatus
-from happysim.front.terminal import (
+from happysim.front.reporting.counterexamples import is_timed
+from happysim.front.reporting.errors_as_text import short_path
+from happysim.front.reporting.results import ResultStatus
+from happysim.front.reporting.terminal import (
     diagram_options,
     print_picture,
     print_run,

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from happysim.front.counterexamples import replay_command, show
-from happysim.front.errors_as_text import error_as_text, short_path
+from happysim.front.reporting.counterexamples import replay_command, show
+from happysim.front.reporting.errors_as_text import error_as_text, short_path
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken
 from happysim.trace.file.storage import is_trace, read

@@ -17,7 +17,7 @@ from rich.console import Console
 from happysim.front.app_requests import parse_request, requests_of
 from happysim.front.app_trials import NotHeld, Trials
 from happysim.front.options import UsageError
-from happysim.front.results import ResultStatus
+from happysim.front.reporting.results import ResultStatus
 from happysim.programs.http_clients import APP
 from happysim.programs.program import program
 from happysim.search.schedule import first_world, follow

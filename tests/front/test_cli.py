@@ -15,7 +15,8 @@ from typing import Any
 
 import pytest
 
-from happysim.front import cli, counterexamples, progress
+from happysim.front import cli
+from happysim.front.reporting import counterexamples, progress
 from tests.support.project import Project
 
 GOLDEN = Path(__file__).parent / "golden"

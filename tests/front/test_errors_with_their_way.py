@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import pytest
 
-from happysim.front import short_run
+from happysim.front.reporting import short_run
 from tests.support.project import Project
 
 # At the third of three steps of `a` something is wrong; `b` has nothing to do with it.

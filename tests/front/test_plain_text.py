@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from rich.table import Table
 
-from happysim.front.plain_console import PlainConsole, cell
+from happysim.front.reporting.plain_console import PlainConsole, cell
 from tests.support.project import Project
 
 # Each acts somewhere: on a terminal, in rich, in a browser, in matplotlib.

@@ -19,7 +19,7 @@ from happysim import (
     program,
     simulated,
 )
-from happysim.front.coverage_text import coverage_text, never_ran
+from happysim.front.reporting.coverage_text import coverage_text, never_ran
 
 
 @message

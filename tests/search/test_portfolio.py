@@ -30,7 +30,7 @@ from happysim import (
     replay,
     step_always,
 )
-from happysim.front.growth import growth_in
+from happysim.front.reporting.growth import growth_in
 from happysim.kernel import reference
 from happysim.kernel.switch import VARIABLE
 from happysim.search.judged_search import JudgedSearch

@@ -15,7 +15,7 @@ import pytest
 from rich.console import Console
 
 from happysim import Broken, HappysimError, Property, Unknown, explore, simulated, swarm
-from happysim.front.progress import Progress
+from happysim.front.reporting.progress import Progress
 from happysim.sandbox.watchdog import Watch
 from happysim.sim.workers import results
 from properties.broken.lock import TakesAnyRelease

@@ -13,7 +13,7 @@ from types import ModuleType
 from typing import Any
 
 from happysim.errors import ScenarioError
-from happysim.front.results import PropertyResult, ResultStatus
+from happysim.front.reporting.results import PropertyResult, ResultStatus
 from happysim.spec.property import Property
 
 

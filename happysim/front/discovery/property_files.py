@@ -16,7 +16,7 @@ from happysim.errors import HappysimError, ScenarioError
 from happysim.front.discovery.marks import Expectation, expectation_of
 from happysim.front.discovery.property_cases import cases_of
 from happysim.front.discovery.source_files import FOLDER, files_of
-from happysim.front.errors_as_text import short_path
+from happysim.front.reporting.errors_as_text import short_path
 from happysim.spec.property import Property, always
 from happysim.spec.scenario import Scenario
 

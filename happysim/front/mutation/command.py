@@ -21,7 +21,7 @@ from happysim.front.mutation.mutants import Mutant, sample
 from happysim.front.mutation.trial import Baseline, Fate, baseline, trial
 from happysim.front.mutation.wanted import PRAGMA, wanted_mutants
 from happysim.front.options import UsageError, count, positive
-from happysim.front.results import ResultStatus
+from happysim.front.reporting.results import ResultStatus
 from happysim.kernel.memory import machine_mib
 from happysim.search.exhaustive import SHARE_OF_MEMORY
 

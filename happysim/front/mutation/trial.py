@@ -18,9 +18,9 @@ from types import CodeType
 from typing import Any
 
 from happysim.front.discovery.property_files import Target, collect_properties, expectations
-from happysim.front.errors_as_text import error_as_text
-from happysim.front.progress import ProgressLog
-from happysim.front.results import ResultStatus, result_of
+from happysim.front.reporting.errors_as_text import error_as_text
+from happysim.front.reporting.progress import ProgressLog
+from happysim.front.reporting.results import ResultStatus, result_of
 from happysim.model.node import Node
 from happysim.search.branches import tracing
 from happysim.search.check import explore, group_by_scenario

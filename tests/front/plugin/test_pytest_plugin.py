@@ -265,7 +265,7 @@ def test_a_search_that_takes_long_says_how_far_it_is(
         progress(Exploration(worlds=7))
         return explore(*asked)
 
-    monkeypatch.setattr("happysim.front.progress._FIRST_SECONDS", 0.0)
+    monkeypatch.setattr("happysim.front.reporting.progress._FIRST_SECONDS", 0.0)
     monkeypatch.setattr(shared_searches, "explore", long)
     project.count("properties/p.py", HOLDS)
     said = ["counting(): 7 worlds, * steps/s, *; Ctrl-C ends it with what is known"]

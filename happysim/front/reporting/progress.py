@@ -13,7 +13,7 @@ from rich.live import Live
 from rich.status import Status
 
 from happysim.content.plain_text import plain
-from happysim.front.plain_console import cell
+from happysim.front.reporting.plain_console import cell
 from happysim.kernel.contract import Exploration
 from happysim.kernel.memory import used_mib
 

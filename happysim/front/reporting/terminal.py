@@ -8,8 +8,8 @@ from typing import Any
 
 from rich.console import Console
 
-from happysim.front.counterexamples import save_trace, show, shrink_and_prove
-from happysim.front.progress import Progress
+from happysim.front.reporting.counterexamples import save_trace, show, shrink_and_prove
+from happysim.front.reporting.progress import Progress
 from happysim.model.choice import Choice
 from happysim.spec.verdict import Broken, Holds
 

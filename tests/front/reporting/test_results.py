@@ -24,7 +24,7 @@ from happysim import (
     simulated,
     uniform,
 )
-from happysim.front.results import PropertyResult, ResultStatus, result_of
+from happysim.front.reporting.results import PropertyResult, ResultStatus, result_of
 
 
 class Counter(Node):

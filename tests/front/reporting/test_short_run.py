@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from happysim import Broken, Property, check
-from happysim.front.short_run import shortened
+from happysim.front.reporting.short_run import shortened
 from happysim.search.schedule import first_world
 from happysim.sim.scripted import replay_in_time
 from happysim.trace.timed.shrink import shrink_in_time

@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Any
 
 from happysim.content.plain_text import plain
-from happysim.front.errors_as_text import short_path
-from happysim.front.short_run import shortened
+from happysim.front.reporting.errors_as_text import short_path
+from happysim.front.reporting.short_run import shortened
 from happysim.model.choice import Choice
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import first_world

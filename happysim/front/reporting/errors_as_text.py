@@ -9,7 +9,7 @@ from pathlib import Path
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
 
-_PACKAGE = Path(__file__).resolve().parents[1]
+_PACKAGE = Path(__file__).resolve().parents[2]
 # Code that people look at, too: protocols are read and changed like one's own.
 _PROTOCOLS = _PACKAGE / "protocols"
 _LIBRARY = Path(sysconfig.get_path("stdlib"))

@@ -7,8 +7,8 @@ import io
 import pytest
 from rich.console import Console
 
-from happysim.front import progress
-from happysim.front.progress import Progress
+from happysim.front.reporting import progress
+from happysim.front.reporting.progress import Progress
 from happysim.kernel.contract import Exploration
 
 

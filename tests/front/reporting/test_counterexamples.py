@@ -7,8 +7,13 @@ from pathlib import Path
 import pytest
 
 from happysim import Broken, Property, check
-from happysim.front.counterexamples import replay_command, save_trace, show, shrink_and_prove
-from tests.front.test_results import (
+from happysim.front.reporting.counterexamples import (
+    replay_command,
+    save_trace,
+    show,
+    shrink_and_prove,
+)
+from tests.front.reporting.test_results import (
     Counter,
     below_four,
     below_two,

@@ -8,7 +8,7 @@ import pytest
 
 from happysim import check
 from happysim.errors import HappysimError
-from happysim.front.errors_as_text import error_as_text, short_path
+from happysim.front.reporting.errors_as_text import error_as_text, short_path
 from tests.support.project import Project
 
 STATED = """
