@@ -11,8 +11,8 @@ from rich.console import Console
 
 from happysim.errors import HappysimError
 from happysim.front.discovery.property_files import cases_in, import_file, parse_target
-from happysim.front.explored import Explored, Subject, properties_over
 from happysim.front.options import UsageError, positive
+from happysim.front.web.explored import Explored, Subject, properties_over
 from happysim.search.check import group_by_scenario
 from happysim.spec.property import Property
 from happysim.spec.scenario import scenario_of
@@ -46,7 +46,7 @@ def _port(text: str) -> int:
 def _explore(options: argparse.Namespace, console: Console) -> int:
     subject = subject_of(options.target, Path.cwd())
     try:
-        from happysim.front.explorer_server import serve  # noqa: PLC0415 - optional
+        from happysim.front.web.explorer_server import serve  # noqa: PLC0415 - optional
     except ModuleNotFoundError as error:
         raise UsageError(
             f"`happysim explore` needs starlette and uvicorn ({error.name} is missing): "

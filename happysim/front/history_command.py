@@ -16,12 +16,12 @@ from rich.console import Console
 from happysim.errors import HappysimError
 from happysim.front.discovery.property_files import import_file
 from happysim.front.history_contracts import Judged, judge_contract
-from happysim.front.history_page import save_history_page
 from happysim.front.history_transactions import TRANSACTIONS, check_transactions, counted
 from happysim.front.options import BAD_INPUT, UsageError, count, positive
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
 from happysim.front.reporting.results import ResultStatus
 from happysim.front.reporting.terminal import diagram_options, print_picture
+from happysim.front.web.history_page import save_history_page
 from happysim.histories.calls.transactions import FileTransactions
 from happysim.histories.check.models import MODELS, model_of
 from happysim.histories.check.registers import Registers, calls_of_registers

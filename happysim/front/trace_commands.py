@@ -9,7 +9,6 @@ from typing import Any
 
 from rich.console import Console
 
-from happysim.front.html_page import save_page
 from happysim.front.options import BAD_INPUT, Range, UsageError, add_timers, check_timers
 from happysim.front.reporting.counterexamples import is_timed
 from happysim.front.reporting.errors_as_text import short_path
@@ -20,6 +19,7 @@ from happysim.front.reporting.terminal import (
     print_run,
     shrink_on_terminal,
 )
+from happysim.front.web.html_page import save_page
 from happysim.sim.policy import Simulated
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken, Holds

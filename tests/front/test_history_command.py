@@ -8,14 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from happysim.front.history_page import history_data
+from happysim.front.web.history_page import history_data
 from happysim.histories.check.minimize import smallest_part
 from happysim.histories.files import history_of
 from happysim.histories.render.lanes import lanes
 from happysim.spec.linearizability import Linearization, linearize
 from happysim.spec.objects import Register
 from happysim.worlds.history import History
-from tests.front.test_html_page import HOSTILE
+from tests.front.web.test_html_page import HOSTILE
 from tests.support.project import Project
 
 TOP = "client,op,value,start (s),end (s),result\n"

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from happysim import Host, Node, World, message, on
-from happysim.front.html_page import page
+from happysim.front.web.html_page import page
 from happysim.search.schedule import Run, follow
 from tests.support.project import Project
 

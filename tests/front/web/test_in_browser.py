@@ -16,7 +16,7 @@ import pytest
 
 from tests.support.project import Project
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 # Nothing is fetched, and nobody is told that a browser has started.
 QUIET = ["--disable-background-networking", "--disable-component-update", "--disable-sync"]
 

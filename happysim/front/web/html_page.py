@@ -20,7 +20,7 @@ from happysim.trace.changes import raised, sent_at
 from happysim.trace.render.captions import captions, states_of
 from happysim.worlds.world import World
 
-WEB = Path(__file__).with_name("web")
+WEB = Path(__file__).parent
 # Where a page takes its data, as a text in JavaScript that stands for them until then; and what
 # pages share.
 _PLACE = "null /* the run */"

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from happysim.content.plain_text import plain
-from happysim.front.html_page import filled, write_page
+from happysim.front.web.html_page import filled, write_page
 from happysim.histories.check.minimize import WrongPart
 from happysim.histories.files import FileHistory
 from happysim.histories.render.labels import beginning, brief, span_of

@@ -28,10 +28,10 @@ from starlette.responses import JSONResponse, PlainTextResponse, Response
 from starlette.routing import Route
 
 from happysim.errors import HappysimError
-from happysim.front.explored import Explored
-from happysim.front.html_page import WEB
 from happysim.front.options import UsageError
 from happysim.front.reporting.errors_as_text import error_as_text
+from happysim.front.web.explored import Explored
+from happysim.front.web.html_page import WEB
 
 HOST = "127.0.0.1"
 _FILES = {

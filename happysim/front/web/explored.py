@@ -13,9 +13,9 @@ from typing import Any, NamedTuple
 
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError, NoClock
-from happysim.front.html_page import page_data
 from happysim.front.reporting.counterexamples import replay_command
 from happysim.front.reporting.errors_as_text import short_path
+from happysim.front.web.html_page import page_data
 from happysim.model.choice import Choice
 from happysim.search.bfs import Bfs
 from happysim.search.check import explore

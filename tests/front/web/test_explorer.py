@@ -13,8 +13,8 @@ import pytest
 from happysim import Faults, Host, Node, World, always, message, on, reachable
 from happysim.errors import ScheduleError
 from happysim.front.explore_command import subject_of
-from happysim.front.explored import Explored, ExploreError, Subject, properties_over
 from happysim.front.options import UsageError
+from happysim.front.web.explored import Explored, ExploreError, Subject, properties_over
 from happysim.spec.scenario import scenario_of
 from happysim.trace.file.storage import read
 from tests.support.project import Project
@@ -184,7 +184,7 @@ def test_a_trace_is_shown_from_its_end(lock: Project) -> None:
 def test_without_its_packages_the_command_says_what_to_install(
     lock: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.delitem(sys.modules, "happysim.front.explorer_server", raising=False)
+    monkeypatch.delitem(sys.modules, "happysim.front.web.explorer_server", raising=False)
     monkeypatch.setitem(sys.modules, "uvicorn", None)
     said = lock.run("explore", "properties/lock.py::unfenced")
     assert (said.code, "pip install starlette uvicorn" in said.err) == (2, True)
@@ -204,7 +204,7 @@ def ask(explored: Explored, path: str, body: Any = None, **changed: str | None) 
     """What the server answers to a request with our own headers, but for those that are changed."""
     pytest.importorskip("starlette", reason="the explorer needs starlette")
     pytest.importorskip("uvicorn", reason="the explorer needs uvicorn")
-    from happysim.front.explorer_server import application  # noqa: PLC0415 - optional
+    from happysim.front.web.explorer_server import application  # noqa: PLC0415 - optional
 
     sent = b"" if body is None else json.dumps(body).encode()
     named = {key.replace("_", "-"): value for key, value in changed.items()}
