@@ -17,24 +17,24 @@ from pathlib import Path
 
 from rich.console import Console
 
-from happysim.front.check_command import add_check
-from happysim.front.diff_command import add_diff
+from happysim.front.commands.check import add_check
+from happysim.front.commands.diff import add_diff
+from happysim.front.commands.doctor import report as examination
+from happysim.front.commands.doctor import version_of
+from happysim.front.commands.explore import add_explore
+from happysim.front.commands.hazards import hazards_in, show_hazards
+from happysim.front.commands.realise import add_realise
+from happysim.front.commands.traces import add_traces
 from happysim.front.discovery.property_files import collect_properties, import_file, parse_target
 from happysim.front.discovery.source_files import FOLDER, files_of
-from happysim.front.doctor import report as examination
-from happysim.front.doctor import version_of
-from happysim.front.explore_command import add_explore
-from happysim.front.hazards import hazards_in, show_hazards
 from happysim.front.history_command import add_history
 from happysim.front.mutation.command import add_mutate
 from happysim.front.options import BAD_INPUT, UsageError
-from happysim.front.realise_command import add_realise
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.plain_console import PlainConsole
 from happysim.front.reporting.results import (
     ResultStatus,
 )
-from happysim.front.trace_commands import add_traces
 from happysim.front.try_options import add_try
 from happysim.search.check import group_by_scenario
 from happysim.spec.property import Property

@@ -217,7 +217,7 @@ def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> Non
             if "verdict" in said and getattr(report, "when", "") == "call":
                 lines.append(f"{report.nodeid}: {said['verdict']}; {said['worlds']:,} worlds")
                 seconds += report.duration
-    if lines and seconds >= _LONG and (slower := _loaded("doctor").slower_kernel()):
+    if lines and seconds >= _LONG and (slower := _loaded("commands.doctor").slower_kernel()):
         terminalreporter.line(f"happysim: {slower}")
     if lines and config.getoption("verbose") >= 1:
         terminalreporter.section("verdicts")

@@ -14,11 +14,11 @@ import pytest
 
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
+from happysim.front.commands.traces import verdict_of
 from happysim.front.pytest_settings import search_settings
 from happysim.front.reporting.counterexamples import show
 from happysim.front.reporting.growth import growth_in
 from happysim.front.reporting.progress import ProgressLog
-from happysim.front.trace_commands import verdict_of
 from happysim.front.turns import after_turn, in_turns, within
 from happysim.kernel.contract import Exploration
 from happysim.search.check import explore, group_by_scenario

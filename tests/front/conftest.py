@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from happysim.front import check_command, shared_searches, turns
+from happysim.front import shared_searches, turns
+from happysim.front.commands import check as check_command
 from tests.support.project import LOCK, Project
 
 

@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from happysim import Report, explore
-from happysim.front import check_command, turns
+from happysim.front import turns
+from happysim.front.commands import check as check_command
 from tests.support.project import Project
 
 ENDLESS = """

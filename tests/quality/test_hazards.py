@@ -9,8 +9,8 @@ import pytest
 from rich.console import Console
 
 from happysim import Hazard, Property, PropertyError
+from happysim.front.commands.hazards import hazards_in, show_hazards
 from happysim.front.discovery.property_files import Target, collect_properties
-from happysim.front.hazards import hazards_in, show_hazards
 from properties.broken import hazards
 
 ROOT = Path(__file__).resolve().parents[2]

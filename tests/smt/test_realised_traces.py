@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from happysim import Property, ScheduleError, bfs, check, shrink
-from happysim.front.realise_command import RealisedTrace, realise_trace
+from happysim.front.commands.realise import RealisedTrace, realise_trace
 from happysim.sim.scripted import replay_in_time
 from happysim.smt.realise import Realised, Undecided, Unrealisable, realise
 from happysim.smt.timing import Timing

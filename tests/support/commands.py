@@ -17,7 +17,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from tempfile import NamedTemporaryFile
 
-from happysim.front import check_command, cli
+from happysim.front import cli
+from happysim.front.commands import check as check_command
 
 # From the folder and the arguments to the exit code and all that was printed.
 Command = Callable[[Path, list[str]], tuple[int, str]]

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from happysim.front.commands.explore import subject_of
 from happysim.front.discovery.property_files import cases_in
-from happysim.front.explore_command import subject_of
 from happysim.front.options import UsageError
 from tests.front.plugin.conftest import Runner
 from tests.support.project import Project, fresh_imports

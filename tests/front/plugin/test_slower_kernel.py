@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from happysim.front import check_command, doctor, pytest_plugin
+from happysim.front import pytest_plugin
+from happysim.front.commands import check as check_command
+from happysim.front.commands import doctor
 from tests.front.plugin.conftest import Runner
 from tests.support.project import LOCK, Project
 

@@ -12,7 +12,7 @@ import pytest
 
 from happysim import Faults, Host, Node, World, always, message, on, reachable
 from happysim.errors import ScheduleError
-from happysim.front.explore_command import subject_of
+from happysim.front.commands.explore import subject_of
 from happysim.front.options import UsageError
 from happysim.front.web.explored import Explored, ExploreError, Subject, properties_over
 from happysim.spec.scenario import scenario_of

@@ -6,8 +6,8 @@ from importlib.util import find_spec
 
 import pytest
 
-from happysim.front import doctor
 from happysim.front.cli import main
+from happysim.front.commands import doctor
 from happysim.kernel import switch
 
 

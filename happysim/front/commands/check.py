@@ -15,10 +15,10 @@ from rich.console import Console
 from rich.table import Table
 
 from happysim.content.plain_text import plain
+from happysim.front.commands.doctor import slower_kernel
 from happysim.front.discovery.marks import Expectation
 from happysim.front.discovery.property_files import collect_properties, expectations, parse_target
 from happysim.front.discovery.source_files import FOLDER
-from happysim.front.doctor import slower_kernel
 from happysim.front.options import BAD_INPUT
 from happysim.front.policies import add_search, check_shared, search_of
 from happysim.front.reporting.coverage_text import coverage_text, never_ran
