@@ -14,9 +14,9 @@ from typing import Any
 from rich.console import Console
 
 from happysim.errors import HappysimError
+from happysim.front.commands.history.consistency import Judged, judge_contract
+from happysim.front.commands.history.transactions import TRANSACTIONS, check_transactions, counted
 from happysim.front.discovery.property_files import import_file
-from happysim.front.history_contracts import Judged, judge_contract
-from happysim.front.history_transactions import TRANSACTIONS, check_transactions, counted
 from happysim.front.options import BAD_INPUT, UsageError, count, positive
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
 from happysim.front.reporting.results import ResultStatus
