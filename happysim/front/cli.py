@@ -26,6 +26,7 @@ from happysim.front.commands.hazards import hazards_in, show_hazards
 from happysim.front.commands.history.command import add_history
 from happysim.front.commands.realise import add_realise
 from happysim.front.commands.traces import add_traces
+from happysim.front.commands.try_app.options import add_try
 from happysim.front.discovery.property_files import collect_properties, import_file, parse_target
 from happysim.front.discovery.source_files import FOLDER, files_of
 from happysim.front.mutation.command import add_mutate
@@ -35,7 +36,6 @@ from happysim.front.reporting.plain_console import PlainConsole
 from happysim.front.reporting.results import (
     ResultStatus,
 )
-from happysim.front.try_options import add_try
 from happysim.search.check import group_by_scenario
 from happysim.spec.property import Property
 

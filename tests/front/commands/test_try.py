@@ -6,8 +6,8 @@ import sys
 
 import pytest
 
-from happysim.front.app_requests import requests_of
 from happysim.front.cli import main
+from happysim.front.commands.try_app.requests import requests_of
 
 fastapi, pydantic = map(pytest.importorskip, ("fastapi", "pydantic"))
 

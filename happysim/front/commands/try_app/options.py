@@ -28,5 +28,7 @@ def add_try(commands: Any) -> None:
     add("--overlaps", type=int, default=1, metavar="N", help="as of program(); 0 is faster (1)")
     add("--seconds", type=float, default=120, help="of all trials together (120)")
     parser.set_defaults(
-        run=lambda *given: importlib.import_module("happysim.front.try_command").run(*given)
+        run=lambda *given: importlib.import_module("happysim.front.commands.try_app.command").run(
+            *given
+        )
     )

@@ -14,8 +14,8 @@ from typing import Any
 
 from rich.console import Console
 
-from happysim.front.app_requests import parse_request, requests_of
-from happysim.front.app_trials import NotHeld, Trials
+from happysim.front.commands.try_app.requests import parse_request, requests_of
+from happysim.front.commands.try_app.trials import NotHeld, Trials
 from happysim.front.options import UsageError
 from happysim.front.reporting.results import ResultStatus
 from happysim.programs.http_clients import APP
