@@ -27,7 +27,7 @@ from benchmarks.evidence.bench import Bench, Candidate
 from benchmarks.evidence.mistakes import mistakes
 from benchmarks.evidence.state import State, Trial, digest
 from benchmarks.evidence.table import table
-from happysim.front.mutation.mutants import mutants, sample
+from happysim.front.commands.mutate.mutants import mutants, sample
 
 ROOT = Path(__file__).resolve().parents[1]
 PROTOCOLS = ROOT / "happysim" / "protocols"

@@ -14,8 +14,8 @@ from benchmarks.evidence.bench import Bench, Candidate, alone
 from benchmarks.evidence.mistakes import Mistake, mistakes
 from benchmarks.evidence.state import State, Trial, digest, marks_of
 from benchmarks.evidence.trial import functions_of, load, swap
-from happysim.front.mutation.apart import TIME_RAN_OUT, Job, apart
-from happysim.front.mutation.mutants import Mutant, mutants, sample
+from happysim.front.commands.mutate.forking import TIME_RAN_OUT, Job, apart
+from happysim.front.commands.mutate.mutants import Mutant, mutants, sample
 
 ROOT = Path(__file__).resolve().parents[1]
 

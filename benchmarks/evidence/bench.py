@@ -19,8 +19,8 @@ from typing import Any
 from benchmarks.evidence.checks import Checks, Outcome, path_of, with_checks
 from benchmarks.evidence.state import Measure, State, Trial, digest, marks_of
 from benchmarks.evidence.trial import codes_of, functions_of, load, swap
-from happysim.front.mutation.apart import TIME_RAN_OUT, Job, apart
-from happysim.front.mutation.mutants import Mutant
+from happysim.front.commands.mutate.forking import TIME_RAN_OUT, Job, apart
+from happysim.front.commands.mutate.mutants import Mutant
 from happysim.search.branches import tracing
 
 # All times are processor seconds. A check is traced for so long, and then taken to be so long.

@@ -19,7 +19,7 @@ from typing import Any
 import hypothesis
 import pytest
 
-from happysim.front.mutation.trial import judged
+from happysim.front.commands.mutate.trial import judged
 from happysim.front.property_items import PropertyItem
 from happysim.search.check import explore, group_by_scenario
 from happysim.sim.policy import Simulated

@@ -6,7 +6,7 @@ import tomllib
 from dataclasses import dataclass
 from pathlib import Path
 
-from happysim.front.mutation.mutants import Mutant
+from happysim.front.commands.mutate.mutants import Mutant
 
 
 @dataclass(frozen=True)

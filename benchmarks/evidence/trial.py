@@ -16,7 +16,7 @@ from types import CodeType, FunctionType
 from typing import Any
 
 import happysim
-from happysim.front.mutation.trial import substitute
+from happysim.front.commands.mutate.trial import substitute
 
 _LOADED_ANEW = ("happysim.protocols", "properties", "tests.")
 

@@ -24,12 +24,12 @@ from happysim.front.commands.doctor import version_of
 from happysim.front.commands.explore import add_explore
 from happysim.front.commands.hazards import hazards_in, show_hazards
 from happysim.front.commands.history.command import add_history
+from happysim.front.commands.mutate.command import add_mutate
 from happysim.front.commands.realise import add_realise
 from happysim.front.commands.traces import add_traces
 from happysim.front.commands.try_app.options import add_try
 from happysim.front.discovery.property_files import collect_properties, import_file, parse_target
 from happysim.front.discovery.source_files import FOLDER, files_of
-from happysim.front.mutation.command import add_mutate
 from happysim.front.options import BAD_INPUT, UsageError
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.plain_console import PlainConsole

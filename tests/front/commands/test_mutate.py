@@ -8,8 +8,8 @@ import time
 
 import pytest
 
-from happysim.front.mutation.apart import Job, apart
-from happysim.front.mutation.wanted import wanted_mutants
+from happysim.front.commands.mutate.forking import Job, apart
+from happysim.front.commands.mutate.selection import wanted_mutants
 from tests.support.project import Project
 
 PROTOCOL = """from happysim import Node, action

@@ -14,12 +14,12 @@ from typing import Any
 
 from rich.console import Console
 
+from happysim.front.commands.mutate.forking import TIME_RAN_OUT, Job, apart
+from happysim.front.commands.mutate.mutants import Mutant, sample
+from happysim.front.commands.mutate.selection import PRAGMA, wanted_mutants
+from happysim.front.commands.mutate.trial import Baseline, Fate, baseline, trial
 from happysim.front.discovery.property_files import Target, parse_target
 from happysim.front.discovery.source_files import FOLDER, seems_to_state_properties
-from happysim.front.mutation.apart import TIME_RAN_OUT, Job, apart
-from happysim.front.mutation.mutants import Mutant, sample
-from happysim.front.mutation.trial import Baseline, Fate, baseline, trial
-from happysim.front.mutation.wanted import PRAGMA, wanted_mutants
 from happysim.front.options import UsageError, count, positive
 from happysim.front.reporting.results import ResultStatus
 from happysim.kernel.memory import machine_mib

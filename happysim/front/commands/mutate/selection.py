@@ -5,7 +5,7 @@ from __future__ import annotations
 import ast
 from collections.abc import Collection
 
-from happysim.front.mutation.mutants import Mutant, mutants
+from happysim.front.commands.mutate.mutants import Mutant, mutants
 
 PRAGMA = "pragma: no mutate"
 
