@@ -39,7 +39,8 @@ LONG_PAGES = {"reference.md", "how-to.md"}
 # depends on the machine.
 PATIENT_PYTEST = """
 import math, sys, pytest
-from happysim.front import pytest_plugin, shared_searches
+from happysim.front import pytest_plugin
+from happysim.front.plugin import shared_searches
 shared_searches._PATIENCE = pytest_plugin._LONG = math.inf
 sys.exit(pytest.main())
 """

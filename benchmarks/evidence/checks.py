@@ -20,7 +20,7 @@ import hypothesis
 import pytest
 
 from happysim.front.commands.mutate.trial import judged
-from happysim.front.property_items import PropertyItem
+from happysim.front.plugin.property_items import PropertyItem
 from happysim.search.check import explore, group_by_scenario
 from happysim.sim.policy import Simulated
 from happysim.spec.property import Property, Sort

@@ -114,7 +114,9 @@ def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Col
     """Collect files of properties, and traces."""
     given = parent.session.isinitpath(file_path)
     if file_path.suffix == ".trace" and (given or may_be_trace(file_path)):
-        found: pytest.Collector | None = _loaded("trace_items").trace_file(file_path, parent, given)
+        found: pytest.Collector | None = _loaded("plugin.trace_items").trace_file(
+            file_path, parent, given
+        )
         return found
     # What pytest takes for a file of tests comes through pytest_pycollect_makemodule instead.
     is_test = given or _is_test(file_path, parent.config)
@@ -144,7 +146,7 @@ def pytest_pycollect_makemodule(
 
 
 def _property_file(path: Path, parent: pytest.Collector, has_tests: bool) -> pytest.Collector:
-    kind = _loaded("property_items").PropertyFile
+    kind = _loaded("plugin.property_items").PropertyFile
     made: pytest.Collector = kind.from_parent(parent, path=path, has_tests=has_tests)
     return made
 
@@ -168,7 +170,7 @@ def pytest_runtest_call(item: pytest.Item) -> None:
     """Take a test that has the mark, before another plugin for async tests runs it once."""
     mark = item.get_closest_marker("every_order")
     if mark is not None and isinstance(item, pytest.Function):
-        vars(item)["runtest"] = lambda: _loaded("program_tests").judge(item, mark)
+        vars(item)["runtest"] = lambda: _loaded("plugin.program_tests").judge(item, mark)
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
@@ -178,7 +180,7 @@ def pytest_fixture_setup(
     """Leave the async fixtures of such a test to its runs."""
     if fixturedef.scope != "function" or not request.node.get_closest_marker("every_order"):
         return (yield)
-    with _loaded("async_fixtures").deferring(fixturedef, request):
+    with _loaded("plugin.async_fixtures").deferring(fixturedef, request):
         return (yield)
 
 
@@ -195,7 +197,7 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Any:
     """Have one worker judge all properties of a scenario, where xdist deals tests out freely."""
     if config.getvalue("dist") != "load" or not _has_properties(config):
         return None
-    return _loaded("xdist_scheduler").ScenarioScheduling(config, log)
+    return _loaded("plugin.xdist_scheduler").ScenarioScheduling(config, log)
 
 
 def _has_properties(config: pytest.Config) -> bool:

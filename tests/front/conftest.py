@@ -7,8 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from happysim.front import shared_searches, turns
+from happysim.front import turns
 from happysim.front.commands import check as check_command
+from happysim.front.plugin import shared_searches
 from tests.support.project import LOCK, Project
 
 

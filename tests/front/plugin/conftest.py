@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from happysim.front import shared_searches
+from happysim.front.plugin import shared_searches
 from tests.support.project import Project, fresh_imports
 
 

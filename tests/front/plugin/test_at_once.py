@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from happysim.front import shared_searches, turns
+from happysim.front import turns
+from happysim.front.plugin import shared_searches
 from tests.front.plugin.conftest import Runner
 from tests.front.test_counterexample_at_once import AFTER, BESIDE, ENDLESS, explore_by_worlds
 from tests.support.project import Project

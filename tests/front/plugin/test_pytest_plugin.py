@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from happysim.front import shared_searches
 from happysim.front.cli import main
+from happysim.front.plugin import shared_searches
 from happysim.kernel.contract import Exploration
 from tests.front.plugin.conftest import Runner
 from tests.support.project import COUNTER, LOCK, Project, fresh_imports

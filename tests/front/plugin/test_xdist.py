@@ -23,7 +23,7 @@ def small(world):
 # Notes each search, with the seconds that it is given.
 NOTING = """
 import pytest
-from happysim.front import shared_searches
+from happysim.front.plugin import shared_searches
 
 @pytest.fixture(autouse=True)
 def noting(monkeypatch, explore=shared_searches.explore):

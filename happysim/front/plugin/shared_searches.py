@@ -15,7 +15,7 @@ import pytest
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
 from happysim.front.commands.traces import verdict_of
-from happysim.front.pytest_settings import search_settings
+from happysim.front.plugin.settings import search_settings
 from happysim.front.reporting.counterexamples import show
 from happysim.front.reporting.growth import growth_in
 from happysim.front.reporting.progress import ProgressLog

@@ -12,6 +12,7 @@ import pytest
 from happysim.errors import HappysimError
 from happysim.front.discovery.property_cases import argument_names, with_arguments
 from happysim.front.discovery.property_files import import_file, properties_in
+from happysim.front.plugin.shared_searches import SharedSearches, searches_of
 from happysim.front.reporting.counterexamples import save_trace, show, shrink_and_prove
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.results import (
@@ -21,7 +22,6 @@ from happysim.front.reporting.results import (
     raised_in,
     result_of,
 )
-from happysim.front.shared_searches import SharedSearches, searches_of
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken

@@ -7,8 +7,8 @@ from unittest import TestCase
 
 import pytest
 
-from happysim.front.async_fixtures import with_fixtures
-from happysim.front.pytest_settings import search_settings
+from happysim.front.plugin.async_fixtures import with_fixtures
+from happysim.front.plugin.settings import search_settings
 from happysim.front.reporting.counterexamples import show, shrink_and_prove
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.programs.program import program
