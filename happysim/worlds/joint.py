@@ -56,7 +56,7 @@ class _JointHost(Host):
 
 @dataclass
 class JointProcess(NodeProcess):
-    """A program; see `happysim.programs.schedulers.search_with_nodes` for what its class is asked."""
+    """A program; see `happysim.programs.schedulers.search_with_nodes` for its class's hooks."""
 
     kind: Any
 

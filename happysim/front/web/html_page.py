@@ -1,9 +1,9 @@
 """HTML page: a run to step through in a browser, as one file that needs nothing but itself.
 
-It draws what `trace/render/diagram.py` does, and what a page can do beyond that: each message is a line
-from where it was sent to where it arrived, and beside the picture stands the world after the step
-that is chosen, with what it changed. The files in `web/` draw; this one says what there is to draw,
-here and in the explorer. Texts of a run reach the page as data and are never read as HTML.
+It draws what `trace/render/diagram.py` does, and more: each message is a line from where it was
+sent to where it arrived, and the state after the selected step is shown with its changes. The
+JavaScript in this folder draws; this module produces its data, for saved pages and the explorer.
+Texts of a run reach the page as data and are never read as HTML.
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ the memory of visited configurations of Lowe, "Testing for linearizability", 201
 
 The search puts calls in order one by one. A call may come next if it was invoked before any of the
 calls left over had returned. A configuration is the set of calls so far and the state of the
-object; `orders/lineup.py` says how it is written in a few numbers, whatever the length of the
+object; `lineup.py` says how it is written in a few numbers, whatever the length of the
 history. A second way to a configuration is not followed. An open call may come anywhere after its
 invocation, or be left out.
 
@@ -24,7 +24,7 @@ Seven facts prune it:
 The last two shorten the orders that are found, so they are used in long searches alone.
 
 Where each value of a register is written once, a long search gives way to what needs none, in
-`orders/unique_values.py`. `orders/search.py` is the search, and `kernel/native/src/order_search.rs`
+`unique_values.py`. `orders/search.py` is the search, and `kernel/native/src/order_search.rs`
 the same in Rust; what registers and maps do, both know without asking them.
 """
 

@@ -2,8 +2,8 @@
 
 A search's shrinker leaves out any choice, and so makes runs that no clock allows: a timer that
 rings before it is due, a node that does nothing though nothing holds it up. Here a candidate is a
-live run (`happysim.sim.replay.guided`), made without some faults, losses or copies. What is kept is what
-then happened, so the result is a run that can happen, with its times.
+live run (`happysim.sim.replay.guided`), made without some faults, losses or copies. What is kept
+is what then happened, so the result is a run that can happen, with its times.
 
 Candidates are tried in a fixed order, and one is kept only if fewer faults and losses are left. So
 it ends, and always in the same place.

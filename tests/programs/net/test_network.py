@@ -88,7 +88,8 @@ def test_an_update_is_lost_between_programs(by) -> None:
 
 def test_a_trace_has_the_same_bytes_under_other_hash_seeds() -> None:
     code = (
-        "from tests.programs.net.test_network import *; from happysim.trace.file.record import trace_of;"
+        "from tests.programs.net.test_network import *;"
+        "from happysim.trace.file.record import trace_of;"
         "print(trace_of(check(both_count, by=dfs())))"
     )
     seeds = [{**os.environ, "PYTHONHASHSEED": seed} for seed in "12"]

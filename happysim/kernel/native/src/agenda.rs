@@ -1,4 +1,4 @@
-//! What will happen in virtual time, in order: the queue of `happysim/sim/agenda.py`.
+//! What will happen in virtual time, in order: the queue of `happysim/sim/runtime/event_queue.py`.
 //!
 //! Entries are Python's tuples. Their times and numbers are kept beside them, as machine integers:
 //! to compare those is most of the work of a queue.

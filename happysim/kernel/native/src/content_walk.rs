@@ -1,4 +1,4 @@
-//! The walk of `happysim/programs/content.py`, which specifies it: the same bytes in the same order.
+//! The walk of `happysim/programs/heap/fingerprint.py`, which specifies it: the same bytes in the same order.
 //!
 //! Its most common rules are here. For any other class the rule in Python is called, with this walk.
 

@@ -1,4 +1,4 @@
-//! The search for an order of calls: that of `happysim/spec/orders/search.py`, which specifies it;
+//! The search for an order of calls: that of `happysim/spec/linearizability/search.py`, which specifies it;
 //! `lineup.py` there says what a configuration is. Both find the same order, the same dead end and the same count.
 
 mod bits;

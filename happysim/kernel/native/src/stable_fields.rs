@@ -1,4 +1,4 @@
-//! Keeps built-in sets out of the fields of a live node, as `happysim/sim/stable_fields.py` does it,
+//! Keeps built-in sets out of the fields of a live node, as `happysim/sim/runtime/stable_fields.py` does it,
 //! which says why and how.
 //!
 //! What is here is what most handlers leave: fields that have not changed, and new values that hold

@@ -1,4 +1,4 @@
-//! The calls that are put in order, as `Calls` of `happysim/spec/orders/calls.py` has them, and what
+//! The calls that are put in order, as `Calls` of `happysim/spec/linearizability/calls.py` has them, and what
 //! is worked out of them before the search.
 
 use pyo3::intern;

@@ -1,4 +1,4 @@
-//! From the events of a history to numbers, as `happysim/spec/orders/numbering.py` specifies it.
+//! From the events of a history to numbers, as `happysim/spec/linearizability/numbering.py` specifies it.
 
 use std::collections::hash_map::Entry;
 

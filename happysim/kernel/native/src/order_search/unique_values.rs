@@ -1,4 +1,4 @@
-//! Reads and writes in which no value is written twice: `happysim/spec/orders/unique_values.py` says
+//! Reads and writes in which no value is written twice: `happysim/spec/linearizability/unique_values.py` says
 //! how they are judged, and does the same.
 
 use super::bits::Map;
