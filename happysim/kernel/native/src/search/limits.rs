@@ -70,18 +70,20 @@ impl Search {
     /// Looks at signals, the clock and the memory, and reports how far the search is.
     #[inline(never)]
     pub fn tick<const W: usize, E: Entry<W>>(&mut self, store: &Store<W, E>) -> PyResult<()> {
-        let over = |limit: Option<f64>, used: &dyn Fn() -> f64| limit.is_some_and(|most| used() > most);
-        if over(self.plan.seconds, &|| self.started.elapsed().as_secs_f64()) {
+        if self.plan.seconds.is_some_and(|most| self.started.elapsed().as_secs_f64() > most) {
             self.stopped = Some("seconds");
         }
-        // Asking the system costs more than a look at the clock.
-        if self.memory_seen_at.is_none_or(|seen| seen.elapsed() >= BETWEEN_LOOKS_AT_MEMORY) {
-            self.memory_seen_at = Some(Instant::now());
-            if over(self.plan.memory_mib, &crate::memory::used_mib) {
-                self.stopped = Some("memory");
-            }
-        }
         Python::attach(|py| {
+            // Asking the system costs more than a look at the clock.
+            if self.memory_seen_at.is_none_or(|seen| seen.elapsed() >= BETWEEN_LOOKS_AT_MEMORY) {
+                self.memory_seen_at = Some(Instant::now());
+                if let Some(most) = self.plan.memory_mib {
+                    let memory = py.import(intern!(py, "happysim.kernel.memory"))?;
+                    if memory.call_method0(intern!(py, "used_mib"))?.extract::<f64>()? > most {
+                        self.stopped = Some("memory");
+                    }
+                }
+            }
             py.check_signals()?;
             if let Some(progress) = &self.progress {
                 self.report(py, self.waiting(store))?;
