@@ -13,18 +13,20 @@ PIP := $(RUN) -m pip --quiet --disable-pip-version-check
 NEEDS := $(VENV)/.happysim-needs
 BUILT := $(VENV)/.happysim-built
 READY := $(VENV)/.happysim-installed
+LOCK := requirements-dev.txt
 NATIVE := happysim/kernel/native
-SOURCES := setup.py $(wildcard $(NATIVE)/Cargo.* $(NATIVE)/src/*.rs $(NATIVE)/src/*/*.rs)
+RUST := $(wildcard $(NATIVE)/Cargo.* $(NATIVE)/src/*.rs $(NATIVE)/src/*/*.rs)
+SOURCES := setup.py $(filter-out $(NATIVE)/src/tests%,$(RUST))
 
 # Tests start hundreds of processes; without byte code each would compile the package again.
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
-.PHONY: help check test lint bench verify mutate soak clean
+.PHONY: help check test test-rust lint lock bench verify mutate soak clean
 
 help: ## Show these commands
-	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "make %-7s %s\n", $$1, $$2 }' Makefile
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-9s %s\n", $$1, $$2 }' Makefile
 
 # The bug is one of properties/broken: found at random here, so that there is much to shrink. It is
 # shown before the native kernel is built, which takes a minute or two. PROPERTIES names files or
@@ -36,14 +38,24 @@ check: $(NEEDS) ## Show a bug caught and shrunk, then judge some of the protocol
 	@$(MAKE) --silent $(BUILT)
 	@$(VENV)/bin/happysim check $(PROPERTIES)
 
-test: $(READY) ## Run the tests, on every processor, with small random samples
+test: $(READY) test-rust ## Run the tests, on every processor, with small random samples
 	@$(RUN) -m compileall -q -x /native/ happysim
 	@HAPPYSIM_SAMPLES=$(SAMPLES) $(RUN) -m pytest -q -rs --numprocesses auto --dist worksteal
+
+test-rust: $(READY) ## Run the unit tests of the native kernel, if Rust is installed
+	@$(RUN) .ci/rust.py test
 
 lint: $(READY) ## Check style, formatting and types
 	@$(RUN) -m ruff check --quiet
 	@$(RUN) -m ruff format --check --quiet
 	@$(RUN) -m mypy
+	@$(RUN) .ci/rust.py lint
+
+# Existing pins are kept; `make lock UPGRADE=--upgrade` moves all of them to the newest releases.
+lock: $(NEEDS) ## Pin the development dependencies of pyproject.toml
+	@$(PIP) install uv
+	@$(RUN) -m uv pip compile --quiet --universal --python-version 3.11 --extra dev $(UPGRADE) \
+		--no-annotate --custom-compile-command "make lock" --output-file $(LOCK) pyproject.toml
 
 # What is measured; the rest of benchmarks/ has commands of its own.
 BENCHMARKS := $(filter-out %/verification.py %/mutation.py,$(wildcard benchmarks/*.py))
@@ -71,7 +83,7 @@ clean: ## Remove the environment and everything built or cached
 	@find . -name .git -prune -o -type d -name __pycache__ -prune -exec rm -rf {} +
 
 # pip is upgraded first: an old one cannot install in place from pyproject.toml alone.
-$(NEEDS): pyproject.toml
+$(NEEDS): pyproject.toml $(LOCK)
 	@test -x $(RUN) && python=$(RUN) || python=$(PYTHON); \
 	"$$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null || { \
 		version=$$("$$python" -V 2>&1) || version=missing; \
@@ -84,14 +96,14 @@ $(NEEDS): pyproject.toml
 	@$(PIP) install --upgrade pip
 	@$(RUN) -c 'import tomllib; file = open("pyproject.toml", "rb"); \
 		print(*tomllib.load(file)["project"]["dependencies"], sep="\n")' >$(VENV)/needs.txt
-	@$(PIP) install --requirement $(VENV)/needs.txt
+	@$(PIP) install --constraint $(LOCK) --requirement $(VENV)/needs.txt
 	@touch $@
 
 # Installs in place, with the extras given. The build backend warns of every such install; only an
 # error is worth a line here.
 define install
 @! command -v cargo >/dev/null || echo "building the native kernel: minutes, the first time" >&2
-@PYTHONWARNINGS=ignore $(PIP) install --editable '.$(1)'
+@PYTHONWARNINGS=ignore $(PIP) install --constraint $(LOCK) --editable '.$(1)'
 @$(RUN) -c 'import happysim.kernel._native' 2>/dev/null || \
 	echo "no native kernel: it needs Rust (cargo); searches run on the reference kernel" >&2
 @touch $(BUILT) $@

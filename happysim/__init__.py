@@ -7,6 +7,6 @@ import sys
 
 from happysim._lazy import PublicNames
 
-__version__ = "0.1.0"
+__version__ = "0.2.0.dev0"
 
 sys.modules[__name__].__class__ = PublicNames

@@ -37,6 +37,8 @@ mod sleep_sets;
 mod spool;
 mod store;
 mod tables;
+#[cfg(test)]
+mod tests;
 mod views;
 mod walk;
 mod parents;
@@ -59,7 +61,7 @@ use tables::{Exports, Tables};
 use parents::Parents;
 
 /// The version of the contract that this kernel was built for; see `contract.VERSION`.
-const CONTRACT: u32 = 14;
+const CONTRACT: u32 = 15;
 
 /// Worlds of any width, kept whole (`W`) or as fingerprints (`F`).
 macro_rules! worlds {
