@@ -16,8 +16,8 @@ from typing import Any
 from happysim.content.names import Name
 from happysim.content.stable_set import StableFrozenSet, StableSet
 from happysim.kernel.switch import VARIABLE, native
+from happysim.sandbox.cpython import base_in_c
 
-_OF_PYTHON = 1 << 9  # Py_TPFLAGS_HEAPTYPE: the class was made by a `class` statement
 _WORDS: dict[type, str] = {
     type(None): "atom",
     str: "atom",
@@ -60,11 +60,6 @@ def held_fields(kind: type) -> frozenset[str]:
     )
 
 
-def is_of_python(kind: type) -> bool:
-    """True where no built-in class but `object` is a base: `object.__new__` makes its objects."""
-    return all(base is object or base.__flags__ & _OF_PYTHON for base in kind.__mro__)
-
-
 def native_part(name: str) -> Any:
     """A class of the native library; None where there is none, or it is not to be used."""
     built, _ = native() if os.environ.get(VARIABLE) != "reference" else (None, "")
@@ -92,7 +87,8 @@ def native_codec(shape: Callable[[type], str], describe: Callable[[Any], str]) -
         # With all fields in one place.
         mutable = not kind.__dataclass_params__.frozen  # type: ignore[attr-defined]
         scattered = len(held) not in (0, len(names))
-        if not is_of_python(kind) or scattered or (kind.__hash__ is None and not mutable):
+        is_unhashable = kind.__hash__ is None and not mutable
+        if base_in_c(kind) is not object or scattered or is_unhashable:
             return "unknown", (), 0, False
         return "fields", names, len(held), mutable
 

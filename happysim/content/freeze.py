@@ -23,9 +23,9 @@ from happysim.content.describe import describe, described_by, in_python
 from happysim.content.names import Name, holds_name
 from happysim.content.stable_set import StableFrozenSet, StableSet, set_ordering
 from happysim.errors import FreezeError
+from happysim.sandbox.cpython import EXACT_ATOMS
 
 Frozen = Hashable
-_ATOMS = frozenset({type(None), str, bytes, int})
 _DICTS: tuple[type, ...] = (dict, OrderedDict, Counter)
 
 
@@ -35,7 +35,7 @@ def freeze(value: Any, where: str = "value") -> Frozen:
     Raises `FreezeError`, naming the path of the culprit below `where`, for a value without content
     (a file, a lambda, a generator) and for a mutable value that is reached twice.
     """
-    if type(value) in _ATOMS:
+    if type(value) in EXACT_ATOMS:
         return value  # type: ignore[no-any-return]
     if _CODEC is not None:
         made = _CODEC.freeze(value)
@@ -96,7 +96,7 @@ class _NoContent(Exception):
 
 def _freeze(value: Any, entered: set[int]) -> Frozen:
     kind = type(value)
-    if kind in _ATOMS:
+    if kind in EXACT_ATOMS:
         return value  # type: ignore[no-any-return]
     return _freezer(kind)(value, entered)
 
@@ -113,13 +113,16 @@ def _freeze_sequence(value: Any, entered: set[int]) -> Frozen:
     # Here and below: most items are atoms, and a call for each would cost more than all the rest.
     return (
         type(value),
-        *[item if type(item) in _ATOMS else _freeze(item, entered) for item in value],
+        *[item if type(item) in EXACT_ATOMS else _freeze(item, entered) for item in value],
     )
 
 
 def _freeze_list(value: list[Any], entered: set[int]) -> Frozen:
     _enter(value, entered)
-    return (list, *[item if type(item) in _ATOMS else _freeze(item, entered) for item in value])
+    return (
+        list,
+        *[item if type(item) in EXACT_ATOMS else _freeze(item, entered) for item in value],
+    )
 
 
 def _freeze_deque(value: deque[Any], entered: set[int]) -> Frozen:
@@ -169,7 +172,7 @@ def _elements(value: set[Any] | frozenset[Any], entered: set[int]) -> list[Froze
     frozen = [_freeze(item, entered) for item in base(value)]  # type: ignore[arg-type]
     if len(frozen) < 2:
         return frozen
-    return sorted(frozen, key=ascii if _ATOMS.issuperset(map(type, frozen)) else describe)
+    return sorted(frozen, key=ascii if EXACT_ATOMS.issuperset(map(type, frozen)) else describe)
 
 
 def _freeze_bytearray(value: bytearray, entered: set[int]) -> Frozen:
@@ -201,7 +204,10 @@ def _dataclass_freezer(kind: type) -> Callable[[Any, set[int]], Frozen]:
             items = values_of(value)
         except AttributeError:
             raise _NoContent from None
-        return (kind, *[item if type(item) in _ATOMS else _freeze(item, entered) for item in items])
+        return (
+            kind,
+            *[item if type(item) in EXACT_ATOMS else _freeze(item, entered) for item in items],
+        )
 
     return freeze_dataclass
 
@@ -288,7 +294,7 @@ def _explain(value: Any, path: str) -> FreezeError:
 
 def _search(value: Any, path: str, entered: dict[int, str]) -> FreezeError | None:
     kind = type(value)
-    if kind in _ATOMS or kind in (bool, float, Name) or _freezer(kind) is _whole:
+    if kind in EXACT_ATOMS or kind in (bool, float, Name) or _freezer(kind) is _whole:
         return None
     freezer = _freezer(kind)
     if freezer is _refuse:

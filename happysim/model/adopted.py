@@ -18,10 +18,10 @@ from typing import Any, NamedTuple, TypeVar, overload
 from happysim.content.freeze import Frozen, thaw
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.content.snapshots.text import Texts
-from happysim.content.snapshots.tree import ATOMS
 from happysim.errors import DeterminismError, FreezeError, ProtocolError
 from happysim.model.adopted_outside import CHANCE_ASSUMED, AdoptedSurroundings, Outside
 from happysim.model.latency import NS_PER_S
+from happysim.sandbox.cpython import EXACT_ATOMS
 from happysim.sandbox.intercept import surrounded, watch
 
 _T = TypeVar("_T")
@@ -117,7 +117,7 @@ class _Held:
 
 def _is_opaque(value: Any) -> bool:
     with suppress(FreezeError):  # if the object holds it, that is refused after the handler
-        return type(value) not in ATOMS and Snapshot.of(value).is_opaque
+        return type(value) not in EXACT_ATOMS and Snapshot.of(value).is_opaque
     return False
 
 

@@ -21,7 +21,6 @@ from opcode import opmap
 from threading import local
 from types import (
     BuiltinFunctionType,
-    CodeType,
     FunctionType,
     GeneratorType,
     MethodType,
@@ -31,6 +30,8 @@ from types import (
 )
 from typing import Any
 
+from happysim.sandbox.cpython import ATOMS, attributes_of, names_in
+
 # Of what is larger, only the first part is looked at: a search should not wait for it.
 _PARTS_MAX = 2000
 _DEPTH_MAX = 6
@@ -38,7 +39,6 @@ _DEPTH_MAX = 6
 _ASKED_AGAIN = 8
 _CACHED = type(lru_cache(lambda: None))
 _CONTAINERS = (list, dict, set, deque, bytearray)
-_SIMPLE = frozenset({int, float, complex, str, bytes, bool, type(None)})
 _CODE = frozenset({FunctionType, ModuleType, type, property, classmethod, staticmethod})
 _COLLECTIONS = (list, tuple, set, frozenset, deque)
 # Attributes of a class that are not the author's.
@@ -87,7 +87,7 @@ def places_of(kind: type) -> _Places:
     holders: dict[int, Any] = {}
     while pending:
         value = pending.pop()
-        if type(value) in _SIMPLE:
+        if type(value) in ATOMS:
             continue
         if isinstance(value, (classmethod, staticmethod)):
             pending.append(value.__func__)
@@ -158,7 +158,7 @@ def _attributes(kind: type) -> dict[str, Any]:
 def _named(function: FunctionType, found: _Places) -> list[Any]:
     """Note what a function's code names outside itself; returns what is there now."""
     known, where = function.__globals__, function.__qualname__
-    names = _names(function.__code__)
+    names = names_in(function.__code__)
     values = []
     # A function that assigns to a global may be the first to do so.
     assigns = opmap["STORE_GLOBAL"] in function.__code__.co_code[::2]
@@ -177,7 +177,7 @@ def _named(function: FunctionType, found: _Places) -> list[Any]:
     if vars(function).keys() - _OUR_ATTRIBUTES:
         found[f"the attributes of {where}"] = partial(dict, vars(function))
     defaults = [*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()]
-    if any(type(each) not in _SIMPLE for each in defaults):
+    if any(type(each) not in ATOMS for each in defaults):
         found[f"a default of {where}"] = partial(list, defaults)
         values += defaults
     return values
@@ -204,15 +204,9 @@ def _spoilt(cached: Any) -> list[Any]:
     return found
 
 
-def _names(code: CodeType) -> set[str]:
-    names = set(code.co_names)
-    return names.union(*(_names(each) for each in code.co_consts if isinstance(each, CodeType)))
-
-
 def _fields(value: Any, kind: type) -> list[Any]:
     """The names and values of an object's own attributes, without those computed when needed."""
-    slots = [name for base in kind.__mro__ for name in getattr(base, "__slots__", ())]
-    fields = {**getattr(value, "__dict__", {}), **{name: getattr(value, name, 0) for name in slots}}
+    fields = attributes_of(value)
     lazy = {name for name in fields if type(getattr(kind, name, None)) is cached_property}
     return [part for pair in fields.items() if pair[0] not in lazy for part in pair]
 
@@ -220,7 +214,7 @@ def _fields(value: Any, kind: type) -> list[Any]:
 def _mark(value: Any, left: list[int], depth: int = 0) -> Any:
     """A value as something to compare with itself later, whatever `==` its class has."""
     kind = type(value)
-    if kind in _SIMPLE:
+    if kind in ATOMS:
         return value
     left[0] -= 1
     if left[0] < 0 or depth > _DEPTH_MAX or kind in _CODE or isinstance(value, type):

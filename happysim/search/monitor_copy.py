@@ -11,9 +11,9 @@ import enum
 from collections import defaultdict, deque
 from typing import Any
 
-from happysim.content.codec import is_of_python
 from happysim.content.names import Name
 from happysim.content.stable_set import StableFrozenSet, StableSet
+from happysim.sandbox.cpython import base_in_c
 
 _ATOMS = frozenset({type(None), str, Name, bytes, int, bool, float, type})
 
@@ -90,4 +90,4 @@ def _is_fixed(value: Any) -> bool:
 def is_plain(kind: type) -> bool:
     """True for a class whose objects are what is in their `__dict__`, and nothing more."""
     has_slots = any(base.__dict__.get("__slots__") for base in kind.__mro__)
-    return is_of_python(kind) and kind.__dictoffset__ != 0 and not has_slots
+    return base_in_c(kind) is object and kind.__dictoffset__ != 0 and not has_slots

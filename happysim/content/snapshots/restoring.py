@@ -7,12 +7,12 @@ import types
 import weakref
 from collections.abc import Callable
 from contextlib import suppress
-from functools import lru_cache
 from typing import Any
 
 from happysim.content.snapshots import tree
-from happysim.content.snapshots.tree import ATOMS, Constant, Tree, pairs
+from happysim.content.snapshots.tree import Constant, Tree, pairs
 from happysim.content.stable_set import StableFrozenSet, StableSet
+from happysim.sandbox.cpython import EXACT_ATOMS, slots_of
 
 
 def restored(root: Tree) -> Any:
@@ -23,22 +23,6 @@ def restored(root: Tree) -> Any:
         container.clear()
         container.update(items)
     return made
-
-
-def attributes_of(value: Any) -> dict[str, Any]:
-    """What an instance holds, in its `__dict__` and its slots, whatever `__getattr__` says."""
-    kind: type = type(value)
-    found = dict(object.__getattribute__(value, "__dict__")) if kind.__dictoffset__ else {}
-    for name, slot in _slots_of(kind).items():
-        with suppress(AttributeError):  # it is not set
-            found[name] = slot.__get__(value)
-    return found
-
-
-@lru_cache(maxsize=4096)
-def _slots_of(kind: type) -> dict[str, Any]:
-    held = (each for base in reversed(kind.__mro__) for each in vars(base).items())
-    return {name: each for name, each in held if type(each) is types.MemberDescriptorType}
 
 
 def lock(is_locked: bool) -> Any:
@@ -91,7 +75,7 @@ class _Restoring:
         return self._filled(made, elements, list(map(self.make, elements)))
 
     def _filled(self, container: Any, keys: tuple[Tree, ...], items: list[Any]) -> Any:
-        if not ATOMS.issuperset(map(type, keys)):
+        if not EXACT_ATOMS.issuperset(map(type, keys)):
             self.hashed.append((container, items))
         with suppress(AttributeError):  # of a key that is not whole: `restored` fills it again
             container.update(items)
@@ -99,7 +83,7 @@ class _Restoring:
 
     def instance(self, kind: Constant, *flat: Tree) -> Any:
         made = self._enter(object.__new__(kind.value))
-        slots = _slots_of(kind.value)
+        slots = slots_of(kind.value)
         own = object.__getattribute__(made, "__dict__") if kind.value.__dictoffset__ else {}
         for name, held in pairs(flat):
             if name in slots:

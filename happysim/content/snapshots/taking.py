@@ -21,9 +21,10 @@ from typing import Any
 
 from happysim.content.snapshots import restoring, tree
 from happysim.content.snapshots.constants import address_of, constants_near
-from happysim.content.snapshots.tree import ATOMS, Constant, Tree
+from happysim.content.snapshots.tree import Constant, Tree
 from happysim.content.stable_set import StableFrozenSet, StableSet
 from happysim.errors import DeterminismError
+from happysim.sandbox.cpython import EXACT_ATOMS, attributes_of, base_in_c, suspended_state
 
 # No object lies below this address.
 _ADDRESS_MIN = 1 << 32
@@ -49,9 +50,6 @@ _SHARED = (
     property,
 )
 _SHARED_BY_NAME = {"logging.Logger", "_contextvars.ContextVar", "happysim.sandbox.intercept._Gate"}
-# Flags of every class that a `class` statement makes: on the heap, and a base for others.
-_OF_PYTHON = 1 << 9 | 1 << 10
-_IMMUTABLE = 1 << 8
 # What each constant held when it was first met.
 _FIRST_SEEN: dict[Constant, Tree] = {}
 
@@ -102,7 +100,7 @@ class Taking:
 
     def take(self, value: Any) -> Tree:
         kind: type = type(value)
-        if kind in ATOMS:
+        if kind in EXACT_ATOMS:
             if kind is int and value >= _ADDRESS_MIN:
                 self._large.add(value)
                 if value in self._by_id:
@@ -161,7 +159,7 @@ class Taking:
 
     def _sorted(self, elements: Iterable[Any]) -> list[Any]:
         found = list(elements)
-        if ATOMS.issuperset(map(type, found)):
+        if EXACT_ATOMS.issuperset(map(type, found)):
             return sorted(found, key=ascii)
         if len(found) < 2:
             return found
@@ -183,7 +181,7 @@ class Taking:
             return named
         self._enter(value)
         found = [tree.INSTANCE, self._class(type(value))]
-        for name, held in restoring.attributes_of(value).items():
+        for name, held in attributes_of(value).items():
             try:
                 found += name, self.take(held)
             except Refused as refused:
@@ -243,27 +241,15 @@ class Taking:
         frame = value.gi_frame if isinstance(value, types.GeneratorType) else value.cr_frame
         if frame is None:
             return (tree.SUSPENDED,)
-        local = frame.f_locals
-        names = ",".join(sorted(local))
-        if sys.version_info < (3, 13):
-            local.clear()  # It would keep alive what the generator lets go.
-        held = [each for each in gc.get_referents(value) if each is not frame and each is not local]
-        # Last stands an exception that is handled, or None, or nothing, by what ran before.
-        while held and held[-1] is None:
-            held.pop()
-        return (
-            tree.SUSPENDED,
-            self.shared(frame.f_code),
-            frame.f_lasti,
-            names,
-            *map(self.take, held),
-        )
+        names, held = suspended_state(value, frame)
+        place = self.shared(frame.f_code), frame.f_lasti, ",".join(sorted(names))
+        return tree.SUSPENDED, *place, *map(self.take, held)
 
 
 def _outline(value: Any) -> str:
     """The atoms that a value holds itself, as text."""
-    held = value if isinstance(value, tuple) else restoring.attributes_of(value).values()
-    return ascii([each for each in (value, *held) if type(each) in ATOMS])
+    held = value if isinstance(value, tuple) else attributes_of(value).values()
+    return ascii([each for each in (value, *held) if type(each) in EXACT_ATOMS])
 
 
 def _reduce(value: Any) -> Any:
@@ -333,19 +319,3 @@ def _rule(kind: type) -> _Rule:
     if base is tuple and not kind.__dictoffset__:
         return Taking.of_tuple
     return Taking.instance if base is object else Taking.reduced
-
-
-def base_in_c(kind: type) -> type:
-    """The nearest base that is written in C and keeps data of its own; else `object`."""
-    larger = (each for each in kind.__mro__ if each.__basicsize__ > object.__basicsize__)
-    return next(filter(is_in_c, larger), object)
-
-
-def is_in_c(kind: type) -> bool:
-    """True unless a `class` statement has made it: others say so by flags, or by their methods."""
-    in_c = types.WrapperDescriptorType, types.MethodDescriptorType
-    return kind.__flags__ & (_OF_PYTHON | _IMMUTABLE) != _OF_PYTHON or any(
-        (type(each) in in_c and each.__objclass__ is kind)
-        or (type(each) is types.BuiltinFunctionType and each.__self__ is kind)
-        for each in vars(kind).values()
-    )

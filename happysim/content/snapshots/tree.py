@@ -10,7 +10,6 @@ from collections.abc import Iterator
 from typing import Any
 
 Tree = Any
-ATOMS = frozenset({type(None), int, str, bytes})
 
 AGAIN = "again"  # a number
 BOOL = "bool"  # 0 or 1

@@ -20,15 +20,14 @@ import types
 import warnings
 import weakref
 from collections import defaultdict, deque
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from hashlib import blake2b
 from typing import Any, NamedTuple, TypeVar
 
 from happysim.content.codec import native_part
-from happysim.content.snapshots.taking import base_in_c
+from happysim.sandbox.cpython import ATOMS, base_in_c, dict_of, slots_of, suspended_state
 
-_ATOMS = frozenset({type(None), bool, int, float, complex, str, bytes, type(Ellipsis)})
 # Of these a name says all.
 _NAMED = (
     type,
@@ -123,7 +122,7 @@ class Walk:
 
     def tell(self, value: Any) -> None:
         kind = type(value)
-        if kind in _ATOMS:
+        if kind in ATOMS:
             self._atom(value, kind)
         # `id` is called once: each call is heard by the audit hook.
         elif (address := id(value)) in self.seen:
@@ -166,19 +165,11 @@ class Walk:
         if frame is None:
             self.tell(value.__qualname__)
             return
-        names = frame.f_locals
+        names, held = suspended_state(value, frame)
         self.tell(frame.f_lasti)
         for name in names:
             self.say(name)
-        if sys.version_info < (3, 13):
-            names.clear()  # It would keep alive what the program lets go.
-        # Its names and function, locals and what lies on the stack, and last an exception that is
-        # handled, or None, or nothing: where it is depends on what ran before.
-        parts = gc.get_referents(value)
-        held = [each for each in parts if type(each) not in _OF_FRAMES and each is not names]
-        while held and held[-1] is None:
-            held.pop()
-        self.all(held)
+        self.all([each for each in held if type(each) not in _OF_FRAMES])
 
     # -- for both kernels ------------------------------------------------------------------------
 
@@ -247,7 +238,7 @@ class Walk:
     def unordered(self, value: Any, may_wait: bool = True) -> None:
         held = list(value)
         if len(held) > 1:
-            texts = list(map(repr if _ATOMS.issuperset(map(type, held)) else self.alone, held))
+            texts = list(map(repr if ATOMS.issuperset(map(type, held)) else self.alone, held))
             order = sorted(range(len(held)), key=texts.__getitem__)  # type: ignore[arg-type]
             if may_wait and len(set(texts)) < len(held) and not any(map(asyncio.isfuture, held)):
                 # Of equal objects, their addresses would say which comes first.
@@ -266,11 +257,14 @@ class Walk:
                 self.tell(each)
 
     def attributes(self, value: Any) -> None:
-        self._named(getattr(value, "__dict__", {}))
-        for name in _PLANS[type(value)].names:
-            if hasattr(value, name):
-                self.say(name)
-                self.tell(getattr(value, name))
+        self._named(dict_of(value))
+        for slot in _PLANS[type(value)].details:
+            try:
+                held = slot.__get__(value)
+            except AttributeError:  # It is not set.
+                continue
+            self.say(slot.__name__)
+            self.tell(held)
 
     def sparse(self, value: Any) -> None:
         """Of a class with `happysim_untold`: neither these attributes, nor those that are false."""
@@ -363,7 +357,7 @@ def _teller(kind: type) -> Callable[[Walk, Any], None]:
         return Walk.sparse
     for kinds, teller in _TELLERS:
         if issubclass(kind, kinds):
-            has_more = kind.__dictoffset__ or any(_slots_of(kind))
+            has_more = kind.__dictoffset__ or _hashed_slots(kind)
             return _with_attributes(teller) if has_more and teller in _OF_ITEMS else teller
     if name in _TRANSPARENT:
         return Walk.referents
@@ -381,14 +375,8 @@ def _with_attributes(teller: Callable[[Walk, Any], None]) -> Callable[[Walk, Any
     return tell
 
 
-def _slots_of(kind: type) -> Iterator[str]:
-    for base in kind.__mro__:
-        slots = base.__dict__.get("__slots__", ())
-        for name in (slots,) if isinstance(slots, str) else slots:
-            if name.startswith("__") and not name.endswith("__"):
-                yield f"_{base.__name__.lstrip('_')}{name}"
-            elif name not in ("__dict__", "__weakref__", *_LEFT_OUT):
-                yield name
+def _hashed_slots(kind: type) -> tuple[Any, ...]:
+    return tuple(slot for name, slot in slots_of(kind).items() if name not in _LEFT_OUT)
 
 
 class _Plan(NamedTuple):
@@ -397,16 +385,16 @@ class _Plan(NamedTuple):
     rule: int
     name: str
     teller: Any
-    # Its slots, or what is not told of it.
-    names: tuple[str, ...]
+    # The descriptors of its slots, or for `Walk.sparse` the attribute names to skip.
+    details: tuple[Any, ...]
 
 
 class _Plans(dict[type, _Plan]):
     def __missing__(self, kind: type) -> _Plan:
-        teller = None if kind in _ATOMS else _teller(kind)
+        teller = None if kind in ATOMS else _teller(kind)
         rule = [*_NATIVE_RULES, teller].index(teller)
-        names = getattr(kind, "happysim_untold", None) or tuple(_slots_of(kind))
-        return self.setdefault(kind, _Plan(rule, kind.__qualname__, teller, names))
+        details = getattr(kind, "happysim_untold", None) or _hashed_slots(kind)
+        return self.setdefault(kind, _Plan(rule, kind.__qualname__, teller, details))
 
 
 _PLANS = _Plans()

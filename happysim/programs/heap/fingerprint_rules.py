@@ -12,9 +12,9 @@ from functools import cache
 from types import FunctionType
 from typing import Any
 
-from happysim.content.snapshots.taking import is_in_c
 from happysim.programs.heap.fingerprint import Opaque, tell_by
 from happysim.programs.heap.reachable import is_followed
+from happysim.sandbox.cpython import is_in_c
 
 _ADDRESS = re.compile(r"\b(0x)?[0-9a-f]{9,}\b")
 

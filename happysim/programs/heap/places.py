@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import threading
 from collections import OrderedDict, deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from types import MemberDescriptorType
 from typing import Any
+
+from happysim.sandbox.cpython import FIELD_ATOMS, slot_values, slots_of
 
 Held = tuple[Any, ...]
 _GONE = object()
@@ -42,7 +43,7 @@ class Place:
 
 
 def _differ(one: Any, other: Any) -> bool:
-    is_atom = type(one) is type(other) and type(one) in (int, float, str, bytes)
+    is_atom = type(one) is type(other) and type(one) in FIELD_ATOMS
     return one != other if is_atom else one is not other
 
 
@@ -147,24 +148,18 @@ class OfClass(Attributes):
 class Slots(Place):
     """The `__slots__` of an object."""
 
-    def __init__(self, name: str, owner: Any, slots: dict[str, Any]) -> None:
+    def __init__(self, name: str, owner: Any, slots: Mapping[str, Any]) -> None:
         self.slots = slots
         super().__init__(name, owner)
 
     @classmethod
     def of(cls, name: str, owner: Any) -> Place | None:
-        spaces = [vars(kind) for kind in type(owner).__mro__ if "__slots__" in vars(kind)]
-        held = [pair for space in spaces for pair in space.items()]
-        slots = {key: each for key, each in held if type(each) is MemberDescriptorType}
+        kind: type = type(owner)
+        slots = slots_of(kind)
         return cls(name, owner, slots) if slots else None
 
     def read(self) -> Held:
-        found = {}
-        for key, slot in self.slots.items():
-            try:
-                found[key] = slot.__get__(self.owner)
-            except AttributeError:
-                continue
+        found = slot_values(self.owner)
         return (*found, *found.values())
 
     def write(self, held: Held) -> None:

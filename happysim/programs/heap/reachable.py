@@ -24,11 +24,11 @@ from contextlib import suppress
 from contextvars import ContextVar
 from typing import Any
 
-from happysim.content.snapshots.taking import is_in_c
 from happysim.programs.heap.early_bindings import gate_defaults, gate_place
 from happysim.programs.heap.fingerprint import Opaque, digest
 from happysim.programs.heap.patches import assigned_in
 from happysim.programs.heap.places import Attributes, Cell, Entries, Items, OfClass, Place, Slots
+from happysim.sandbox.cpython import ATOMS, is_in_c, names_in, nested_code
 
 # Neither their modules nor their objects are part of a program.
 _APART = {"happysim", "pytest", "_pytest", "hypothesis", "typing", "typing_extensions"}
@@ -36,7 +36,6 @@ _APART |= {"logging", "loguru", "structlog", "rich", "pydantic_core", "annotated
 _FRAMEWORKS = {"aiohttp", "aiosqlite", "anyio", "attr", "attrs", "fastapi", "h11", "httpcore"}
 _FRAMEWORKS |= {"httpx", "multidict", "numpy", "pandas", "pydantic", "redis", "sqlalchemy"}
 _FRAMEWORKS |= {"starlette", "uvicorn", "uvloop", "websockets", "yarl"}
-_ATOMS = frozenset({type(None), bool, int, float, complex, str, bytes})
 _CONSTANT = (
     *(logging.Logger, asyncio.AbstractEventLoop, type(os.environ), ContextVar),
     *(types.CodeType, types.GetSetDescriptorType, types.MemberDescriptorType, weakref.ref),
@@ -143,7 +142,7 @@ class Reachable:
             self.places.append(Entries(name, value))
             for at, (key, held) in enumerate(dict.items(value)):
                 yield f"{name}.keys()[{at}]", key
-                yield f"{name}[{key if type(key) in _ATOMS else at!r}]", held
+                yield f"{name}[{key if type(key) in ATOMS else at!r}]", held
             yield (
                 f"{name}.default_factory",
                 value.default_factory if hasattr(kind, "default_factory") else None,
@@ -172,9 +171,9 @@ class Reachable:
         gate_defaults(function)
         defaults = (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
         yield f"defaults of {function.__name__}", defaults
-        words = sorted({word for each in _codes(code) for word in each.co_names})
+        words = sorted(names_in(code))
         self.words = dict.fromkeys((*words, *code.co_freevars), code) | self.words
-        for each in _codes(code):
+        for each in nested_code(code):
             self.assigned += assigned_in(each, function.__globals__, is_followed)
         if "id" in words:
             self.call_id.add(id(function.__globals__))
@@ -229,7 +228,7 @@ def _is_authors(module: Any) -> bool:
 
 def _may_change(value: Any) -> bool:
     kind = type(value)
-    if kind in _ATOMS or issubclass(kind, _CONSTANT):
+    if kind in ATOMS or issubclass(kind, _CONSTANT):
         return False
     if issubclass(kind, type | enum.Enum):
         return is_followed(value.__module__)
@@ -246,22 +245,15 @@ def _hides(kind: type) -> bool:
 def _numbered(name: str, values: Any) -> _Found:
     held = list(values)
     if isinstance(values, set | frozenset):
-        held = [each for each in held if type(each) not in _ATOMS]
+        held = [each for each in held if type(each) not in ATOMS]
         with suppress(Opaque):  # Then their names differ between processes, and nothing else.
             held.sort(key=lambda each: digest(each)[0])
-    return ((f"{name}[{at}]", each) for at, each in enumerate(held) if type(each) not in _ATOMS)
-
-
-def _codes(code: types.CodeType) -> Iterator[types.CodeType]:
-    yield code
-    for each in code.co_consts:
-        if isinstance(each, types.CodeType):
-            yield from _codes(each)
+    return ((f"{name}[{at}]", each) for at, each in enumerate(held) if type(each) not in ATOMS)
 
 
 def _imported(function: types.FunctionType) -> Iterator[types.ModuleType]:
     """The modules that the author's function imports when it runs. They are imported now."""
-    for code in _codes(function.__code__):
+    for code in nested_code(function.__code__):
         if "-packages" in code.co_filename or dis.opmap["IMPORT_NAME"] not in code.co_code[::2]:
             continue
         steps = [each for each in dis.get_instructions(code) if each.opname != "EXTENDED_ARG"]

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import re
-import sys
 from collections.abc import Iterable
 from types import FrameType
 from typing import Any
 
 from happysim.programs.frames import frames_of, is_own, own_frame, package_of
 from happysim.programs.heap.reachable import is_followed
+from happysim.sandbox.cpython import FIELD_ATOMS, locals_of
 
-_PLAIN = (type(None), bool, int, float, str, bytes)
-_SHOWN = frozenset({*_PLAIN, list, tuple, set, frozenset, dict})
+_SHOWN = frozenset({*FIELD_ATOMS, list, tuple, set, frozenset, dict})
 _LENGTH_MAX = 60
 # How Starlette keeps `app.state.sold`.
 _STATE = re.compile(r"\._state(?:\['(\w+)'\])?")
@@ -36,14 +35,11 @@ def task_texts(tasks: Iterable[asyncio.Task[Any]]) -> list[str]:
 
 
 def _frame_text(frame: FrameType) -> str:
-    names = frame.f_locals
     held = [
         f"{name}={text}"
-        for name, value in sorted(names.items())
+        for name, value in sorted(locals_of(frame).items())
         if type(value) in _SHOWN and (text := _text(value))
     ]
-    if sys.version_info < (3, 13):
-        names.clear()  # It would keep alive what the program lets go.
     place = f"{frame.f_code.co_name}, line {frame.f_lineno}"
     return f"{place}: {', '.join(held)}" if held else place
 
@@ -73,7 +69,7 @@ def waits_for(task: asyncio.Task[Any]) -> str:
 def _text(value: Any, depth: int = 2) -> str:
     """A small value without an address in it; empty for others."""
     kind = type(value)
-    if kind in _PLAIN:
+    if kind in FIELD_ATOMS:
         is_short = kind not in (str, bytes) or len(value) <= _LENGTH_MAX
         return text if is_short and len(text := repr(value)) <= _LENGTH_MAX else ""
     if not depth or kind not in _SHOWN or len(value) >= 10:

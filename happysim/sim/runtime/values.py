@@ -26,8 +26,8 @@ from happysim.content.codec import field_names
 from happysim.content.freeze import freeze, thaw
 from happysim.content.stable_set import StableFrozenSet, StableSet
 from happysim.errors import ProtocolError
+from happysim.sandbox.cpython import FIELD_ATOMS
 
-_ATOMS: frozenset[type] = frozenset({type(None), str, bytes, int, bool, float})
 # There is one empty tuple.
 NOTHING: tuple[Any, ...] = ()
 # Sets that are stable stay so, whatever is added to them.
@@ -41,7 +41,7 @@ SHARED, PLAIN, STABLE, ANYTHING = range(4)
 
 def promise_of(hint: Any, within: tuple[type, ...] = ()) -> int:
     """What a type annotation promises of a value."""
-    if hint is None or hint in _ATOMS:
+    if hint is None or hint in FIELD_ATOMS:
         return SHARED
     origin, inner = get_origin(hint), get_args(hint)
     if origin is Literal:
@@ -102,7 +102,7 @@ def _resolved(kind: type) -> dict[str, Any]:
 def stable(value: Any) -> Any:
     """The value with every built-in set in it replaced by a stable one, in place where it can."""
     kind = type(value)
-    if kind in _ATOMS:
+    if kind in FIELD_ATOMS:
         return value
     known = _STABILISERS.get(kind)
     if known is None:
@@ -237,7 +237,7 @@ _FROZEN: dict[type, bool] = {}
 def is_set_free(value: Any) -> bool:
     """True for a value that nobody can change and that holds no set: whatever equals it neither."""
     kind = type(value)
-    if kind in _ATOMS:
+    if kind in FIELD_ATOMS:
         return True
     known = _SET_FREE.get(kind)
     if known is None:
@@ -248,14 +248,14 @@ def is_set_free(value: Any) -> bool:
 def _are_set_free(values: Iterable[Any]) -> bool:
     # Most are atoms, and a call or a generator would cost more than all the rest.
     for each in values:  # noqa: SIM110
-        if type(each) not in _ATOMS and not is_set_free(each):
+        if type(each) not in FIELD_ATOMS and not is_set_free(each):
             return False
     return True
 
 
 def looked_at(kind: type) -> list[str] | None:
     """The fields in which values of a class may hold a set; None where that is not all to see."""
-    if kind in _ATOMS or issubclass(kind, enum.Enum):
+    if kind in FIELD_ATOMS or issubclass(kind, enum.Enum):
         return []
     if not is_frozen_class(kind) or not _compares_all(kind):
         return None
@@ -278,7 +278,7 @@ def _make_look(kind: type) -> Callable[[Any], bool]:
 def _promises_atoms(hint: Any) -> bool:
     if get_origin(hint) in (Union, types.UnionType):
         return all(map(_promises_atoms, get_args(hint)))
-    return hint is None or hint in _ATOMS
+    return hint is None or hint in FIELD_ATOMS
 
 
 # What looks for a set in values of a class.
@@ -294,7 +294,7 @@ def _compares_all(kind: type) -> bool:
 def cannot_change(value: Any) -> bool:
     """True for a value that nobody can change: an atom, or a tuple or frozen dataclass of such."""
     kind = type(value)
-    if kind in _ATOMS:
+    if kind in FIELD_ATOMS:
         return True
     fixed = kind is tuple or kind is StableFrozenSet or kind is frozenset or is_frozen_class(kind)
     return (fixed or issubclass(kind, enum.Enum)) and _can_hash(value)

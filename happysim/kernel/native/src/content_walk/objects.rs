@@ -1,5 +1,7 @@
 //! The rules for functions, and for objects with attributes.
 
+use pyo3::exceptions::PyAttributeError;
+use pyo3::ffi;
 use pyo3::types::PyModule;
 
 use super::*;
@@ -30,17 +32,28 @@ pub fn pairs<'py>(mapping: &Any<'py>) -> PyResult<Vec<(Any<'py>, Any<'py>)>> {
     }
 }
 
+/// As `Walk.attributes`: `slots` are descriptors, and the object's `__getattr__` never runs.
 pub fn attributes(walk: &Walk<'_>, value: &Any<'_>, slots: &Bound<'_, PyTuple>) -> PyResult<()> {
-    if let Some(held) = value.getattr_opt(intern!(walk.py(), "__dict__"))? {
+    let py = walk.py();
+    // SAFETY: as `object.__getattribute__`: a new reference, or null with an error set.
+    let held = unsafe { Bound::from_owned_ptr_or_err(py, ffi::PyObject_GenericGetAttr(value.as_ptr(), intern!(py, "__dict__").as_ptr())) };
+    if let Some(held) = if_set(py, held)? {
         named(walk, pairs(&held)?)?;
     }
-    for name in slots {
-        if let Some(held) = value.getattr_opt(name.cast::<PyString>()?)? {
-            walk.get().say(&name)?;
+    for slot in slots {
+        if let Some(held) = if_set(py, slot.call_method1(intern!(py, "__get__"), (value,)))? {
+            walk.get().say(&slot.getattr(intern!(py, "__name__"))?)?;
             ContentWalk::tell(walk, &held)?;
         }
     }
     Ok(())
+}
+
+fn if_set<'py>(py: Python<'py>, attribute: PyResult<Any<'py>>) -> PyResult<Option<Any<'py>>> {
+    match attribute {
+        Err(error) if error.is_instance_of::<PyAttributeError>(py) => Ok(None),
+        other => other.map(Some),
+    }
 }
 
 pub fn sparse(walk: &Walk<'_>, value: &Any<'_>, untold: &Bound<'_, PyTuple>) -> PyResult<()> {
