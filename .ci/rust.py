@@ -14,7 +14,6 @@ import sysconfig
 from pathlib import Path
 
 CRATE = Path(__file__).resolve().parents[1] / "happysim" / "kernel" / "native"
-EMBEDDED = ["--features", "embedded-tests"]
 
 
 def cargo(*arguments: str, capture: bool = False, **env: str) -> subprocess.CompletedProcess[str]:
@@ -27,14 +26,13 @@ def cargo(*arguments: str, capture: bool = False, **env: str) -> subprocess.Comp
 
 
 def test() -> int:
-    """Run the unit tests, with those that embed Python if its shared library can be linked."""
+    """Run the unit tests, which link Python's shared library."""
     folder, name = (str(sysconfig.get_config_var(each)) for each in ("LIBDIR", "LDLIBRARY"))
-    command = ["test", "--quiet", "--locked"]
-    if sysconfig.get_config_var("Py_ENABLE_SHARED") and Path(folder, name).exists():
-        search = os.pathsep.join(filter(None, [folder, os.environ.get("LD_LIBRARY_PATH")]))
-        return cargo(*command, *EMBEDDED, LD_LIBRARY_PATH=search).returncode
-    print("skipped the Rust tests that embed Python: this Python has no shared library")
-    return cargo(*command, PYO3_BUILD_EXTENSION_MODULE="1").returncode
+    if not sysconfig.get_config_var("Py_ENABLE_SHARED") or not Path(folder, name).exists():
+        print("skipped the Rust tests: they need Python's shared library (Debian: libpython3-dev)")
+        return 0
+    search = os.pathsep.join(filter(None, [folder, os.environ.get("LD_LIBRARY_PATH")]))
+    return cargo("test", "--quiet", "--locked", LD_LIBRARY_PATH=search).returncode
 
 
 def lint() -> int:
@@ -64,7 +62,7 @@ def _unformatted(files: list[str]) -> list[str]:
 
 
 def _clippy_findings(files: list[str]) -> list[str]:
-    options = ["--quiet", "--locked", "--all-targets", *EMBEDDED, "--message-format=json"]
+    options = ["--quiet", "--locked", "--all-targets", "--message-format=json"]
     done = cargo("clippy", *options, "--", "--cap-lints=warn", capture=True)
     messages = filter(None, (json.loads(line).get("message") for line in done.stdout.splitlines()))
     problems = [

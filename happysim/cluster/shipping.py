@@ -9,7 +9,6 @@ from __future__ import annotations
 import io
 import pickle
 import sys
-import sysconfig
 import zlib
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -21,9 +20,9 @@ from typing import Any, NamedTuple
 
 from happysim.cluster.errors import ClusterError
 from happysim.cluster.executors import INSTALL
+from happysim.sandbox.ownership import is_installed
 
 _NOT_SHIPPED = {"happysim", "happysimulator", "__main__", "__mp_main__", *sys.stdlib_module_names}
-_LIBRARY = sysconfig.get_path("stdlib")
 
 
 class _Source(NamedTuple):
@@ -60,8 +59,7 @@ def _own_sources() -> dict[str, _Source]:
     for name, module in list(sys.modules.items()):
         known = vars(module) if type(module) is ModuleType else {}
         file = str(known.get("__file__"))
-        is_installed = "-packages" in file or file.startswith(_LIBRARY)
-        if is_installed or name.partition(".")[0] in _NOT_SHIPPED:
+        if is_installed(file) or name.partition(".")[0] in _NOT_SHIPPED:
             continue
         if file.endswith(".py") and Path(file).is_file():
             found[name] = _Source(Path(file).read_bytes(), file, _folders(name))

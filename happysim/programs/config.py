@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import reduce
+from operator import or_
 from typing import Any
 
 from happysim.model.choice import Faults
+from happysim.sandbox.ownership import Ownership
 
 # Times are whole microseconds: sums of seconds differ in their last digits, and mean the same.
 US_PER_S = 1_000_000
@@ -39,6 +42,7 @@ class Start:
     window: int
     folder: str
     daemon: bool
+    ownership: Ownership
     # Of the world: all its programs, its faults, and which calls to the outside it allows.
     names: tuple[str, ...] = ()
     faults: Faults = field(default_factory=Faults)
@@ -47,6 +51,14 @@ class Start:
     # Its nodes and scripts, and its scripts alone.
     others: tuple[str, ...] = ()
     scripts: tuple[str, ...] = ()
+
+
+def in_one_world(starts: Sequence[Start], **world: Any) -> list[Start]:
+    """Return `starts` as programs of one world, with its other fields given by name."""
+    names = tuple(each.name for each in starts)
+    ownership = reduce(or_, (each.ownership for each in starts))
+    shared: dict[str, Any] = {"names": names, "ownership": ownership, "remarks": Remarks()}
+    return [replace(each, **shared, **world) for each in starts]
 
 
 def seconds(time_us: float) -> str:

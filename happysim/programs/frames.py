@@ -6,14 +6,14 @@ import asyncio
 import sys
 import traceback
 from collections.abc import Iterable, Iterator
-from functools import cache
 from types import CoroutineType, FrameType
 from typing import Any
 
+from happysim.sandbox.ownership import Owner, Ownership
 from happysim.sandbox.refusal import is_free
 
-# Whose code a frame runs: of Python or happysim, of an installed package, or of the author.
-_BASE, _INSTALLED, _OWN = range(3)
+# Python 3.11 is slow to look up a member of an enum.
+_USER, _LIBRARY = Owner.USER, Owner.LIBRARY
 
 
 def package_of(frame: FrameType) -> str:
@@ -21,33 +21,22 @@ def package_of(frame: FrameType) -> str:
     return str(frame.f_globals.get("__name__", "")).partition(".")[0]
 
 
-@cache
-def _is_base(module: str) -> bool:
-    top = str(module).partition(".")[0]
-    return top in sys.stdlib_module_names or top == "happysim"
-
-
-def _rank(frame: FrameType) -> int:
-    if _is_base(frame.f_globals.get("__name__")):
-        return _BASE
-    file = frame.f_code.co_filename
-    return _BASE if file == "<string>" else _INSTALLED if "-packages" in file else _OWN
-
-
-def is_own(frame: FrameType) -> bool:
-    """True for code that is neither Python's nor installed."""
-    return _rank(frame) == _OWN
-
-
-def _nearest(inner_first: Iterable[FrameType]) -> FrameType | None:
+def _nearest(inner_first: Iterable[FrameType], ownership: Ownership) -> FrameType | None:
     found = None
     for frame in inner_first:
-        if not _is_base(frame.f_globals.get("__name__")):
-            if (rank := _rank(frame)) == _OWN:
-                return frame
-            if rank == _INSTALLED:
-                found = found or frame
+        owner = ownership.of_frame(frame)
+        if owner is _USER:
+            return frame
+        if owner is _LIBRARY:
+            found = found or frame
     return found
+
+
+def ownership_in(task: asyncio.Task[Any]) -> Ownership:
+    """Return the ownership of the program that runs `task`."""
+    loop: Any = task.get_loop()
+    ownership: Ownership = loop.start.ownership
+    return ownership
 
 
 def frames_of(task: asyncio.Task[Any]) -> list[FrameType]:
@@ -67,7 +56,7 @@ def frames_of(task: asyncio.Task[Any]) -> list[FrameType]:
 
 def own_frame(task: asyncio.Task[Any]) -> FrameType | None:
     """The innermost frame of a task that is its author's, or else a library's."""
-    return _nearest(frames_of(task))
+    return _nearest(frames_of(task), ownership_in(task))
 
 
 def callers() -> Iterator[FrameType]:
@@ -85,9 +74,9 @@ def is_aside() -> bool:
     return any(map(is_free, callers()))
 
 
-def own_caller() -> FrameType | None:
+def own_caller(ownership: Ownership) -> FrameType | None:
     """The innermost of the callers that is the author's, or else a library's."""
-    return _nearest(callers())
+    return _nearest(callers(), ownership)
 
 
 def place(frame: FrameType | None, line: int | None = None) -> str:
@@ -98,8 +87,8 @@ def place(frame: FrameType | None, line: int | None = None) -> str:
     return f"{file}, line {line or frame.f_lineno}, in {frame.f_code.co_name}"
 
 
-def place_of_error(error: BaseException) -> str:
+def place_of_error(error: BaseException, ownership: Ownership) -> str:
     """The line of the author's that has raised an error, or let it through."""
     lines = dict(traceback.walk_tb(error.__traceback__))
-    frame = _nearest(reversed(lines))
+    frame = _nearest(reversed(lines), ownership)
     return "" if frame is None else place(frame, lines[frame])

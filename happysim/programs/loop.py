@@ -139,7 +139,7 @@ class Loop(asyncio.BaseEventLoop):
 
     def refuse(self, what: str, instead: str) -> NoReturn:
         """Raise `ProgramError` with the line that calls; also where the program catches it."""
-        at = place(own_caller())
+        at = place(own_caller(self.start.ownership))
         error = ProgramError(f"program {self.start.name} {what}{at and f' ({at})'}: {instead}")
         self.refused = self.refused or error
         raise error
@@ -265,7 +265,7 @@ class Loop(asyncio.BaseEventLoop):
             return handle
         least = most = max(0, round(delay * US_PER_S))
         task = asyncio.current_task(self)
-        frame = None if task is None else own_frame(task) or own_caller()
+        frame = None if task is None else own_frame(task) or own_caller(self.start.ownership)
         # Without its line: a saved run is to find it when the file has changed elsewhere.
         inside = "" if frame is None else f", in {frame.f_code.co_name}"
         if is_sleep:
@@ -278,7 +278,7 @@ class Loop(asyncio.BaseEventLoop):
     def _longer(self) -> int:
         """How much longer the sleep that begins now may take."""
         slow, name = self.start.slow, self.start.name
-        frame = own_caller() if slow else None
+        frame = own_caller(self.start.ownership) if slow else None
         function = "" if frame is None else frame.f_code.co_name
         longer = slow.get(function, slow.get(EVERYWHERE, 0))
         how = f"up to {seconds(longer)} longer than" if longer else "exactly as long as"

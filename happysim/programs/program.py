@@ -6,8 +6,10 @@ import inspect
 import math
 import os
 import pkgutil
+import sys
 from collections.abc import Awaitable, Mapping
 from contextlib import suppress
+from functools import partial
 from itertools import count
 from typing import Any, TypeVar
 
@@ -17,12 +19,15 @@ from happysim.model.host import check_immutable, seconds_pair
 from happysim.programs.config import EVERYWHERE, US_PER_S, Start
 from happysim.programs.heap.early_bindings import gated
 from happysim.programs.heap.fingerprint_rules import tell_parts
+from happysim.programs.heap.reachable import is_followed
 from happysim.programs.net import asgi
 from happysim.programs.schedulers.node import Program
 from happysim.programs.shims.file_calls import lead_files
 from happysim.programs.shims.libraries import lead_libraries
 from happysim.programs.shims.time_and_random import ProgramSurroundings
+from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.intercept import here, watch
+from happysim.sandbox.ownership import Owner, Ownership
 
 __all__ = ["Program", "program", "recorded"]
 _T = TypeVar("_T")
@@ -96,8 +101,28 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
         window,
         "" if folder is None else os.path.abspath(folder),  # noqa: PTH100 - it follows no link
         daemon,
+        Ownership.of(sys._getframe(1).f_globals.get("__name__"), *_definitions(target)),
     )
     return made
+
+
+def _definitions(target: Any) -> list[Any]:
+    """Return what tells in which packages `target` is defined."""
+    if inspect.isroutine(target) or isinstance(target, partial) or _is_local(type(target)):
+        return [target]
+    # The class of an app is its framework's, so look at the routes and at who holds the object.
+    routes = dict_of(dict_of(target).get("router")).get("routes", ())
+    endpoints = [each.endpoint for each in routes if hasattr(each, "endpoint")]
+    if any(map(_is_local, endpoints)):
+        return []
+    modules = list(sys.modules.items())
+    homes = [name for name, each in modules if id(target) in map(id, [*dict_of(each).values()])]
+    others = (getattr(each, "__module__", "") for each in (type(target), *endpoints))
+    return homes or [*filter(is_followed, others)]
+
+
+def _is_local(definition: Any) -> bool:
+    return Ownership().of_module(getattr(definition, "__module__", "builtins")) is Owner.USER
 
 
 def _imported(name: str, where: str) -> Any:

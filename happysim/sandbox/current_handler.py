@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-import sysconfig
 import traceback
 from pathlib import Path
 from types import FrameType
 from typing import NamedTuple
 
-_PACKAGE = str(Path(__file__).parents[1])
-# Protocols are what others write, too, though they come with the package.
-_PROTOCOLS = str(Path(_PACKAGE, "protocols"))
-_LIBRARY = sysconfig.get_path("stdlib")
+from happysim.sandbox.ownership import Owner, owner_of_file
+
 # Below these a program runs, or frames hold its objects to tell its state.
 _OF_PROGRAMS = ("happysim.programs.states.instance", "happysim.programs.states.transition_cache")
 
@@ -53,9 +50,7 @@ def running_in(frame: FrameType | None, home: FrameType | None) -> Running | Non
 
 
 def _is_theirs(file: str) -> bool:
-    if file.startswith((_PROTOCOLS, "<string>")):
-        return True
-    return not file.startswith((_PACKAGE, _LIBRARY, "<"))
+    return owner_of_file(file) not in (Owner.ENGINE, Owner.PYTHON)
 
 
 def _is_of_solver(frame: FrameType) -> bool:

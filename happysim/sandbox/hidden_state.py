@@ -10,7 +10,6 @@ from __future__ import annotations
 import dataclasses
 import gc
 import reprlib
-import sys
 from collections import deque
 from collections.abc import Callable, Collection
 from contextlib import suppress
@@ -31,6 +30,7 @@ from types import (
 from typing import Any
 
 from happysim.sandbox.cpython import ATOMS, attributes_of, names_in
+from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
 
 # Of what is larger, only the first part is looked at: a search should not wait for it.
 _PARTS_MAX = 2000
@@ -53,17 +53,20 @@ _Places = dict[str, Callable[[], Any]]
 
 
 class HiddenState:
-    """What the code of some classes can reach outside their fields, as it is now."""
+    """A record of the state that the code of `kinds` can reach outside their fields.
 
-    def __init__(self, kinds: Collection[type]) -> None:
-        self.kinds = tuple(kinds)
-        self._places = {kind: places_of(kind) for kind in kinds}
-        self._before = {kind: _marks(places) for kind, places in self._places.items()}
+    Only the user's code is followed, as `ownership` defines it: libraries keep caches of their own.
+    """
+
+    def __init__(self, kinds: Collection[type], ownership: Ownership) -> None:
+        self.kinds, self._ownership = tuple(kinds), ownership
+        self._places = {kind: places_of(kind, ownership) for kind in kinds}
+        self._before = {kind: _marks(places, ownership) for kind, places in self._places.items()}
 
     def changed(self) -> str:
         """Whose code has changed what since then; empty where all is as it was."""
         for kind, before in self._before.items():
-            after = _marks(self._places[kind])
+            after = _marks(self._places[kind], self._ownership)
             if after != before:
                 places = [*before, *after]
                 place = next(each for each in places if after.get(each) != before.get(each))
@@ -71,15 +74,18 @@ class HiddenState:
         return ""
 
 
-def _marks(places: _Places) -> dict[str, Any]:
+def _marks(places: _Places, ownership: Ownership) -> dict[str, Any]:
     left = [_PARTS_MAX]
     values = [(place, look()) for place, look in places.items()]
     # Code counts as nothing: a module may be imported when it is first needed.
-    return {place: None if type(each) in _CODE else _mark(each, left) for place, each in values}
+    return {
+        place: None if type(each) in _CODE else _mark(each, left, ownership)
+        for place, each in values
+    }
 
 
 @lru_cache(maxsize=256)
-def places_of(kind: type) -> _Places:
+def places_of(kind: type, ownership: Ownership) -> _Places:
     """Each place outside its fields that the code of a class names, and what looks there."""
     found: _Places = {}
     seen: set[Any] = set()
@@ -95,18 +101,21 @@ def places_of(kind: type) -> _Places:
             pending += [value.fget, value.fset]
         elif type(value) is _CACHED:
             # That it remembers is free; that somebody changes what it gave is not.
-            if _is_followed(value.__module__):
-                found[f"what `{value.__qualname__}` keeps in its cache"] = partial(_spoilt, value)
+            if _is_followed(value.__module__, ownership):
+                look = partial(_spoilt, value, ownership)
+                found[f"what `{value.__qualname__}` keeps in its cache"] = look
             pending.append(value.__wrapped__)
         elif not isinstance(value, (type, FunctionType)):
             if id(value) not in holders and len(holders) < _PARTS_MAX:
                 holders[id(value)] = value
-                pending += [type(value), *(_parts(value) or [])[:_PARTS_MAX]]
+                pending += [type(value), *(_parts(value, ownership) or [])[:_PARTS_MAX]]
         elif value not in seen:
             seen.add(value)
-            if _is_followed(value.__module__) and not _keeps_nothing(value):
-                look_through = _in_class if isinstance(value, type) else _named
-                pending += look_through(value, found)  # type: ignore[arg-type]
+            if _is_followed(value.__module__, ownership) and not _keeps_nothing(value):
+                if isinstance(value, type):
+                    pending += _in_class(value, found)
+                else:
+                    pending += _named(value, found, ownership)
     return found
 
 
@@ -114,23 +123,14 @@ def _keeps_nothing(function: type | FunctionType) -> bool:
     """True for functions of our protocols, of which a test says so, and of dataclasses."""
     if isinstance(function, type):
         return False
-    if str(function.__module__).startswith(_OURS):
-        return True
-    file, name = function.__code__.co_filename, function.__name__
-    return file in _WRAPPERS_OF_REPR or (file == "<string>" and name.startswith("__"))
+    file = function.__code__.co_filename
+    owner = owner_of_file(file)
+    is_generated = owner is Owner.GENERATED and function.__name__.startswith("__")
+    return is_generated or file in _WRAPPERS_OF_REPR or str(function.__module__).startswith(_OURS)
 
 
-@lru_cache(maxsize=256)
-def _is_followed(module: object) -> bool:
-    """True for code of the author's, and for our protocols; libraries keep caches of their own."""
-    top, _, rest = str(module).partition(".")
-    return rest.startswith("protocols") if top == "happysim" else not _is_library(top)
-
-
-def _is_library(top: str) -> bool:
-    installed = sys.modules.get(top)
-    place = getattr(installed, "__file__", None) or getattr(installed, "__path__", "")
-    return top in sys.stdlib_module_names or "-packages" in str(place)
+def _is_followed(module: object, ownership: Ownership) -> bool:
+    return ownership.of_module(module) in (Owner.USER, Owner.PROTOCOL)
 
 
 def _in_class(kind: type, found: _Places) -> list[Any]:
@@ -155,7 +155,7 @@ def _attributes(kind: type) -> dict[str, Any]:
     }
 
 
-def _named(function: FunctionType, found: _Places) -> list[Any]:
+def _named(function: FunctionType, found: _Places, ownership: Ownership) -> list[Any]:
     """Note what a function's code names outside itself; returns what is there now."""
     known, where = function.__globals__, function.__qualname__
     names = names_in(function.__code__)
@@ -165,7 +165,7 @@ def _named(function: FunctionType, found: _Places) -> list[Any]:
     for name in sorted(names if assigns else names & known.keys()):
         values.append(known.get(name))
         found[f"the global `{name}` of {known.get('__name__')}"] = partial(known.get, name)
-        if isinstance(known.get(name), ModuleType) and _is_followed(known[name].__name__):
+        if isinstance(values[-1], ModuleType) and _is_followed(values[-1].__name__, ownership):
             inside = vars(known[name])
             for each in names & inside.keys():
                 values.append(inside[each])
@@ -183,7 +183,7 @@ def _named(function: FunctionType, found: _Places) -> list[Any]:
     return values
 
 
-def _spoilt(cached: Any) -> list[Any]:
+def _spoilt(cached: Any, ownership: Ownership) -> list[Any]:
     """The arguments for which a function under `functools.cache` has another answer than its own.
 
     Only answers that can be changed are looked at, and only a few: the function runs again.
@@ -197,9 +197,9 @@ def _spoilt(cached: Any) -> list[Any]:
             continue  # it was called with keywords
         with suppress(Exception):  # one that will not run again says nothing
             kept = cached(*given)
-            if isinstance(kept, _CONTAINERS) or _is_followed(type(kept).__module__):
+            if isinstance(kept, _CONTAINERS) or _is_followed(type(kept).__module__, ownership):
                 own = cached.__wrapped__(*given)
-                if _mark(kept, [_PARTS_MAX]) != _mark(own, [_PARTS_MAX]):
+                if _mark(kept, [_PARTS_MAX], ownership) != _mark(own, [_PARTS_MAX], ownership):
                     found.append(repr(key))
     return found
 
@@ -211,7 +211,7 @@ def _fields(value: Any, kind: type) -> list[Any]:
     return [part for pair in fields.items() if pair[0] not in lazy for part in pair]
 
 
-def _mark(value: Any, left: list[int], depth: int = 0) -> Any:
+def _mark(value: Any, left: list[int], ownership: Ownership, depth: int = 0) -> Any:
     """A value as something to compare with itself later, whatever `==` its class has."""
     kind = type(value)
     if kind in ATOMS:
@@ -225,13 +225,14 @@ def _mark(value: Any, left: list[int], depth: int = 0) -> Any:
         return hash(value.getstate())
     if kind is bytearray or hasattr(kind, "tobytes"):  # as arrays have
         return hash(bytes(value))
-    parts = _parts(value)
+    parts = _parts(value, ownership)
     if parts is None:
         return kind
-    return kind, len(parts), [_mark(each, left, depth + 1) for each in parts[: max(left[0], 0)]]
+    marks = [_mark(each, left, ownership, depth + 1) for each in parts[: max(left[0], 0)]]
+    return kind, len(parts), marks
 
 
-def _parts(value: Any) -> list[Any] | None:
+def _parts(value: Any, ownership: Ownership) -> list[Any] | None:
     """What a value holds; None for one of a library, which is not looked into."""
     kind = type(value)
     if isinstance(value, dict):
@@ -240,7 +241,7 @@ def _parts(value: Any) -> list[Any] | None:
         return list(value)
     if kind in _PARTS_OF:
         return _PARTS_OF[kind](value)
-    if kind in (local, SimpleNamespace) or _is_followed(kind.__module__):
+    if kind in (local, SimpleNamespace) or _is_followed(kind.__module__, ownership):
         return _fields(value, kind)
     is_iterator = kind.__module__ == "builtins" and hasattr(kind, "__length_hint__")
     return [value.__length_hint__()] if is_iterator else None

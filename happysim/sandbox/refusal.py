@@ -12,6 +12,7 @@ from typing import Any, TypeVar, cast
 
 from happysim.errors import DeterminismError, HappysimError
 from happysim.sandbox.intercept import KINDS, Reach, Surroundings, here
+from happysim.sandbox.ownership import Owner, owner_of_file
 
 _T = TypeVar("_T")
 _F = TypeVar("_F", bound=Callable[..., Any])
@@ -105,10 +106,9 @@ def _callers() -> list[FrameType] | None:
     found = []
     frame: FrameType | None = sys._getframe(2)
     while frame is not None and frame.f_code not in _ENTRIES:
-        module = str(frame.f_globals.get("__name__", ""))
         if is_free(frame) or frame.f_code.co_name == "__del__":
             return None
-        if not _is_ours(module):
+        if owner_of_file(frame.f_code.co_filename) is not Owner.ENGINE:
             found.append(frame)
         elif not found and not _answers(frame):
             return None
@@ -151,10 +151,6 @@ def is_free(frame: FrameType) -> bool:
 
 def _top(frame: FrameType) -> str:
     return str(frame.f_globals.get("__name__", "")).partition(".")[0]
-
-
-def _is_ours(module: str) -> bool:
-    return module.startswith("happysim.") and not module.startswith("happysim.protocols.")
 
 
 def _place(frame: FrameType) -> str:

@@ -21,6 +21,7 @@ from happysim.search.judged_search import STOPPED, Progress
 from happysim.search.liveness.policies import searches_runs, with_runs
 from happysim.search.portfolio import Portfolio
 from happysim.search.random_runs import RandomRuns
+from happysim.spec.kept_outside import ownership_of
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, PropertyError, Sort, check_property
 from happysim.spec.report import Report
@@ -129,7 +130,8 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     with Watch(bounds.seconds, budget_mib) as watch, ExitStack() as stack:
         try:
             if coverage and has_tables:
-                stack.enter_context(tracing_handlers(_tables(subject), traced))
+                ownership = ownership_of(subject, _tables(subject), properties)
+                stack.enter_context(tracing_handlers(_tables(subject), ownership, traced))
             report = with_runs(properties, bounds, partial(_search, subject, progress=progress))
         except OutOfBudget:
             if watch.ended is None:

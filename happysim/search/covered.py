@@ -10,7 +10,6 @@ from __future__ import annotations
 import inspect
 import linecache
 import os
-import sysconfig
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import cache, partial
@@ -21,6 +20,7 @@ from typing import Any
 from happysim.errors import ProtocolError
 from happysim.model.choice import BUDGETS, Kind
 from happysim.model.timer import is_named
+from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
 from happysim.search.branches import Arcs, branches, tracing
 from happysim.spec.coverage import Coverage, Goal
 from happysim.step.local_step import Event
@@ -28,7 +28,6 @@ from happysim.step.process import NodeProcess
 from happysim.worlds.tables import Tables
 
 _PACKAGE = f"{Path(__file__).parents[1]}{os.sep}"
-_PROTOCOLS = f"{_PACKAGE}protocols{os.sep}"
 # The methods of a process that run code of its node.
 _RUNNING = ("run", "events")
 
@@ -42,7 +41,7 @@ def handlers_run(tables: Tables) -> dict[str, bool]:
         declared = process.kind.happysim_handlers
         for name in (*declared.messages.values(), *declared.timers.values(), *declared.actions):
             title, file, _ = _home(process.kind, name)
-            if not file.startswith(_PACKAGE):
+            if owner_of_file(file) not in (Owner.ENGINE, Owner.PROTOCOL):
                 found[title] = found.get(title, False) or process.has_run(name)
     return found
 
@@ -73,7 +72,7 @@ def _home(kind: type, name: str) -> tuple[str, str, int]:
 
 
 def _is_engine(file: str) -> bool:
-    return file.startswith(_PACKAGE) and not file.startswith(_PROTOCOLS)
+    return owner_of_file(file) is Owner.ENGINE
 
 
 def _shown(file: str) -> str:
@@ -126,16 +125,15 @@ def _declared(tables: Tables, slot: int, process: NodeProcess) -> _Lacks:
 
 
 @contextmanager
-def tracing_handlers(tables: Tables, traced: dict[str, Arcs]) -> Iterator[None]:
-    """Note the lines of all that handlers call, but for libraries in which no node is written."""
-    libraries = ("<", *(sysconfig.get_path(each) for each in ("stdlib", "purelib", "platlib")))
-    bases = {base for _, process in _nodes(tables) for base in process.kind.__mro__}
-    homes = {getattr(inspect.getmodule(base), "__file__", "") for base in bases}
+def tracing_handlers(
+    tables: Tables, ownership: Ownership, traced: dict[str, Arcs]
+) -> Iterator[None]:
+    """Record in `traced` which lines of the user's code and of shipped protocols handlers run."""
 
     @cache
     def is_wanted(file: str) -> bool:
-        is_protocol = file in homes or file.startswith(_PROTOCOLS)
-        return not _is_engine(file) and (is_protocol or not file.startswith(libraries))
+        has_source = not file.startswith("<")
+        return has_source and ownership.of_file(file) in (Owner.USER, Owner.PROTOCOL)
 
     def traced_call(method: Callable[..., Any], *arguments: Any) -> Any:
         with tracing(is_wanted, traced):

@@ -53,7 +53,7 @@ class JudgedSearch:
         )
         self.starts = scenario.worlds
         self.tables = next(iter(self.starts.values())).tables
-        note_outside(self.tables)
+        note_outside(scenario, self.tables, properties)
         # Budgets of faults that may be paid where the search does not look.
         self.hidden: tuple[str, ...] = ()
         self.began, self.misses = time.perf_counter(), self.tables.misses

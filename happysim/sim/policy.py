@@ -288,7 +288,7 @@ class _Runs:
         knobs = self.knobs(number)
         scenario = self._scenario(knobs)
         _, world = start_of(scenario, knobs.seed)
-        note_outside(world.tables, self.hidden_state)
+        note_outside(scenario, world.tables, self.properties, self.hidden_state)
         self.hidden_state = world.tables.hidden_state
         # Where this is a process of its own; else that of the search is in force.
         with Watch(self.seconds_left, self.memory_mib) as watch:

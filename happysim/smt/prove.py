@@ -92,7 +92,7 @@ def prove(prop: Property, **options: float | int | str | bool) -> Verdict:
     scenario = prop.scenario.afresh()
     prover = SmtProver(policy, scenario, Bounds(within=declared.within))
     tables = next(iter(scenario.worlds.values())).tables
-    note_outside(tables)
+    note_outside(scenario, tables, [prop])
     verdict = verdict_of("smt()", prop, prover)
     check_outside(scenario, tables)
     assumed = assumption(

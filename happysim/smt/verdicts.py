@@ -68,7 +68,7 @@ def report_of(
     tables = next(iter(scenario.worlds.values())).tables
     if tables.joint:
         raise ScenarioError(f"{name} proves nothing of programs beside nodes; write by=bfs()")
-    note_outside(tables)
+    note_outside(scenario, tables, properties)
     known = tables.misses
     verdicts: dict[Property, Verdict] = {}
     interrupted = False

@@ -6,13 +6,16 @@ one after another, and by several processes.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any
 from weakref import WeakKeyDictionary
 
 from happysim.content.snapshots.snapshot import classes_in
 from happysim.errors import DeterminismError
+from happysim.model.node import Node
 from happysim.sandbox.hidden_state import HiddenState
+from happysim.sandbox.ownership import Ownership
+from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables import Tables
@@ -22,7 +25,24 @@ from happysim.worlds.tables import Tables
 _CHANGES: WeakKeyDictionary[Callable[..., Any], tuple[tuple[type, ...], str]] = WeakKeyDictionary()
 
 
-def note_outside(tables: Tables, earlier: HiddenState | None = None) -> None:
+def ownership_of(scenario: Scenario, tables: Tables, properties: Iterable[Property]) -> Ownership:
+    """Return which installed packages are under test in a check of `properties`."""
+    bases = (base for kind in _node_classes(tables) for base in kind.__mro__)
+    nodes = (base for base in bases if issubclass(base, Node))
+    return Ownership.of(scenario.function, *nodes, *(prop.module for prop in properties))
+
+
+def _node_classes(tables: Tables) -> tuple[type, ...]:
+    nodes = [each for each in tables.processes if isinstance(each, NodeProcess)]
+    return tuple(dict.fromkeys(each.kind for node in nodes for each in (node, *node.upgrades)))
+
+
+def note_outside(
+    scenario: Scenario,
+    tables: Tables,
+    properties: Iterable[Property],
+    earlier: HiddenState | None = None,
+) -> None:
     """Note what handlers could keep outside their fields, before these worlds take a step.
 
     Who begins again with the same tables compares with the same; so does who names what was noted
@@ -30,10 +50,10 @@ def note_outside(tables: Tables, earlier: HiddenState | None = None) -> None:
     """
     if tables.hidden_state is None and "state" not in tables.allows:
         nodes = [each for each in tables.processes if isinstance(each, NodeProcess)]
-        kinds = tuple(dict.fromkeys(each.kind for node in nodes for each in (node, *node.upgrades)))
-        kinds += classes_in(tuple(node.made_with for node in nodes))
-        is_known = earlier is not None and earlier.kinds == kinds
-        tables.hidden_state = earlier if is_known else HiddenState(kinds)
+        kinds = _node_classes(tables) + classes_in(tuple(node.made_with for node in nodes))
+        if earlier is None or earlier.kinds != kinds:
+            earlier = HiddenState(kinds, ownership_of(scenario, tables, properties))
+        tables.hidden_state = earlier
 
 
 def check_outside(scenario: Scenario, tables: Tables) -> None:

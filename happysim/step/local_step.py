@@ -13,8 +13,6 @@ from happysim.content.freeze import Frozen
 from happysim.model.choice import DISK_BUDGETS
 from happysim.model.disk import BadRecord, DiskFault, Image
 from happysim.model.script import Operation, Response
-from happysim.sandbox import intercept as outside
-from happysim.sandbox import refusal
 
 # A node that is failing has let out that its disk is full: a crash follows, and nothing else.
 NEW, UP, FAILING, DOWN = "new", "up", "failing", "down"
@@ -122,25 +120,29 @@ class Outcome(NamedTuple):
     forged: tuple[tuple[str, str, Frozen], ...] = ()
 
 
-# The files whose frames call a handler: a call that itself fails fails there.
+# The modules that call handlers. If the call itself fails, the innermost frame is in one of them.
 _RUNNERS = {
-    Path(__file__).with_name("script_process.py"),
-    Path(__file__).parents[1] / "sim" / "runtime" / "node.py",
-    Path(outside.__file__),
-    Path(refusal.__file__),
+    "happysim.step.script_process",
+    "happysim.sim.runtime.node",
+    "happysim.sandbox.intercept",
+    "happysim.sandbox.refusal",
 }
-# Once there are programs, calls such as `open` pass through this file.
-_STAND_IN = str(Path(__file__).parents[1] / "programs" / "shims" / "stand_in.py")
+# Once there are programs, calls such as `open` pass through this module.
+_STAND_IN = "happysim.programs.shims.stand_in"
 
 
 def raised_by(where: str, error: BaseException, handler: Any = None) -> Raised:
     """What a handler let out, and where; `handler` stands for a call that itself failed."""
     # Code that was generated, as for a dataclass, is in no file that a person could look into.
-    frames = traceback.extract_tb(error.__traceback__)
-    at = next(each for each in reversed(frames) if not each.filename.startswith(("<", _STAND_IN)))
-    file, line, name = at.filename, at.lineno, at.name
+    frame, line = next(
+        (frame, line)
+        for frame, line in reversed(list(traceback.walk_tb(error.__traceback__)))
+        if not frame.f_code.co_filename.startswith("<")
+        and frame.f_globals.get("__name__") != _STAND_IN
+    )
+    file, name = frame.f_code.co_filename, frame.f_code.co_name
     code = getattr(handler, "__code__", None)
-    if Path(file) in _RUNNERS and code is not None:
+    if frame.f_globals.get("__name__") in _RUNNERS and code is not None:
         # The call itself failed: the handler takes other arguments.
         file, line, name = code.co_filename, code.co_firstlineno, code.co_name
     place = getattr(error, "happysim_place", f"{Path(file).name}, line {line}, in {name}")

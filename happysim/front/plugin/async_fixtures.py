@@ -19,6 +19,8 @@ from typing import Any
 
 import pytest
 
+from happysim.sandbox.ownership import Owner, Ownership
+
 # A function with the arguments that are there; and the others, each by the number of its fixture.
 _Call = tuple[Callable[..., Any], tuple[tuple[str, int], ...]]
 _DEFERRED = pytest.StashKey[list[_Call]]()
@@ -47,7 +49,7 @@ def deferring(definition: Any, request: pytest.FixtureRequest) -> Iterator[None]
     is_async = inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function)
     if (
         is_async
-        or _asserts_at_its_end(function)
+        or _asserts_at_its_end(function, Ownership.of(request.module.__name__))
         or any(type(each) is SetUpInEachRun for each in values)
     ):
         definition.func = defer
@@ -57,10 +59,10 @@ def deferring(definition: Any, request: pytest.FixtureRequest) -> Iterator[None]
         definition.func = declared
 
 
-def _asserts_at_its_end(function: Any) -> bool:
+def _asserts_at_its_end(function: Any, ownership: Ownership) -> bool:
     """True where a fixture of the author's has `assert`, a mock's or `fail` after its `yield`."""
     code = getattr(function, "__code__", None)
-    if code is None or "-packages" in code.co_filename:
+    if code is None or ownership.of_function(function) is Owner.LIBRARY:
         return False
     steps = dropwhile(lambda step: step.opname != "YIELD_VALUE", dis.get_instructions(code))
     return any(

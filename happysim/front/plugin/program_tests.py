@@ -34,6 +34,7 @@ def judge(item: pytest.Function, mark: pytest.Mark) -> None:
         known = ", ".join(f"{name}=" for name in _OPTIONS)
         pytest.fail(f"{MARK} has no option {wrong[0]!r}; it takes {known}", pytrace=False)
     main = with_fixtures(item)
+    main.__module__ = item.module.__name__  # Makes an installed test's package the user's.
     options = {"folder": item.funcargs.get("tmp_path"), **mark.kwargs}
     own = {name: options.pop(name) for name in _OF_PROGRAM if name in options}
     world = {name: options.pop(name) for name in _OF_WORLD if name in options}

@@ -2,17 +2,12 @@
 
 from __future__ import annotations
 
-import sysconfig
 import traceback
 from pathlib import Path
 
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
-
-_PACKAGE = Path(__file__).resolve().parents[2]
-# Code that people look at, too: protocols are read and changed like one's own.
-_PROTOCOLS = _PACKAGE / "protocols"
-_LIBRARY = Path(sysconfig.get_path("stdlib"))
+from happysim.sandbox.ownership import Owner, owner_of_file
 
 
 def error_as_text(error: BaseException) -> str:
@@ -47,16 +42,8 @@ def _place(frame: traceback.FrameSummary) -> str:
 def _own_frames(error: BaseException) -> list[traceback.FrameSummary]:
     """The frames of the person's code: below ours, and in no library of Python."""
     frames = traceback.extract_tb(error.__traceback__)
-    ours = [_is_engine(frame.filename) for frame in frames]
-    first = ours.index(True) if True in ours else 0
-    rest = zip(frames[first:], ours[first:], strict=True)
-    return [frame for frame, engine in rest if not engine and not _is_library(frame.filename)]
-
-
-def _is_engine(filename: str) -> bool:
-    path = Path(filename)
-    return path.is_relative_to(_PACKAGE) and not path.is_relative_to(_PROTOCOLS)
-
-
-def _is_library(filename: str) -> bool:
-    return filename.startswith("<") or Path(filename).is_relative_to(_LIBRARY)
+    owners = [owner_of_file(frame.filename) for frame in frames]
+    first = owners.index(Owner.ENGINE) if Owner.ENGINE in owners else 0
+    hidden = Owner.ENGINE, Owner.PYTHON, Owner.GENERATED
+    pairs = zip(frames[first:], owners[first:], strict=True)
+    return [frame for frame, owner in pairs if owner not in hidden]

@@ -149,7 +149,7 @@ def assigned_in(
     code: CodeType, space: dict[str, Any], is_own: Callable[[object], bool]
 ) -> Iterator[tuple[Any, str]]:
     """The attributes of modules and classes of others that code assigns to, by a global name."""
-    if "-packages" in code.co_filename or dis.opmap["STORE_ATTR"] not in code.co_code[::2]:
+    if dis.opmap["STORE_ATTR"] not in code.co_code[::2]:
         return
     owner, is_augmented = None, False
     for step in dis.get_instructions(code):

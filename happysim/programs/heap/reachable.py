@@ -29,6 +29,7 @@ from happysim.programs.heap.fingerprint import Opaque, digest
 from happysim.programs.heap.patches import assigned_in
 from happysim.programs.heap.places import Attributes, Cell, Entries, Items, OfClass, Place, Slots
 from happysim.sandbox.cpython import ATOMS, is_in_c, names_in, nested_code
+from happysim.sandbox.ownership import Owner, Ownership
 
 # Neither their modules nor their objects are part of a program.
 _APART = {"happysim", "pytest", "_pytest", "hypothesis", "typing", "typing_extensions"}
@@ -64,7 +65,8 @@ class Reachable:
     `names` are of all objects, by `id`; `words` are the names that the author's code uses.
     """
 
-    def __init__(self, roots: dict[str, Any]) -> None:
+    def __init__(self, roots: dict[str, Any], ownership: Ownership) -> None:
+        self._ownership = ownership
         self.places: list[Place] = []
         self.hiding: list[Any] = []
         self.names: dict[int, str] = {id(sys.modules): "sys.modules"}
@@ -86,7 +88,7 @@ class Reachable:
                 self.captures.append(value)
                 waiting.append(("caplog.records", getattr(value, "records", None)))
             elif issubclass(type(value), type) and not is_followed(value.__module__):
-                waiting += _fakes_in(value)
+                waiting += _fakes_in(value, ownership)
             elif _may_change(value) and (name := self._named(name, value)):
                 waiting += self._inside(name, value)
         for place in self.places:
@@ -173,16 +175,17 @@ class Reachable:
         yield f"defaults of {function.__name__}", defaults
         words = sorted(names_in(code))
         self.words = dict.fromkeys((*words, *code.co_freevars), code) | self.words
-        for each in nested_code(code):
+        is_own = self._ownership.of_function(function) is not Owner.LIBRARY
+        for each in nested_code(code) if is_own else ():
             self.assigned += assigned_in(each, function.__globals__, is_followed)
         if "id" in words:
             self.call_id.add(id(function.__globals__))
         if "globals" in words:
             words += [each for each in function.__globals__ if each[:2] != "__"]
-        spaces = [function.__globals__, *map(vars, _imported(function))]
+        spaces = [function.__globals__, *map(vars, _imported(function) if is_own else ())]
         for space in spaces:
-            if "-packages" not in code.co_filename and not is_followed(space.get("__name__")):
-                yield from _in_library(space, words)
+            if is_own and not is_followed(space.get("__name__")):
+                yield from _in_library(space, words, self._ownership)
             for key, held in self._in_module(space, words):
                 # Of a module only that counts which is named, as in `config.limit`.
                 if not isinstance(held, types.ModuleType) or "getattr" in words:
@@ -198,32 +201,33 @@ class Reachable:
             yield from ((word, space[word]) for word in words if word in space)
 
 
-def _in_library(space: dict[str, Any], words: list[str]) -> _Found:
+def _in_library(space: dict[str, Any], words: list[str], ownership: Ownership) -> _Found:
     """Of what the author names there: containers, as `sys.path`, and what may be patched."""
     for word in words:
         held = space.get(word)
-        is_container = type(held) in (dict, list, set)
-        if word[:2] != "__" and (is_container or issubclass(type(held), type) or _is_fake(held)):
+        is_mutable = type(held) in (dict, list, set) or issubclass(type(held), type)
+        if word[:2] != "__" and (is_mutable or _is_fake(held, ownership)):
             yield f"{space.get('__name__')}.{word}", held
 
 
-def _fakes_in(kind: type) -> _Found:
+def _fakes_in(kind: type, ownership: Ownership) -> _Found:
     if not is_in_c(kind):
-        held = vars(kind).items()
-        yield from ((f"{kind.__name__}.{key}", each) for key, each in held if _is_fake(each))
+        for key, each in vars(kind).items():
+            if _is_fake(each, ownership):
+                yield f"{kind.__name__}.{key}", each
 
 
-def _is_fake(value: Any) -> bool:
+def _is_fake(value: Any, ownership: Ownership) -> bool:
     """True for a mock, or something of the author's, such as a fixture puts into a library."""
     value = value.__self__ if type(value) is types.MethodType else value
     if type(value) is types.FunctionType:
         # That of `autospec` holds its mock.
-        return "mock" in vars(value) or _is_authors(value.__globals__.get("__name__"))
-    return hasattr(type(value), "mock_calls") or _is_authors(type(value).__module__)
+        return "mock" in vars(value) or _is_authors(value.__globals__.get("__name__"), ownership)
+    return hasattr(type(value), "mock_calls") or _is_authors(type(value).__module__, ownership)
 
 
-def _is_authors(module: Any) -> bool:
-    return is_followed(module) and "-packages" not in str(sys.modules.get(module))
+def _is_authors(module: Any, ownership: Ownership) -> bool:
+    return is_followed(module) and ownership.of_module(module) is Owner.USER
 
 
 def _may_change(value: Any) -> bool:
@@ -254,7 +258,7 @@ def _numbered(name: str, values: Any) -> _Found:
 def _imported(function: types.FunctionType) -> Iterator[types.ModuleType]:
     """The modules that the author's function imports when it runs. They are imported now."""
     for code in nested_code(function.__code__):
-        if "-packages" in code.co_filename or dis.opmap["IMPORT_NAME"] not in code.co_code[::2]:
+        if dis.opmap["IMPORT_NAME"] not in code.co_code[::2]:
             continue
         steps = [each for each in dis.get_instructions(code) if each.opname != "EXTENDED_ARG"]
         for level, names, step in zip(steps, steps[1:], steps[2:], strict=False):

@@ -16,7 +16,7 @@ from happysim.errors import ScenarioError
 from happysim.model.choice import BUDGETS, Faults
 from happysim.model.host import Host
 from happysim.model.node import IN_TIME, ONE_NODE, Node, durable, on
-from happysim.programs.config import Remarks, Start
+from happysim.programs.config import Start, in_one_world
 from happysim.programs.schedulers.members import joint, timed
 from happysim.programs.schedulers.search import BEGINS, System
 from happysim.programs.states.view import ProgramView
@@ -143,13 +143,8 @@ class Program(Node):
             outer = faults if others else replace(faults, drops=0, duplicates=0)
         else:
             outer = _of_nodes(faults, nodes) if others else Faults()
-        world: dict[str, Any] = {
-            "names": names,
-            "faults": inner,
-            "allows": allows,
-            "remarks": Remarks(),
-        }
-        made = _node([replace(each.happysim_start, **world) for each in given], is_node)
+        starts = [each.happysim_start for each in given]
+        made = _node(in_one_world(starts, faults=inner, allows=allows), is_node)
         others.insert(processes.index(given[0]), made)
         return tuple(others), outer
 
@@ -159,11 +154,13 @@ def _as_members(
 ) -> tuple[Any, ...]:
     by_name = {getattr(each, "name", ""): each for each in processes}
     names = tuple(name for name, each in by_name.items() if isinstance(each, Program))
-    world: dict[str, Any] = {"names": names, "faults": faults, "allows": allows}
-    world["others"] = tuple(name for name in by_name if name not in names)
-    world["scripts"] = tuple(name for name, each in by_name.items() if not isinstance(each, Node))
-    world["remarks"] = Remarks()
-    starts = [replace(by_name[name].happysim_start, **world) for name in names]
+    starts = in_one_world(
+        [by_name[name].happysim_start for name in names],
+        faults=faults,
+        allows=allows,
+        others=tuple(name for name in by_name if name not in names),
+        scripts=tuple(name for name, each in by_name.items() if not isinstance(each, Node)),
+    )
     system, made = (timed if form == IN_TIME else joint)(starts)
     _close_runs(of_all=False)
     _SYSTEMS[system] = weakref.ref(type(made[0]))

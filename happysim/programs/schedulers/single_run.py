@@ -9,7 +9,6 @@ import heapq
 import math
 from collections import defaultdict
 from collections.abc import Sequence
-from dataclasses import replace
 from functools import lru_cache
 from itertools import count
 from random import Random  # noqa: TID251 - it is seeded, and `random()` is the same in all versions
@@ -17,7 +16,7 @@ from typing import Any
 
 from happysim.errors import ScenarioError
 from happysim.programs import packets
-from happysim.programs.config import US_PER_S
+from happysim.programs.config import US_PER_S, in_one_world
 from happysim.programs.packets import ANY_PORT, End, Packet, Port
 from happysim.programs.schedulers.node import Program
 from happysim.programs.shims.files import first_disk
@@ -54,7 +53,7 @@ def _isolations(programs: tuple[Program, ...]) -> list[Isolation]:
             "run_programs: give each program a name of its own, and no `cancels` or `cuts`: "
             "faults happen in a World"
         )
-    return [Isolation(replace(each, names=names)) for each in starts]
+    return [*map(Isolation, in_one_world(starts))]
 
 
 class _Run:

@@ -139,7 +139,7 @@ class _Worker:
 
     def put_nowait(self, job: tuple[Any, Callable[[], Any]]) -> None:
         if self.loop.is_entered:
-            frame = own_caller()
+            frame = own_caller(self.loop.start.ownership)
             self.jobs.append((*job, "" if frame is None else f" for {frame.f_code.co_name}"))
             if len(self.jobs) == 1:
                 self._try()

@@ -68,7 +68,7 @@ class ProgramSurroundings(Surroundings):
         loop = self.loop
         if reach.kind in loop.start.allows or is_aside():
             return
-        at = place(own_caller())
+        at = place(own_caller(self.loop.start.ownership))
         kind = "processes" if "multiprocessing" in map(package_of, callers()) else reach.kind
         error = DeterminismError(
             f"program {loop.start.name} calls {reach.name}(){at and f' ({at})'}, which is refused: "
@@ -95,7 +95,7 @@ class ProgramSurroundings(Surroundings):
         elif reach.name == "Random.seed":
             self.loop.start.remarks.gaps.add(
                 f"program {self.loop.start.name} draws from a Random() without a seed "
-                f"({place(own_caller())}), of which one was tried"
+                f"({place(own_caller(self.loop.start.ownership))}), of which one was tried"
             )
             return real(self.unique(8))
         elif reach.name in ("os.urandom", "os.getrandom"):
@@ -137,7 +137,7 @@ class ProgramSurroundings(Surroundings):
         if not loop.is_over:
             loop.start.remarks.gaps.add(
                 f"program {loop.start.name} draws from more than {OUTCOMES_MAX} outcomes "
-                f"({place(own_caller())}), of which 3 were tried"
+                f"({place(own_caller(self.loop.start.ownership))}), of which 3 were tried"
             )
         self.wide_draws += 1
         if self.wide_draws > _WIDE_DRAWS_MAX:

@@ -215,7 +215,7 @@ class Running:
     def _placed(self, error: BaseException) -> Exception:
         while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
             error = error.exceptions[0]
-        at, name = place_of_error(error), self.start.name
+        at, name = place_of_error(error, self.start.ownership), self.start.name
         if "cannot be called from a running event loop" in str(error):
             raise ProgramError(f"program {name} {OWN_LOOP[0]} ({at}): {OWN_LOOP[1]}")
         if hasattr(error, "pytrace"):

@@ -30,6 +30,7 @@ from happysim.programs.heap.places import Held, Place
 from happysim.programs.heap.reachable import ITERATORS, Reachable, is_followed
 from happysim.programs.shims.sqlite import Connection, image
 from happysim.programs.shims.time_and_random import program_id
+from happysim.sandbox.ownership import Owner
 
 Changed = dict[Place, Held]
 _CACHED = type(functools.cache(len))
@@ -51,7 +52,8 @@ class Isolation:
             getattr(start.target, "__name__", "app"): start.target,
             "arguments": start.arguments,
         }
-        self.reachable = found = Reachable({} if "state" in start.allows else roots)
+        found = Reachable({} if "state" in start.allows else roots, start.ownership)
+        self.reachable = found
         hiding = [
             each
             for each in found.hiding
@@ -123,12 +125,8 @@ class Isolation:
                 )
         if len(sys.modules) > self._modules and "state" not in self.start.allows:
             for name, module in list(sys.modules.items())[self._modules :]:
-                file = getattr(module, "__file__", None) or sys.base_prefix
-                if (
-                    is_followed(name)
-                    and "-packages" not in file
-                    and not file.startswith(sys.base_prefix)
-                ):
+                is_own = self.start.ownership.of_module(name) is Owner.USER
+                if is_own and is_followed(name) and getattr(module, "__file__", None):
                     raise ProgramError(
                         f"{cannot}: it loads {name} while it runs; name it in an `import` statement"
                     )

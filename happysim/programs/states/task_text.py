@@ -8,9 +8,10 @@ from collections.abc import Iterable
 from types import FrameType
 from typing import Any
 
-from happysim.programs.frames import frames_of, is_own, own_frame, package_of
+from happysim.programs.frames import frames_of, own_frame, ownership_in, package_of
 from happysim.programs.heap.reachable import is_followed
 from happysim.sandbox.cpython import FIELD_ATOMS, locals_of
+from happysim.sandbox.ownership import Owner
 
 _SHOWN = frozenset({*FIELD_ATOMS, list, tuple, set, frozenset, dict})
 _LENGTH_MAX = 60
@@ -21,7 +22,8 @@ _STATE = re.compile(r"\._state(?:\['(\w+)'\])?")
 def shown_frame(task: asyncio.Task[Any]) -> FrameType | None:
     """Where a task waits in the program's code; None where it does in a framework's alone."""
     frame = None if task.done() else own_frame(task)
-    return frame if frame and (is_own(frame) or is_followed(package_of(frame))) else None
+    is_own = frame and ownership_in(task).of_frame(frame) is Owner.USER
+    return frame if frame and (is_own or is_followed(package_of(frame))) else None
 
 
 def is_shown(task: asyncio.Task[Any]) -> bool:

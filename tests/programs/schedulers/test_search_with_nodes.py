@@ -302,8 +302,8 @@ def test_the_same_coroutine_calls_nodes_that_really_run() -> None:
 @pytest.mark.parametrize(
     ("to", "sent", "message"),
     [
-        ("sell", Read(), r"to 'sell' \(test_beside_nodes.py, line.*its world are cell"),
-        ("cell", "read", r"no message \(test_beside_nodes.py, line"),
+        ("sell", Read(), r"to 'sell' \(test_search_with_nodes.py, line.*its world are cell"),
+        ("cell", "read", r"no message \(test_search_with_nodes.py, line"),
         ("cell", Get("x"), "cell has no handler for Get"),
     ],
 )

@@ -1,6 +1,5 @@
 //! Unit tests of the modules with `unsafe` code. `make test-rust` runs them.
 
-#[cfg(feature = "embedded-tests")]
 mod embedded;
 mod flat;
 mod memory;
