@@ -18,10 +18,12 @@ from typing import Any, NamedTuple, TypeVar, overload
 from happysim.content.freeze import Frozen, thaw
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.content.snapshots.text import Texts
+from happysim.content.snapshots.tree import constants_in
 from happysim.errors import DeterminismError, FreezeError, ProtocolError
 from happysim.model.adopted_outside import CHANCE_ASSUMED, AdoptedSurroundings, Outside
 from happysim.model.latency import NS_PER_S
 from happysim.sandbox.cpython import EXACT_ATOMS
+from happysim.sandbox.early_bindings import rebind_from
 from happysim.sandbox.intercept import surrounded, watch
 
 _T = TypeVar("_T")
@@ -86,7 +88,7 @@ class _Held:
             has_raised = False
         finally:
             self.calls.append(_Call(given, self.outside, tuple(around.drawn), has_raised))
-            self.outside = Outside(around.now_ns, around.draws)
+            self.outside = around.outside
         return result
 
     def call(self, function: Any, /, *arguments: Any, **keywords: Any) -> Any:
@@ -158,8 +160,8 @@ class Adopted:
     __hash__ = None  # type: ignore[assignment]
     _happysim: _Held
 
-    def __init__(self, snapshot: Snapshot, now_ns: int = 0, draws: int = 0) -> None:
-        object.__setattr__(self, "_happysim", _Held(snapshot, Outside(now_ns, draws)))
+    def __init__(self, snapshot: Snapshot, *outside: Any) -> None:
+        object.__setattr__(self, "_happysim", _Held(snapshot, Outside(*outside)))
 
     def __getattr__(self, name: str) -> Any:
         if name.startswith("__") and name.endswith("__"):
@@ -209,7 +211,9 @@ class Adopted:
 
     def __freeze__(self) -> Any:
         held = self._happysim
-        return (held.now(), *held.outside) if any(held.outside) else held.now()
+        # Defaults are omitted: saved traces and data folders hold the shorter forms.
+        outside = held.outside if held.outside.seeded else held.outside[:2]
+        return (held.now(), *outside) if any(outside) else held.now()
 
     @classmethod
     def __thaw__(cls, content: Any) -> Adopted:
@@ -254,9 +258,10 @@ class _Adopt:
         """
         watch()
         if isinstance(target, type | partial) or inspect.isroutine(target):
+            rebind_from(target)
             maker = _Held(Snapshot(None), Outside())
             made = maker.run((), target, arguments, keywords)
-            return Adopted(_snapshot(made, tuple(maker.calls)), *maker.outside)
+            return _adopted(_snapshot(made, tuple(maker.calls)), maker.outside)
         if arguments or keywords:
             name = type(target).__name__
             raise ProtocolError(
@@ -265,7 +270,7 @@ class _Adopt:
             )
         if isinstance(target, Adopted):
             return target.__deepcopy__(None)
-        return Adopted(_snapshot(target, ()))
+        return _adopted(_snapshot(target, ()), Outside())
 
     def call(self, adopted: Any, function: Callable[..., _T], /, *given: Any, **named: Any) -> _T:
         """What `function(the object itself, ...)` returns, run as one of its methods is."""
@@ -277,6 +282,12 @@ class _Adopt:
         if not isinstance(seconds, int | float) or not 0 <= seconds < math.inf:
             raise ProtocolError(f"adopt.advance(..., {seconds!r}): give seconds, 0 or more")
         held.outside = held.outside._replace(now_ns=held.outside.now_ns + round(seconds * NS_PER_S))
+
+
+def _adopted(snapshot: Snapshot, outside: Outside) -> Adopted:
+    for code in constants_in(snapshot.tree):
+        rebind_from(code)
+    return Adopted(snapshot, *outside)
 
 
 def _held(adopted: Any, function: str) -> _Held:

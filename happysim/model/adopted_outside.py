@@ -1,9 +1,8 @@
-"""What an adopted object finds outside during a call: a clock of its own, and chance."""
+"""The virtual clock and randomness of an adopted object, during one call."""
 
 from __future__ import annotations
 
-import datetime
-import random  # noqa: TID251 - an object that uses it is answered here
+import random  # noqa: TID251 - seeded, so it repeats
 import sys
 from collections.abc import Callable, Iterable
 from functools import cached_property
@@ -11,18 +10,16 @@ from types import FrameType
 from typing import Any, NamedTuple
 
 from happysim.content.describe import digest
+from happysim.content.snapshots.snapshot import Snapshot
 from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
 from happysim.sandbox.intercept import Reach, Surroundings, here
 from happysim.sandbox.refusal import is_free
+from happysim.sandbox.virtual import FIRST_PID, OUTCOMES_MAX, WALL_START_NS, VirtualSystem
 
-# What every clock shows at first: 2024-01-01, 00:00 UTC.
-_BEGAN_NS = 1_704_067_200 * NS_PER_S
-_CLOCKS = {"time.time", "time.monotonic", "time.perf_counter", "time.clock_gettime"}
-# Of a draw with no more outcomes each is tried.
-OUTCOMES_MAX = 64
 CLOCK_ASSUMED = "the clocks of adopted objects moved only where a handler advanced them"
 CHANCE_ASSUMED = "of some draws of adopted objects one outcome was tried, not all"
+PID_ASSUMED = "all adopted objects had the same process id"
 
 
 class Outside(NamedTuple):
@@ -30,23 +27,33 @@ class Outside(NamedTuple):
 
     now_ns: int = 0
     draws: int = 0
+    # The generator behind the functions of `random`, once the object has seeded it.
+    seeded: Snapshot | None = None
 
 
-class AdoptedSurroundings(Surroundings):
+class AdoptedSurroundings(VirtualSystem, Surroundings):
     """Answers clocks and chance for one call; all else is left to the handler's surroundings.
 
     `drawn` are the outcomes of its draws. Where a call is repeated, they are given as `repeated`.
     `seed` tells apart objects that draw before they belong to a node.
     """
 
+    monotonic_start_ns = WALL_START_NS
+
     def __init__(
         self, outside: Outside, seed: object = "", repeated: Iterable[int] | None = None
     ) -> None:
-        self.now_ns, self.draws = outside
+        self.now_ns, self.draws = outside.now_ns, outside.draws
+        self.seeded = outside.seeded and outside.seeded.copy()
         self.drawn: list[int] = []
         self._seed, self._outer = seed, here.surroundings
         self._repeated = None if repeated is None else iter(repeated)
         self._caller: FrameType | None = sys._getframe(2)
+
+    @property
+    def outside(self) -> Outside:
+        """The state to start the next call with."""
+        return Outside(self.now_ns, self.draws, self.seeded and Snapshot.of(self.seeded))
 
     @cached_property
     def _host(self) -> Host | None:
@@ -67,41 +74,45 @@ class AdoptedSurroundings(Surroundings):
 
     def answer(self, reach: Reach, real: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
         # Two frames up, behind the gate, is who calls.
-        if is_free(sys._getframe(2)):
+        caller = sys._getframe(2)
+        if is_free(caller):
             return real(*args, **kwargs)
         found = NotImplemented
-        if reach.kind == "time":
-            found = self._time(reach.name, *args, **kwargs)
-        elif reach.kind == "chance" and not (self._host is not None and self._host._is_real):
-            found = self._chance(reach.name, real, args, kwargs)
-        return super().answer(reach, real, *args, **kwargs) if found is NotImplemented else found
+        if not (reach.kind == "chance" and self._host is not None and self._host._is_real):
+            found = self.emulate(reach, real, caller, args, kwargs)
+        if found is NotImplemented:
+            return super().answer(reach, real, *args, **kwargs)
+        if reach.kind == "chance" and self.seeded is not None:
+            self._assume(CHANCE_ASSUMED)
+        return found
 
-    def _time(self, name: str, *args: Any, **kwargs: Any) -> Any:
+    def elapsed_ns(self, caller: FrameType) -> int:
         self._assume(CLOCK_ASSUMED)
-        now_ns = _BEGAN_NS + self.now_ns
-        if name.removesuffix("_ns") in _CLOCKS:
-            return now_ns if name.endswith("_ns") else now_ns / NS_PER_S
-        if name == "time.sleep":
-            self.now_ns += round(args[0] * NS_PER_S)
-            return None
-        if name.startswith("datetime."):
-            zone = kwargs.get("tz", args[0] if args else None)
-            moment = datetime.datetime.fromtimestamp(now_ns / NS_PER_S, zone or datetime.UTC)
-            return moment if zone else moment.replace(tzinfo=None)
-        return NotImplemented
+        return self.now_ns
 
-    def _chance(self, name: str, real: Callable[..., Any], args: Any, kwargs: Any) -> Any:
-        module, _, function = name.partition(".")
-        if module == "random" and function not in ("seed", "setstate"):
-            return getattr(_Chance(self._below), function)(*args, **kwargs)
-        if name == "Random.seed":
-            return real(self._below(1 << 64))
-        if name in ("os.urandom", "os.getrandom"):
-            return _Chance(self._below).randbytes(args[0])
-        # It asks `os.urandom`.
-        return real() if name == "uuid.uuid4" else NotImplemented
+    def sleep(self, seconds: float) -> bool:
+        self._assume(CLOCK_ASSUMED)
+        self.now_ns += round(seconds * NS_PER_S)
+        return True
 
-    def _below(self, outcomes: int) -> int:
+    def entropy(self, length: int) -> bytes:
+        return self.chosen.randbytes(length)
+
+    def default_seed(self) -> int:
+        return self.below(1 << 64)
+
+    def seed(self, a: Any = None, version: int = 2) -> None:
+        """Without a seed any outcome is possible, so draws remain choices."""
+        self.seeded = None
+        if a is not None:
+            super().seed(a, version)
+
+    def pid(self) -> int:
+        """An object is made before it has a node, and a changing id would look like a fork."""
+        self._assume(PID_ASSUMED)
+        return FIRST_PID
+
+    def below(self, outcomes: int) -> int:
         if self._repeated is not None:
             return next(self._repeated, 0)
         host = self._host
@@ -118,17 +129,3 @@ class AdoptedSurroundings(Surroundings):
     def _assume(self, text: str) -> None:
         if self._host is not None:
             self._host._site.assumed.add(text)
-
-
-class _Chance(random.Random):
-    """Draws as `random` does, where `below` picks one of so many outcomes."""
-
-    def __init__(self, below: Callable[[int], int]) -> None:
-        super().__init__(0)
-        self._randbelow = below
-
-    def random(self) -> float:
-        return self._randbelow(1 << 53) / (1 << 53)
-
-    def getrandbits(self, k: int) -> int:
-        return self._randbelow(1 << k)

@@ -222,10 +222,10 @@ class Loop(asyncio.BaseEventLoop):
     # -- time ------------------------------------------------------------------------------------
 
     def time(self) -> float:
-        return self.read(sys._getframe(1))
+        return self.read_us(sys._getframe(1)) / US_PER_S
 
-    def read(self, caller: FrameType) -> float:
-        """The time, for some code: seconds since any program first asked.
+    def read_us(self, caller: FrameType) -> int:
+        """Return the microseconds since any program first asked, for the code in `caller`.
 
         What asyncio reads it only adds delays to: until other code looks, it may be always 0.
         """
@@ -233,22 +233,22 @@ class Loop(asyncio.BaseEventLoop):
         if package in _ROUGH:
             self.looks = max(self.looks, _ROUGHLY)
             self.note("libraries of the network found the earliest possible time on their clocks")
-            return self._time(_ROUGHLY)
+            return self._time_us(_ROUGHLY)
         if package != "asyncio":
             self.keep_time()
-        return self._time(self.looks)
+        return self._time_us(self.looks)
 
     def keep_time(self) -> None:
         """From now on all readings of the clock are true."""
         self.looks = _EXACTLY
 
-    def _time(self, looks: int) -> float:
+    def _time_us(self, looks: int) -> int:
         now: int = self.ask("clock", looks == _EXACTLY) if looks else 0
-        return (now + (self.slept or 0)) / US_PER_S
+        return now + (self.slept or 0)
 
     def call_at(self, when: float, callback: Any, *args: Any, context: Any = None) -> Any:  # type: ignore[override]
         is_rough = package_of(sys._getframe(1)) in _ROUGH
-        delay = when - self._time(_ROUGHLY if is_rough else self.looks)
+        delay = when - self._time_us(_ROUGHLY if is_rough else self.looks) / US_PER_S
         if delay > 0 and self.looks:
             # Who finds that its deadline has not come, by a rounding, sets its timer again.
             delay = max(delay, 1 / US_PER_S)
@@ -256,7 +256,7 @@ class Loop(asyncio.BaseEventLoop):
 
     def call_later(self, delay: float, callback: Any, *args: Any, context: Any = None) -> Any:  # type: ignore[override]
         is_sleep = sys._getframe(1).f_code is _SLEEP
-        now = 0 if is_sleep else self._time(min(self.looks, _ROUGHLY))
+        now = 0 if is_sleep else self._time_us(min(self.looks, _ROUGHLY)) / US_PER_S
         return self._timer(_Timer(now + delay, callback, args, self, context), delay, is_sleep)
 
     def _timer(self, handle: _Timer, delay: float, is_sleep: bool) -> _Timer:

@@ -17,7 +17,6 @@ from happysim.content.freeze import freeze, thaw
 from happysim.errors import FreezeError, ProtocolError
 from happysim.model.host import check_immutable, seconds_pair
 from happysim.programs.config import EVERYWHERE, US_PER_S, Start
-from happysim.programs.heap.early_bindings import gated
 from happysim.programs.heap.fingerprint_rules import tell_parts
 from happysim.programs.heap.reachable import is_followed
 from happysim.programs.net import asgi
@@ -26,6 +25,7 @@ from happysim.programs.shims.file_calls import lead_files
 from happysim.programs.shims.libraries import lead_libraries
 from happysim.programs.shims.time_and_random import ProgramSurroundings
 from happysim.sandbox.cpython import dict_of
+from happysim.sandbox.early_bindings import gated
 from happysim.sandbox.intercept import here, watch
 from happysim.sandbox.ownership import Owner, Ownership
 

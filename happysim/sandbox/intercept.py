@@ -146,6 +146,11 @@ _APART = sys.stdlib_module_names | {
 }
 
 
+def is_exempt(module: object) -> bool:
+    """Return whether early bindings in the module called `module` are left alone."""
+    return str(module).partition(".")[0] in _APART
+
+
 # -- gates ---------------------------------------------------------------------------------------
 
 
@@ -220,7 +225,7 @@ def _put_gates(modules: list[ModuleType]) -> None:
     kinds = {type(real) for real in gates}
     # Also where a module did `from time import time`.
     for name, each in list(sys.modules.items()) if gates else ():
-        if name in GATES or (name.partition(".")[0] not in _APART and isinstance(each, ModuleType)):
+        if name in GATES or (not is_exempt(name) and isinstance(each, ModuleType)):
             held = [(name, value) for name, value in vars(each).items() if type(value) in kinds]
             vars(each).update({name: gates[value] for name, value in held if value in gates})
 

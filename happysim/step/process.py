@@ -28,6 +28,7 @@ from happysim.model.node import Node
 from happysim.model.site import Site
 from happysim.model.timer import DataTimer
 from happysim.sandbox.determinism import run_shifted
+from happysim.sandbox.early_bindings import rebind_from
 from happysim.sandbox.intercept import watch
 from happysim.sandbox.refusal import Refusal
 from happysim.step.guard_error import GuardError
@@ -65,6 +66,7 @@ class NodeProcess:
 
     def __post_init__(self) -> None:
         watch()
+        rebind_from(self.kind)
         self._calls: dict[Hashable, int] = {}
         self._refusals: dict[str, Refusal] = {}
         handlers = self.kind.happysim_handlers

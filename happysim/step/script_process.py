@@ -24,6 +24,7 @@ from happysim.model.script import (
 )
 from happysim.model.site import Site
 from happysim.sandbox.determinism import run_shifted
+from happysim.sandbox.early_bindings import rebind_from
 from happysim.sandbox.intercept import watch
 from happysim.sandbox.refusal import Refusal
 from happysim.step.local_step import ADVICE, Event, Outcome, ScriptState, raised_by, response_parts
@@ -48,6 +49,7 @@ class ScriptProcess:
 
     def __post_init__(self) -> None:
         watch()
+        rebind_from(self.script.function)
         self._steps: dict[tuple[Frozen, ...], Step] = {}
         # The script as it was last run, and as it was run again to compare, with their answers.
         self._latest: dict[bool, tuple[tuple[Frozen, ...], LiveScript]] = {}

@@ -15,7 +15,6 @@ import secrets
 import socket
 import sqlite3
 import subprocess
-import sys
 import threading
 import time
 import uuid
@@ -294,26 +293,6 @@ def test_known_limit_a_file_that_is_open_already_can_be_written_to(tmp_path: Pat
     with (tmp_path / "open").open("w") as file:
         one_node(lambda node, host: file.write("x") and None).choices()
     assert (tmp_path / "open").read_text() == "xx"
-
-
-def test_known_limit_a_function_that_was_stored_before_the_first_world_is_not_refused() -> None:
-    # Only the modules are looked through, not their classes, defaults and closures.
-    program = """
-import time
-class Timer:
-    clock = staticmethod(time.time)
-from happysim import *
-class Reader(Node):
-    late: bool = False
-    @action
-    def act(self, host):
-        self.late = Timer.clock() > 0
-print(len(World.of(Reader("n")).choices()))
-"""
-    done = subprocess.run(
-        [sys.executable, "-c", program], capture_output=True, text=True, check=True
-    )
-    assert done.stdout == "1\n"
 
 
 def test_a_callback_of_the_collector_may_read_the_clock_in_the_midst_of_a_handler() -> None:

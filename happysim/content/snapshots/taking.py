@@ -25,6 +25,8 @@ from happysim.content.snapshots.tree import Constant, Tree
 from happysim.content.stable_set import StableFrozenSet, StableSet
 from happysim.errors import DeterminismError
 from happysim.sandbox.cpython import EXACT_ATOMS, attributes_of, base_in_c, suspended_state
+from happysim.sandbox.early_bindings import gated
+from happysim.sandbox.intercept import REPLACED
 
 # No object lies below this address.
 _ADDRESS_MIN = 1 << 32
@@ -220,6 +222,8 @@ class Taking:
         return tree.CELL, *map(self.take, gc.get_referents(value))
 
     def method(self, value: Any) -> Tree:
+        if (interceptor := gated(value)) is not value:
+            return self.take(interceptor)
         return tree.METHOD, self.take(value.__self__), self.take(value.__func__)
 
     def method_in_c(self, value: Any) -> Tree:
@@ -227,6 +231,8 @@ class Taking:
         if owner is None or isinstance(owner, types.ModuleType):
             # By its name, under which a gate may stand by now: `clock=time.monotonic`.
             return Constant(getattr(owner, value.__name__, value), value.__name__)
+        if address_of(value) in REPLACED:  # `random.random`, a method of a hidden generator
+            return self.take(gated(value))
         return tree.METHOD, self.take(owner), value.__name__
 
     def weak(self, value: Any) -> Tree:

@@ -22,13 +22,14 @@ from collections import deque
 from collections.abc import Iterator
 from contextlib import suppress
 from contextvars import ContextVar
+from operator import is_
 from typing import Any
 
-from happysim.programs.heap.early_bindings import gate_defaults, gate_place
 from happysim.programs.heap.fingerprint import Opaque, digest
 from happysim.programs.heap.patches import assigned_in
 from happysim.programs.heap.places import Attributes, Cell, Entries, Items, OfClass, Place, Slots
 from happysim.sandbox.cpython import ATOMS, is_in_c, names_in, nested_code
+from happysim.sandbox.early_bindings import gate_defaults, gated
 from happysim.sandbox.ownership import Owner, Ownership
 
 # Neither their modules nor their objects are part of a program.
@@ -92,7 +93,7 @@ class Reachable:
             elif _may_change(value) and (name := self._named(name, value)):
                 waiting += self._inside(name, value)
         for place in self.places:
-            gate_place(place)
+            _rebind(place)
 
     def where(self, name: str) -> str:
         """The first function that was found to use an object of that name, in brackets."""
@@ -199,6 +200,14 @@ class Reachable:
             if name := self._named(module, space):
                 self.places.append(Entries(name, space, is_namespace=True))
             yield from ((word, space[word]) for word in words if word in space)
+
+
+def _rebind(place: Place) -> None:
+    """Replace the early bindings in `place`, so that every run starts with the interceptors."""
+    held = tuple(map(gated, place.first))
+    if not all(map(is_, held, place.first)):
+        place.write(held)
+        place.first = place.read()
 
 
 def _in_library(space: dict[str, Any], words: list[str], ownership: Ownership) -> _Found:

@@ -16,10 +16,10 @@ from typing import Any
 
 from happysim.programs.frames import is_aside
 from happysim.programs.heap.reachable import is_followed
-from happysim.programs.shims.time_and_random import BEGAN
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
+from happysim.sandbox.virtual import WALL_START
 
-_STAMP = {"created": BEGAN, "msecs": 0, "relativeCreated": 0, "process": 0, "thread": 0}
+_STAMP = {"created": WALL_START, "msecs": 0, "relativeCreated": 0, "process": 0, "thread": 0}
 _UNTOLD = ("lock", "formatter")
 _INSTEAD = {
     "CaptureFixture": ("is given capsys or capfd", "contextlib.redirect_stdout(io.StringIO())"),

@@ -15,8 +15,9 @@ from zlib import crc32
 
 from happysim.programs.shims.files import Folder
 from happysim.programs.shims.stand_in import stand_in
-from happysim.programs.shims.time_and_random import BEGAN, ProgramSurroundings
+from happysim.programs.shims.time_and_random import ProgramSurroundings
 from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.virtual import WALL_START
 
 _WRITES = ("write", "pwrite", "writev", "ftruncate", "truncate")
 _OTHERS = (
@@ -94,8 +95,8 @@ def _on_disk(name: str, folder: Folder, first: Any, call: Callable[[], Any]) -> 
     if name.endswith("stat"):
         # Times and numbers of files differ from run to run.
         path = folder.path_of(first) if isinstance(first, int) else Path(first).absolute()
-        shown = (found.st_mode, crc32(bytes(path)), 0, 1, 0, 0, found.st_size, BEGAN, BEGAN, BEGAN)
-        times = {f"st_{each}time_ns": BEGAN * 10**9 for each in "amc"}
+        shown = (found.st_mode, crc32(bytes(path)), 0, 1, 0, 0, found.st_size, *[WALL_START] * 3)
+        times = {f"st_{each}time_ns": WALL_START * 10**9 for each in "amc"}
         return os.stat_result(shown, {"st_blksize": io.DEFAULT_BUFFER_SIZE, **times})
     return sorted(found) if name == "listdir" else found
 

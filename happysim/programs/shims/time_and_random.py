@@ -2,13 +2,8 @@
 
 from __future__ import annotations
 
-import datetime
-import random  # noqa: TID251 - a program that uses it is answered here
 import sys
-import time
-import uuid  # noqa: TID251 - as above
 from collections.abc import Callable
-from functools import cached_property
 from hashlib import shake_128
 from types import FrameType
 from typing import Any
@@ -21,14 +16,10 @@ from happysim.programs.heap.patches import Patches
 from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.shims.files import Folder
 from happysim.sandbox.intercept import Reach, Surroundings, here
+from happysim.sandbox.virtual import FIRST_PID, OUTCOMES_MAX, VirtualSystem
 
-# The time of day when a program begins: 2024-01-01, 00:00 UTC.
-BEGAN = 1_704_067_200
-# Of a draw with no more outcomes than these, every one is tried.
-OUTCOMES_MAX = 64
 # Some of Python's draws go on until they like an outcome: only so many in a step are choices.
 _WIDE_DRAWS_MAX = 3
-_CLOCKS = {"time.time": BEGAN, "time.monotonic": 0, "time.perf_counter": 0}
 _INSTEAD = {
     "time": "await asyncio.sleep() stands for a wait, and time.monotonic() for a clock",
     "chance": "draws of the module `random` are choices, and a random.Random(seed) is its own",
@@ -40,7 +31,7 @@ _INSTEAD = {
 }
 
 
-class ProgramSurroundings(Surroundings):
+class ProgramSurroundings(VirtualSystem, Surroundings):
     """Answers clocks and draws by asking the world. What else reaches outside is refused."""
 
     def __init__(self, loop: ProgramLoop) -> None:
@@ -53,8 +44,6 @@ class ProgramSurroundings(Surroundings):
         self.uniques = self.wide_draws = 0
         # The objects whose `id` the program has asked for, in order.
         self.identified: list[Any] = []
-        # What `random` draws from, once the program has seeded it.
-        self.seeded: random.Random | None = None
         # For the history of clients: the lanes of open calls, and what this step has recorded.
         self.calls: set[str] = set()
         self.records: list[tuple[str, str, Any]] = []
@@ -80,54 +69,30 @@ class ProgramSurroundings(Surroundings):
     def answer(self, reach: Reach, real: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
         if is_aside():
             return real(*args, **kwargs)
-        module, _, name = reach.name.partition(".")
-        if reach.name == "time.sleep" and self.loop.slept is not None:
-            self.loop.slept += round(args[0] * US_PER_S)
-            return None
-        found: Any = None
-        if reach.kind == "time":
-            # Two frames up, behind the gate, is who calls.
-            found = self._reading(reach.name, sys._getframe(2), (*args, *kwargs.values()))
-        elif module == "random":
-            if name in ("seed", "setstate"):
-                self.seeded = random.Random(0)
-            return getattr(self.seeded or self._chance, name)(*args, **kwargs)
-        elif reach.name == "Random.seed":
-            self.loop.start.remarks.gaps.add(
-                f"program {self.loop.start.name} draws from a Random() without a seed "
-                f"({place(own_caller(self.loop.start.ownership))}), of which one was tried"
-            )
-            return real(self.unique(8))
-        elif reach.name in ("os.urandom", "os.getrandom"):
-            found = self.unique(args[0])
-        elif module == "uuid" and name != "getnode":
-            found = uuid.UUID(bytes=self.unique(16), version=4)
-        elif reach.name == "os.getpid":
-            found = 1000 + self.loop.start.names.index(self.loop.start.name)
-        return super().answer(reach, real, *args, **kwargs) if found is None else found
+        # Two frames up, behind the interceptor, is the caller.
+        found = self.emulate(reach, real, sys._getframe(2), args, kwargs)
+        return super().answer(reach, real, *args, **kwargs) if found is NotImplemented else found
 
-    def _reading(self, name: str, caller: FrameType, args: tuple[Any, ...]) -> Any:
-        if name.endswith("_ns") and (found := self._reading(name[:-3], caller, args)) is not None:
-            return round(found * US_PER_S) * 1000
-        if name in _CLOCKS:
-            return _CLOCKS[name] + self.loop.read(caller)
-        if name in ("time.process_time", "time.thread_time"):
-            return 0.0
-        if name in ("datetime.now", "datetime.utcnow"):
-            zone = args[0] if args else None
-            now = BEGAN + self.loop.read(caller)
-            moment = datetime.datetime.fromtimestamp(now, zone or datetime.UTC)
-            return moment if zone else moment.replace(tzinfo=None)
-        if name in ("time.gmtime", "time.localtime"):
-            return time.gmtime(BEGAN + self.loop.read(caller))
-        if name in ("time.strftime", "time.ctime", "time.asctime"):
-            day = time.gmtime(BEGAN + self.loop.read(caller))
-            return time.strftime(args[0], day) if name == "time.strftime" else time.asctime(day)
-        return None
+    def elapsed_ns(self, caller: FrameType) -> int:
+        return self.loop.read_us(caller) * 1000
 
-    @cached_property
-    def _chance(self) -> random.Random:
-        return _Chance(self)
+    def sleep(self, seconds: float) -> bool:
+        """Only a job in an executor may block."""
+        if self.loop.slept is None:
+            return False
+        self.loop.slept += round(seconds * US_PER_S)
+        return True
+
+    def default_seed(self) -> bytes:
+        start = self.loop.start
+        start.remarks.gaps.add(
+            f"program {start.name} draws from a Random() without a seed "
+            f"({place(own_caller(start.ownership))}), of which one was tried"
+        )
+        return self.entropy(8)
+
+    def pid(self) -> int:
+        return FIRST_PID + self.loop.start.names.index(self.loop.start.name)
 
     def below(self, outcomes: int) -> int:
         """A draw. Of too many outcomes the least, the middle one and the greatest are tried."""
@@ -141,10 +106,10 @@ class ProgramSurroundings(Surroundings):
             )
         self.wide_draws += 1
         if self.wide_draws > _WIDE_DRAWS_MAX:
-            return int.from_bytes(self.unique(outcomes.bit_length() // 8 + 8)) % outcomes
+            return int.from_bytes(self.entropy(outcomes.bit_length() // 8 + 8)) % outcomes
         return int(loop.ask("sample", outcomes))
 
-    def unique(self, length: int) -> bytes:
+    def entropy(self, length: int) -> bytes:
         """Bytes that no program has drawn before: keys and tokens, whose value does not matter."""
         self.loop.note("uuids and tokens had one value each, and all differed")
         self.uniques += 1
@@ -162,20 +127,3 @@ def program_id(thing: object) -> int:
     if not any(each is thing for each in around.identified):
         around.identified.append(thing)
     return next(at for at, each in enumerate(around.identified, 1) if each is thing)
-
-
-class _Chance(random.Random):
-    """Draws as `random` does, where each outcome is a choice of whoever explores."""
-
-    def __init__(self, surroundings: ProgramSurroundings) -> None:
-        super().__init__(0)
-        self.surroundings = surroundings
-
-    def random(self) -> float:
-        return self._randbelow(1 << 53) / (1 << 53)
-
-    def getrandbits(self, k: int) -> int:
-        return self._randbelow(1 << k)
-
-    def _randbelow(self, n: int) -> int:
-        return self.surroundings.below(n)

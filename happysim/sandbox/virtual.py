@@ -1,0 +1,184 @@
+"""Virtual time and randomness: what each intercepted call returns, given a clock and a draw.
+
+Programs and adopted objects both use this table. Each supplies the few primitives of
+`VirtualSystem`. Saved traces hold the values that come out, so these must not change.
+"""
+
+from __future__ import annotations
+
+import datetime
+import random  # noqa: TID251 - this module emulates it
+import sys
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from functools import cached_property
+from types import FrameType
+from typing import Any, ClassVar
+
+from happysim.sandbox.intercept import GATES, Reach
+
+_NS_PER_S = 1_000_000_000
+# The wall clock starts at 2024-01-01 00:00 UTC, and UTC is the local time zone.
+WALL_START = 1_704_067_200
+WALL_START_NS = WALL_START * _NS_PER_S
+# A draw with at most this many outcomes is enumerated.
+OUTCOMES_MAX = 64
+FIRST_PID = 1000
+
+
+class VirtualSystem(ABC):
+    """The clocks, randomness and process id that code under test sees."""
+
+    monotonic_start_ns: ClassVar[int] = 0
+    # After `random.seed(...)` the functions of `random` draw from this generator.
+    seeded: random.Random | None = None
+
+    @abstractmethod
+    def elapsed_ns(self, caller: FrameType) -> int:
+        """Return the virtual time since the start, for the code in `caller`."""
+
+    @abstractmethod
+    def sleep(self, seconds: float) -> bool:
+        """Advance the clock. Return False if a blocking sleep is not possible here."""
+
+    @abstractmethod
+    def below(self, outcomes: int) -> int:
+        """Draw a number from `range(outcomes)`."""
+
+    @abstractmethod
+    def entropy(self, length: int) -> bytes:
+        """Return `length` bytes in place of the operating system's random source."""
+
+    @abstractmethod
+    def default_seed(self) -> int | bytes:
+        """Return the seed of a `random.Random()` that was given none."""
+
+    @abstractmethod
+    def pid(self) -> int:
+        """Return the process id."""
+
+    def seed(self, *given: Any, **named: Any) -> None:
+        """Emulate `random.seed`."""
+        self.seeded = random.Random(0)
+        self.seeded.seed(*given, **named)
+
+    @cached_property
+    def chosen(self) -> random.Random:
+        """A generator whose every outcome comes from `below`."""
+        return _ChosenRandom(self.below)
+
+    def emulate(
+        self, reach: Reach, real: Callable[..., Any], caller: FrameType, args: Any, kwargs: Any
+    ) -> Any:
+        """Return the result of the intercepted call `reach`, or NotImplemented if there is none."""
+        if reach.name == "Random.seed":
+            return real(self.default_seed())
+        call = _CALLS.get(reach.name)
+        return NotImplemented if call is None else call(self, caller, *args, **kwargs)
+
+
+class _ChosenRandom(random.Random):
+    def __init__(self, below: Callable[[int], int]) -> None:
+        super().__init__(0)
+        self._randbelow = below
+
+    def random(self) -> float:
+        return self._randbelow(1 << 53) / (1 << 53)
+
+    def getrandbits(self, k: int) -> int:
+        return self._randbelow(1 << k)
+
+
+# Each takes the system, the calling frame, and the arguments of the intercepted function.
+_Call = Callable[..., Any]
+
+
+def _wall_ns(system: VirtualSystem, caller: FrameType) -> int:
+    return WALL_START_NS + system.elapsed_ns(caller)
+
+
+def _monotonic_ns(system: VirtualSystem, caller: FrameType) -> int:
+    return system.monotonic_start_ns + system.elapsed_ns(caller)
+
+
+def _cpu_ns(system: VirtualSystem, caller: FrameType) -> int:
+    """Computation takes no virtual time."""
+    return 0
+
+
+_CLOCK_IDS: dict[int, _Call] = {
+    getattr(time, name): clock
+    for name, clock in {
+        "CLOCK_REALTIME": _wall_ns,
+        "CLOCK_TAI": _wall_ns,
+        "CLOCK_PROCESS_CPUTIME_ID": _cpu_ns,
+        "CLOCK_THREAD_CPUTIME_ID": _cpu_ns,
+    }.items()
+    if hasattr(time, name)
+}
+_CLOCKS_NS: dict[str, _Call] = {
+    "time": _wall_ns,
+    "monotonic": _monotonic_ns,
+    "perf_counter": _monotonic_ns,
+    "process_time": _cpu_ns,
+    "thread_time": _cpu_ns,
+    "clock_gettime": lambda system, caller, of: _CLOCK_IDS.get(of, _monotonic_ns)(system, caller),
+}
+
+
+def _in_seconds(clock_ns: _Call) -> _Call:
+    return lambda *given: clock_ns(*given) / _NS_PER_S
+
+
+def _calendar(system: VirtualSystem, caller: FrameType, no_time: None = None) -> time.struct_time:
+    return time.gmtime(_wall_ns(system, caller) // _NS_PER_S)
+
+
+def _now(system: VirtualSystem, caller: FrameType, tz: datetime.tzinfo | None = None) -> Any:
+    moment = datetime.datetime.fromtimestamp(
+        _wall_ns(system, caller) / _NS_PER_S, tz or datetime.UTC
+    )
+    return moment if tz else moment.replace(tzinfo=None)
+
+
+def _draw(name: str) -> _Call:
+    def draw(system: VirtualSystem, caller: FrameType, /, *given: Any, **named: Any) -> Any:
+        return getattr(system.seeded or system.chosen, name)(*given, **named)
+
+    return draw
+
+
+def _set_state(system: VirtualSystem, caller: FrameType, state: Any) -> None:
+    system.seeded = random.Random(0)
+    system.seeded.setstate(state)
+
+
+def _entropy(system: VirtualSystem, caller: FrameType, size: int, flags: int = 0) -> bytes:
+    return system.entropy(size)
+
+
+def _uuid(system: VirtualSystem, caller: FrameType, /, *given: Any, **named: Any) -> Any:
+    """Every kind of UUID is a random one. Whoever calls for one has imported `uuid`."""
+    return sys.modules["uuid"].UUID(bytes=system.entropy(16), version=4)
+
+
+_CALLS: dict[str, _Call] = {
+    **{f"time.{name}_ns": clock for name, clock in _CLOCKS_NS.items()},
+    **{f"time.{name}": _in_seconds(clock) for name, clock in _CLOCKS_NS.items()},
+    "time.gmtime": _calendar,
+    "time.localtime": _calendar,
+    "time.ctime": lambda *given: time.asctime(_calendar(*given)),
+    "time.asctime": lambda *given: time.asctime(_calendar(*given)),
+    "time.strftime": lambda system, caller, form: time.strftime(form, _calendar(system, caller)),
+    "time.sleep": lambda system, caller, seconds: None if system.sleep(seconds) else NotImplemented,
+    "datetime.now": _now,
+    "datetime.utcnow": _now,
+    **{f"random.{name}": _draw(name) for name in GATES["random"]["chance"].split()},
+    "random.seed": lambda system, caller, *given, **named: system.seed(*given, **named),
+    "random.setstate": _set_state,
+    "os.urandom": _entropy,
+    "os.getrandom": _entropy,
+    **{f"uuid.uuid{version}": _uuid for version in (1, 4, 6, 7)},
+    "os.getpid": lambda system, caller: system.pid(),
+}
