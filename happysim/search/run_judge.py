@@ -6,14 +6,28 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
+from happysim.content.names import Name
+from happysim.content.snapshots.snapshot import Snapshot
+from happysim.errors import FreezeError
 from happysim.model.choice import Choice, Kind
-from happysim.search.monitor_copy import NoCopyError, copy_of
 from happysim.spec.property import Property, PropertyError, Sort, noted
+from happysim.worlds.history import Call, History
 from happysim.worlds.program_forms import stuck_in
+from happysim.worlds.view import NodeView
 from happysim.worlds.world import World
 
 # A copy of what a monitor remembers takes as long as a few choices.
 KEPT_EVERY = 16
+_IMMUTABLE = (Name, Call, History, World, NodeView)
+
+
+def snapshot_of(monitor: Any) -> Snapshot:
+    """Return the state of `monitor`, to compare and to copy. May raise `FreezeError`."""
+    snapshot = Snapshot.of(monitor, is_own=True, leaves=_IMMUTABLE)
+    if snapshot.uncopied:
+        name = type(monitor).__name__
+        raise FreezeError(f"{name} holds a {snapshot.uncopied}, which cannot be copied")
+    return snapshot
 
 
 def moves_a_process(choice: Choice) -> bool:
@@ -91,12 +105,12 @@ class ResumableMonitor(RunJudge):
     It may begin with such a copy, which stays as it is.
     """
 
-    def __init__(self, prop: Property, seen: int = 0, watch: Any = None) -> None:
+    def __init__(self, prop: Property, seen: int = 0, watch: Snapshot | None = None) -> None:
         self.judge = _MonitorJudge(prop)
-        self.kept: dict[int, Any] = {}
+        self.kept: dict[int, Snapshot] = {}
         self.seen = seen
-        if seen:
-            self.judge.watch = copy_of(watch)
+        if watch is not None:
+            self.judge.watch = watch.copy()
 
     def first(self, world: World) -> str | None:
         return None if self.seen else self.judge.first(world)
@@ -105,8 +119,8 @@ class ResumableMonitor(RunJudge):
         self.seen += 1
         said = self.judge.step(before, choice, after)
         if self.seen % KEPT_EVERY == 0:
-            with suppress(NoCopyError):
-                self.kept[self.seen] = copy_of(self.judge.watch)
+            with suppress(FreezeError):
+                self.kept[self.seen] = snapshot_of(self.judge.watch)
         return said
 
 

@@ -622,7 +622,7 @@ class never_ten_turns_of_an_iterator:
 
     def __init__(self) -> None:
         self.seen: list[str] = []
-        self.turns = iter(range(1_000))
+        self.turns = (turn for turn in range(1_000))
         self.count = 0
 
     def __call__(self, world: World, name: str) -> bool:

@@ -37,18 +37,26 @@ class Snapshot:
         self._hash = hash(self._key)
 
     @classmethod
-    def of(cls, value: Any, history: Hashable = None, *, is_own: bool = False) -> Snapshot:
+    def of(
+        cls,
+        value: Any,
+        history: Hashable = None,
+        *,
+        is_own: bool = False,
+        leaves: tuple[type, ...] = (),
+    ) -> Snapshot:
         """That of a value; one that `is_own` is no constant, though it may have a global name.
 
+        `leaves` are immutable classes that compare by value; copies share their instances.
         Raises `FreezeError` where it holds a part of the outside, such as a socket.
         """
-        walk, name = Taking(value if is_own else None), type(value).__name__
+        walk, name = Taking(value if is_own else None, leaves), type(value).__name__
         try:
             tree = walk.whole(value)
         except Refused as refused:
             raise FreezeError(
                 f"{name}{refused.path} holds a {refused.kind.__name__}, which cannot be part of "
-                f"an adopted object; {refused.advice}"
+                f"a state; {refused.advice}"
             ) from None
         except RecursionError:
             raise FreezeError(f"{name} is nested too deeply; keep flatter data there") from None

@@ -66,10 +66,13 @@ class Refused(Exception):
 class Taking:
     """One walk over an object. `uncopied` are the tags and classes of what no copy is made of.
 
-    `own` is copied even if it has a global name.
+    `own` is copied even if it has a global name. Instances of `leaves` are kept as they are.
     """
 
-    def __init__(self, own: Any = None, *, checks_constants: bool = True) -> None:
+    def __init__(
+        self, own: Any = None, leaves: tuple[type, ...] = (), *, checks_constants: bool = True
+    ) -> None:
+        self._leaves = leaves
         self.uncopied: list[tuple[str, type]] = []
         self._own, self._checks_constants = own, checks_constants
         # By address. The object is kept, for one made on the way must not leave it to another.
@@ -86,7 +89,7 @@ class Taking:
         """The tree of a value. Raises `Refused`."""
         found = self.take(value)
         if self._weakly:
-            strongly = Taking(self._own, checks_constants=False)
+            strongly = Taking(self._own, self._leaves, checks_constants=False)
             strongly._weakly = None
             strongly.take(value)
             # In a copy nothing would keep it alive.
@@ -108,6 +111,8 @@ class Taking:
                 if value in self._by_id:
                     return tree.ADDRESS, self.take(self._by_id[value])
             return value
+        if issubclass(kind, self._leaves):
+            return value
         known = self._seen.get(address_of(value))
         return _rule(kind)(self, value) if known is None else (tree.AGAIN, known[0])
 
@@ -126,11 +131,11 @@ class Taking:
         self._class(type(value))
         found = None if value is self._own else self._constants.get(address_of(value))
         if found is not None and self._checks_constants:
-            now = Taking(value, checks_constants=False).whole(value)
+            now = Taking(value, self._leaves, checks_constants=False).whole(value)
             if _FIRST_SEEN.setdefault(found, now) != now:
                 raise DeterminismError(
-                    f"an adopted object holds the global `{found.name}`, which has changed: all "
-                    "worlds share it. Give the object one of its own, made in the scenario"
+                    f"an adopted object or a monitor holds the global `{found.name}`, which has "
+                    "changed: all states share it. Give the object one of its own"
                 )
         return found
 

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Hashable, Iterable
-from copy import deepcopy
 from functools import cached_property
 from typing import Any
 
-from happysim.content.freeze import freeze
+from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError
 from happysim.sandbox.refusal import judging
-from happysim.search.monitor_copy import NoCopyError, copy_of, is_plain
+from happysim.search.run_judge import snapshot_of
 from happysim.spec.property import Property, PropertyError
 from happysim.worlds.world import World
 
@@ -46,27 +45,29 @@ class Memory:
             "awaited, else True or a text that says what is"
         )
 
-    @cached_property
+    @property
     def content(self) -> Hashable:
-        """Equal for monitors that go on alike. Raises `PropertyError` where that cannot be told."""
+        """A value that is equal for monitors in the same state. Raises `PropertyError`."""
+        return self.wrong, self._snapshot
+
+    @cached_property
+    def _snapshot(self) -> Snapshot:
         try:
-            return self.wrong, _content(self.monitor, self.prop.name, {})
+            return snapshot_of(self.monitor)
         except FreezeError as error:
-            raise PropertyError(
-                f"a search compares what a monitor remembers, so that is plain data: {error}"
-            ) from None
+            raise self._cannot_copy(error) from None
 
     def _copy(self) -> Any:
         try:
-            return copy_of(self.monitor)
-        except NoCopyError:
-            try:
-                return deepcopy(self.monitor)
-            except TypeError as error:
-                raise PropertyError(
-                    f"a search copies the monitor {self.prop.name}, and cannot: {error}; "
-                    "let it remember plain data"
-                ) from None
+            return self._snapshot.copy()
+        except FreezeError as error:
+            raise self._cannot_copy(error) from None
+
+    def _cannot_copy(self, error: FreezeError) -> PropertyError:
+        return PropertyError(
+            f"a search copies and compares the state of the monitor {self.prop.name}, but {error}; "
+            "keep only data in it"
+        )
 
 
 def shared_by(monitor: Any) -> dict[str, str]:
@@ -77,24 +78,3 @@ def shared_by(monitor: Any) -> dict[str, str]:
         for name, value in attributes
         if isinstance(value, list | dict | set | deque) and not name.startswith("__")
     }
-
-
-def _content(value: Any, where: str, entered: dict[int, int]) -> Hashable:
-    """As `freeze`, and also of classes, of plain objects, and of what is reached twice."""
-    kind: Any = type(value)
-    if value is None or kind in (int, str, type):
-        return value  # type: ignore[no-any-return]
-    if kind is tuple:
-        return kind, *[_content(each, where, entered) for each in value]
-    is_object = kind.__hash__ in (None, object.__hash__)
-    if is_object:
-        if id(value) in entered:
-            return ..., entered[id(value)]
-        entered[id(value)] = len(entered)
-    if kind is list or kind is dict:
-        items = value.items() if kind is dict else value
-        return kind, *[_content(each, where, entered) for each in items]
-    if is_object and is_plain(kind) and not hasattr(kind, "__freeze__"):
-        fields = sorted(vars(value).items())
-        return kind, *[(name, _content(each, f"{where}.{name}", entered)) for name, each in fields]
-    return freeze(value, where)

@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+from collections import OrderedDict
+from datetime import UTC, datetime
+from decimal import Decimal
+from pathlib import Path
 from typing import Any, ClassVar
+from uuid import UUID
 
 import pytest
 
 from happysim import (
     Faults,
+    History,
     PropertyError,
     World,
     bfs,
@@ -20,6 +26,8 @@ from happysim import (
     uniform,
     unordered,
 )
+from happysim.content.names import Name
+from happysim.search.run_judge import KEPT_EVERY, ResumableMonitor
 from properties.livelocks import workers
 from tests.search.liveness.test_fairness import Hearer, Pinger
 
@@ -88,15 +96,101 @@ def test_a_monitor_hears_of_ignored_messages_in_a_replay_too(network: Any) -> No
     assert len(shrink(check(monitor(world)(Moves))).schedule) == 3
 
 
-def test_a_memory_that_cannot_be_compared_is_refused_by_a_search_and_not_by_random_runs() -> None:
+class Slotted:
+    __slots__ = ("value",)
+
+    def __init__(self, value: int) -> None:
+        self.value = value
+
+
+# For each kind of value: how a small number is stored in it, and how it is read back.
+HOLDERS = {
+    "Decimal": (Decimal, int),
+    "datetime": (lambda n: datetime(2024, 1, 1 + n, tzinfo=UTC), lambda held: held.day - 1),
+    "UUID": (lambda n: UUID(int=n), lambda held: held.int),
+    "Path": (lambda n: Path(str(n)), lambda held: int(held.name)),
+    "slots": (Slotted, lambda held: held.value),
+    "closure": (lambda n: lambda: n, lambda held: held()),
+    "dict subclass": (lambda n: OrderedDict(n=n), lambda held: held["n"]),
+    "symmetric name": (lambda n: Name(str(n)), int),
+    "history": (lambda n: History().invoke("c", n), lambda held: held.calls[0].operation),
+}
+
+
+@pytest.mark.parametrize("by", [bfs(), uniform(1)], ids=["bfs", "uniform"])
+@pytest.mark.parametrize("holder", HOLDERS)
+def test_a_monitor_holds_whatever_an_adopted_object_can(holder: str, by: Any) -> None:
+    store, load = HOLDERS[holder]
+
+    class Streak:
+        def __init__(self) -> None:
+            self.name, self.count = "", store(0)
+
+        def __call__(self, world: World, name: str) -> bool:
+            if name != "lock" and world[name].holds:
+                count = load(self.count) if name == self.name else 0
+                self.name, self.count = name, store(count + 1)
+            return load(self.count) < 3
+
+    assert len(shrink(check(monitor(workers, queues=False)(Streak), by=by)).schedule) == 10
+
+
+@pytest.mark.parametrize("holder", HOLDERS)
+def test_monitors_that_hold_equal_values_are_one_state(holder: str) -> None:
+    store, load = HOLDERS[holder]
+
+    class Parity:
+        def __init__(self) -> None:
+            self.parity = store(0)
+
+        def __call__(self, world: World, name: str) -> bool:
+            self.parity = store(1 - load(self.parity))
+            return True
+
+    assert check(monitor(workers)(Parity), by=bfs(), max_worlds=5_000).holds
+
+
+def test_a_monitor_may_keep_the_previous_view_of_a_node() -> None:
+    class Releases:
+        before = None
+
+        def __call__(self, world: World, name: str) -> bool:
+            before, self.before = self.before, world["w1"]
+            return before is None or not before.holds or self.before.holds
+
+    assert len(shrink(check(monitor(workers)(Releases), by=bfs())).schedule) == 3
+
+
+def test_shrinking_resumes_a_monitor_from_a_copy_that_shares_nothing_mutable() -> None:
+    class Log:
+        def __init__(self) -> None:
+            self.names, self.total = [], Decimal(0)
+
+        def __call__(self, world: World, name: str) -> bool:
+            self.names.append(name)
+            self.total += 1
+            return True
+
+    prop, world = monitor(workers)(Log), workers()
+    judge = ResumableMonitor(prop)
+    for _ in range(KEPT_EVERY + 3):
+        choice = world.choices()[0]
+        judge.step(world, choice, world := world.step(choice))
+    for _ in range(2):
+        resumed = ResumableMonitor(prop, KEPT_EVERY, judge.kept[KEPT_EVERY]).judge.watch
+        assert (len(resumed.names), resumed.total) == (KEPT_EVERY, KEPT_EVERY)
+        resumed.names.clear()
+
+
+@pytest.mark.parametrize("by", [bfs(), uniform(1)], ids=["bfs", "uniform"])
+def test_a_monitor_that_cannot_be_copied_is_rejected(by: Any) -> None:
     class Odd(TakeTurns):
         def __init__(self) -> None:
             super().__init__()
-            self.rule = lambda: 1
+            self.numbers = (number for number in range(3))
 
-    with pytest.raises(PropertyError, match=r"plain data: .*Odd\.rule"):
-        check(monitor(workers)(Odd))
-    assert check(monitor(workers, queues=False)(Odd), by=uniform(1)).broken
+    with pytest.raises(PropertyError, match="Odd holds a generator, which cannot be copied"):
+        check(monitor(workers)(Odd), by=by)
 
 
 def test_a_memory_in_the_class_is_refused() -> None:
