@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import gzip
 import zlib
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import NamedTuple
@@ -34,7 +35,7 @@ from happysim.histories.formats.encoding import text_of
 from happysim.histories.formats.workbook import MARKS, text_of_workbook
 from happysim.histories.recording import FileError, Record, Recording, Records
 from happysim.spec.transactions.transaction import Transaction
-from happysim.worlds.events import without_collecting
+from happysim.worlds.events import Events, without_collecting
 from happysim.worlds.history import History
 
 _GZIP = b"\x1f\x8b"
@@ -52,6 +53,14 @@ class FileHistory(NamedTuple):
     def history(self) -> History:
         """The history, to be judged. Of calls within one moment none is before another."""
         return History.timed(self.calls)
+
+    def places(self, events: Events) -> list[int]:
+        """Return, for each row of the `events` of `history`, the index of its call in `calls`."""
+        lanes = defaultdict(list)
+        for at in sorted(range(len(self.calls)), key=lambda at: self.calls[at].invoked):
+            lanes[self.calls[at].client].append(at)
+        rows = zip(events.clients, events.indexes, strict=True)
+        return [lanes[lane][index] for lane, index in rows]
 
     def one_by_one(self, *, backwards: bool = False) -> History:
         """The history in which calls within one moment follow one another as their lines do."""

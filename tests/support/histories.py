@@ -34,6 +34,7 @@ from happysim.content.prng import Random
 from happysim.spec import queue_and_lock as shipped
 from happysim.spec.linearizability import numbering
 from happysim.spec.linearizability.calls import Calls
+from happysim.spec.linearizability.patterns import violation_in
 
 # Histories that were recorded from real systems, with their verdicts, where there are any.
 RECORDED = next(
@@ -317,6 +318,12 @@ def check_witness(order: Sequence[Any], calls: Sequence[Timed], kind: Kind) -> N
         state, result = kind.step(state, call.operation)
         assert not call.done or same(result, call.result), order
     assert returned(left) == 0, order
+
+
+def evident_violation(calls, object):
+    """Return the violation that the patterns find among timed calls on one key, or None."""
+    events = History.timed(calls).events
+    return violation_in(events, object, range(len(calls)))
 
 
 if __name__ == "__main__":

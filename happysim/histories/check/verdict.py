@@ -2,20 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import Any
 
-from happysim.content.freeze import Frozen, freeze
-from happysim.histories.calls.operations import TimedCall
-from happysim.histories.check.locks import wrong_in_lock
 from happysim.histories.check.minimize import WrongPart, smallest_part
-from happysim.histories.check.queues import wrong_in_queue
 from happysim.histories.files import FileHistory
 from happysim.spec.linearizability import Linearization, Outcome, linearize
+from happysim.spec.linearizability.numbering import rows_by_key
+from happysim.spec.linearizability.patterns import violation_in
 from happysim.spec.objects import SequentialObject
-from happysim.spec.queue_and_lock import Lock, Queue
 
-_LOOKS = {Queue: wrong_in_queue, Lock: wrong_in_lock}
 # Configurations that are tried where nobody says how many: for each call, and in any case.
 _BUDGET_A_CALL, _BUDGET_LEAST = 20, 1_000_000
 COARSE = (
@@ -35,9 +30,6 @@ def judge(
 
     Without any of them far more is tried than most histories need, and then the answer is unknown.
     """
-    if _seen_to_be_wrong(found.calls, object) is not None:
-        why = "not linearizable: some calls are wrong whatever else happened"
-        return Linearization(Outcome.NOT_LINEARIZABLE, (), why, 0)
     limits = limits_for(found, budget, seconds, memory_mib)
     verdict = linearize(found.history, object, **limits)
     if not (verdict.holds and found.recording.is_coarse):
@@ -59,24 +51,10 @@ def limits_for(
 
 def wrong_part(found: FileHistory, object: SequentialObject, verdict: Linearization) -> WrongPart:
     """The smallest part that is wrong of calls that `judge` has found broken."""
-    wrong = _seen_to_be_wrong(found.calls, object)
-    if wrong is None:
-        return smallest_part(found.calls, object, verdict)
-    return WrongPart(tuple(sorted(wrong)), wrong[:-1], wrong[-1], True)
-
-
-def _seen_to_be_wrong(
-    calls: Sequence[TimedCall], object: SequentialObject
-) -> tuple[int, ...] | None:
-    """What is seen to be wrong in one of the queues or locks, without trying orders."""
-    look = _LOOKS.get(type(object))
-    if look is None:
-        return None
-    parts: dict[Frozen, list[int]] = {}
-    for at, call in enumerate(calls):
-        parts.setdefault(freeze(call.operation.key), []).append(at)
-    for own in parts.values():
-        wrong = look([calls[at] for at in own])
-        if wrong is not None:
-            return tuple(own[at] for at in wrong)
-    return None
+    events = found.history.events
+    for _, rows in rows_by_key(events, object):
+        if violation := violation_in(events, object, rows):
+            places = found.places(events)
+            wrong = tuple(places[row] for row in violation.calls)
+            return WrongPart(tuple(sorted(wrong)), wrong[:-1], wrong[-1], True)
+    return smallest_part(found.calls, object, verdict)

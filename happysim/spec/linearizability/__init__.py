@@ -36,9 +36,10 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import TYPE_CHECKING, Any
 
-from happysim.spec.linearizability.dead_ends import progress, refutation
+from happysim.spec.linearizability.dead_ends import progress, refutation, violation_text
 from happysim.spec.linearizability.limits import Limits
 from happysim.spec.linearizability.parts import Part, parts_of
+from happysim.spec.linearizability.patterns import violation_in
 from happysim.spec.linearizability.timeouts import LastMoments
 from happysim.spec.nondeterministic import determinized
 from happysim.spec.objects import SequentialObject, as_object
@@ -154,6 +155,10 @@ def linearize(
             _set(made, name, value)
         return made
 
+    for part in () if any(each.refuted for each in parts) else parts:
+        if not part.done and (violation := violation_in(events, object, part.all_rows)):
+            why = violation_text(part, violation)
+            return found(Outcome.NOT_LINEARIZABLE, part.longest().copy, why)
     _search(parts, limits)
     for part in parts:
         if part.refuted:

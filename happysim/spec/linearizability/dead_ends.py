@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from happysim.spec.linearizability.calls import DeadEnd, answer
 from happysim.spec.linearizability.parts import Part
+from happysim.spec.linearizability.violation import Violation
 from happysim.worlds.events import Events
 
 _SHOWN = 6  # calls of an order that are shown, from its end
@@ -19,6 +20,14 @@ def refutation(part: Part) -> str:
     few = part.of(part.wrong)
     count = len(few.completed)
     return _explained(few, f". Take {count} of them alone: the longest order found has", part)
+
+
+def violation_text(part: Part, violation: Violation) -> str:
+    """Explain a `violation` that was found in `part` without a search."""
+    rows = violation.calls
+    lines = [call_text(part.events, row) for row in rows[-_SHOWN:]]
+    title = f"not linearizable{_of(part)}: {violation.reason}:"
+    return "\n  ".join([title, *["..."] * (len(rows) > _SHOWN), *lines])
 
 
 def progress(part: Part) -> str:

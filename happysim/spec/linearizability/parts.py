@@ -44,7 +44,7 @@ class Part:
         rows: Sequence[int],
         ends: Ends | None = None,
     ) -> None:
-        self.object, self.key, self.events = object, key, events
+        self.object, self.key, self.events, self.all_rows = object, key, events, rows
         self.completed, self.opened, self.calls, self.judge = numbered(events, object, key, rows)
         if ends is not None:
             late = [ends(row, self.completed, self.opened) for row in self.opened]

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-from collections import defaultdict
 from pathlib import Path
 from typing import NamedTuple
 
@@ -15,7 +14,7 @@ from happysim.histories.recording import FileError
 from happysim.spec.contracts.consistency import consistency
 from happysim.spec.contracts.contract import contract_of
 from happysim.spec.objects import SequentialObject
-from happysim.worlds.events import Events, HistoryError
+from happysim.worlds.events import HistoryError
 
 
 class Judged(NamedTuple):
@@ -53,7 +52,7 @@ def judge_contract(
     finding = verdict.finding
     if not verdict.broken:
         return Judged(finding.holds, verdict.explanation)
-    places = _places(found, verdict.history.events)
+    places = found.places(verdict.history.events)
     calls, order, wrong = (
         tuple(places[row] for row in rows) for rows in (finding.calls, finding.order, finding.wrong)
     )
@@ -64,11 +63,3 @@ def judge_contract(
     why = "\n".join(each[0].upper() + each[1:] for each in reasons)
     part = WrongPart(calls, order, wrong[-1], True, wrong)
     return Judged(False, contract.verdict(False), part, why)
-
-
-def _places(found: FileHistory, events: Events) -> list[int]:
-    """For each row of the events, the place of its call in the file."""
-    lanes = defaultdict(list)
-    for at in sorted(range(len(found.calls)), key=lambda at: found.calls[at].invoked):
-        lanes[found.calls[at].client].append(at)
-    return [lanes[lane][index] for lane, index in zip(events.clients, events.indexes, strict=True)]

@@ -5,13 +5,19 @@ from __future__ import annotations
 import random
 from collections import Counter
 
+import pytest
+
 from happysim.histories.calls.operations import TimedCall
-from happysim.histories.check.queues import wrong_in_queue
 from happysim.histories.check.verdict import judge, wrong_part
 from happysim.histories.files import history_of
 from happysim.spec.linearizability import linearize
 from happysim.spec.queue_and_lock import Dequeue, Enqueue, Queue
 from happysim.worlds.history import History
+from tests.support.histories import evident_violation
+
+
+class SearchedQueue(Queue):
+    """The patterns are not applied to a subclass."""
 
 
 def test_four_mistakes_are_all_that_a_queue_can_make() -> None:
@@ -30,8 +36,8 @@ def test_four_mistakes_are_all_that_a_queue_can_make() -> None:
             else:
                 result = draw.choice([None, *range(1, 5)]) if returned is not None else None
                 calls.append(TimedCall(f"c{at}", Dequeue(), begin, returned, result))
-        wrong = wrong_in_queue(calls)
-        broken = linearize(History.timed(calls), Queue()).broken
+        wrong = evident_violation(calls, Queue())
+        broken = linearize(History.timed(calls), SearchedQueue()).broken
         seen[broken, wrong is not None] += 1
         assert broken or wrong is None
         assert wrong is not None or not broken or not is_complete
@@ -40,7 +46,7 @@ def test_four_mistakes_are_all_that_a_queue_can_make() -> None:
 
 def test_a_value_that_was_added_twice_leaves_it_to_the_search() -> None:
     calls = [TimedCall("a", Enqueue(1), at, at + 1, None) for at in (0, 2)]
-    assert wrong_in_queue([*calls, TimedCall("b", Dequeue(), 4, 5, None)]) is None
+    assert evident_violation([*calls, TimedCall("b", Dequeue(), 4, 5, None)], Queue()) is None
 
 
 def test_what_takes_a_search_too_long_is_seen_at_once() -> None:
@@ -48,7 +54,26 @@ def test_what_takes_a_search_too_long_is_seen_at_once() -> None:
     rows = [f"a{value},enqueue,{value},0,9,ok" for value in range(30)]
     rows += ["b,dequeue,7,10,12,ok", "c,dequeue,7,11,13,ok"]
     found = history_of("\n".join(["client,op,value,start,end,status", *rows, ""]))
-    assert linearize(found.history, Queue(), 2_000).unknown
-    verdict = judge(found, Queue())
+    assert linearize(found.history, SearchedQueue(), 2_000).unknown
+    verdict, by_library = judge(found, Queue()), linearize(found.history, Queue(), 2_000)
     assert verdict.broken
+    assert by_library.explanation == verdict.explanation
+    assert by_library.explanation.splitlines() == [
+        "not linearizable: a value was dequeued twice:",
+        "  b[0] Dequeue(key=None) -> 7",
+        "  c[0] Dequeue(key=None) -> 7",
+    ]
     assert wrong_part(found, Queue(), verdict).calls == (30, 31)
+
+
+@pytest.mark.parametrize(
+    ("queue", "calls"),
+    [
+        (Queue(initial=(5,)), [("a", Dequeue(), 0, 1, 5)]),
+        (Queue(), [("a", Enqueue(None), 0, 1, None), ("a", Dequeue(), 2, 3, None)]),
+    ],
+    ids=["an initial value", "None as a value"],
+)
+def test_a_correct_history_that_resembles_a_pattern_is_not_refuted(queue, calls) -> None:
+    assert linearize(History.timed(calls), queue).holds
+    assert evident_violation(calls, queue) is None

@@ -6,10 +6,14 @@ import random
 from collections import Counter
 
 from happysim.histories.calls.operations import TimedCall
-from happysim.histories.check.locks import wrong_in_lock
 from happysim.spec.linearizability import linearize
 from happysim.spec.queue_and_lock import Acquire, Lock, Release
 from happysim.worlds.history import History
+from tests.support.histories import evident_violation
+
+
+class SearchedLock(Lock):
+    """The patterns are not applied to a subclass."""
 
 
 def test_what_is_seen_is_found_by_a_search_too() -> None:
@@ -22,8 +26,8 @@ def test_what_is_seen_is_found_by_a_search_too() -> None:
             operation = draw.choice([Acquire(), Release()])
             result = None if returned is None else draw.random() < 0.8
             calls.append(TimedCall(f"c{at}", operation, begin, returned, result))
-        wrong = wrong_in_lock(calls)
-        broken = linearize(History.timed(calls), Lock()).broken
+        wrong = evident_violation(calls, Lock())
+        broken = linearize(History.timed(calls), SearchedLock()).broken
         assert broken or wrong is None, calls
         seen[broken, wrong is not None] += 1
     assert min(seen[True, True], seen[False, False]) > 50
@@ -32,5 +36,12 @@ def test_what_is_seen_is_found_by_a_search_too() -> None:
 def test_two_that_have_it_at_once_are_named() -> None:
     steps = [Acquire(), Release()] * 50 + [Acquire(), Acquire(), Release()]
     calls = [TimedCall("a", each, 2 * at, 2 * at + 1, True) for at, each in enumerate(steps)]
-    assert wrong_in_lock(calls) == (100, 101)
-    assert wrong_in_lock(calls[:101]) is None
+    assert evident_violation(calls, Lock()).calls == (100, 101)
+    assert evident_violation(calls[:101], Lock()) is None
+
+
+def test_linearize_needs_no_budget_for_a_lock_that_two_clients_held() -> None:
+    calls = [("a", Acquire(), 0, 1, True), ("b", Acquire(), 2, 3, True)]
+    found = linearize(History.timed(calls), Lock(), budget=0)
+    assert found.broken
+    assert "acquired twice" in found.explanation

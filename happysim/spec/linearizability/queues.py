@@ -1,10 +1,9 @@
-"""What is wrong in the history of a queue, without trying orders.
+"""Refute the history of a FIFO queue without searching for an order.
 
 **Source**: Henzinger, Sezgin and Vafeiadis, "Aspect-oriented linearizability proofs", 2013, which
-reduce the question to four properties. Here each has the calls that break it: a value that nobody
-had added, or that was taken twice; one that overtook another; and a queue that was found empty and
-cannot have been. They are wrong whatever else happened. Where no value was added twice and every
-call has returned, nothing else can be wrong.
+reduces linearizability to four properties: no value is dequeued that was not enqueued, none is
+dequeued twice, none overtakes another, and the queue is never reported empty while it cannot be.
+If no value is enqueued twice and every call has returned, nothing else can be wrong.
 """
 
 from __future__ import annotations
@@ -16,8 +15,8 @@ from math import inf
 from typing import NamedTuple
 
 from happysim.content.freeze import Frozen, freeze
-from happysim.histories.calls.operations import TimedCall
-from happysim.spec.queue_and_lock import Dequeue, Enqueue
+from happysim.spec.linearizability.violation import Interval, Violation
+from happysim.spec.queue_and_lock import Dequeue, Enqueue, Queue
 
 
 class _Value(NamedTuple):
@@ -30,27 +29,25 @@ class _Value(NamedTuple):
     calls: tuple[int, ...]  # that which added it, and that which took it
 
 
-def wrong_in_queue(calls: Sequence[TimedCall]) -> tuple[int, ...] | None:
-    """Calls on one queue that have no order, the last of them at the end; None where none is seen.
-
-    None too where a value was added twice: then nobody knows which of them was taken.
-    """
-    adds: dict[Frozen, int] = {}
+def queue_violation(calls: Sequence[Interval], queue: Queue) -> Violation | None:
+    """Return a violation among the `calls` on one key of `queue`, or None if none is evident."""
+    adds = _enqueues(calls)
+    if adds is None or queue.initial:
+        return None
     takes: dict[Frozen, int] = {}
     empty: list[int] = []
-    for at, (_, operation, _, returned, result) in enumerate(calls):
-        if isinstance(operation, Enqueue):
-            if adds.setdefault(freeze(operation.value), at) != at:
-                return None
-        elif returned is not None and result is None:
+    for at, (operation, _, returned, result) in enumerate(calls):
+        if isinstance(operation, Enqueue) or returned is None:
+            continue
+        if result is None:
             empty.append(at)
-        elif returned is not None and takes.setdefault(freeze(result), at) != at:
-            return takes[freeze(result)], at
+        elif takes.setdefault(freeze(result), at) != at:
+            return Violation((takes[freeze(result)], at), "a value was dequeued twice")
     for value, at in takes.items():
         if value not in adds:
-            return (at,)
+            return Violation((at,), "a value was dequeued that was never enqueued")
         if calls[at].end < calls[adds[value]].invoked:
-            return at, adds[value]
+            return Violation((at, adds[value]), "a value was dequeued before it was enqueued")
     # A call that took a value and has not returned may have taken any that nobody else took.
     lost = min((call.invoked for call in calls if _is_open_dequeue(call)), default=inf)
     values = [
@@ -66,11 +63,26 @@ def wrong_in_queue(calls: Sequence[TimedCall]) -> tuple[int, ...] | None:
     return _overtaken(values) or _never_empty(calls, empty, values)
 
 
-def _is_open_dequeue(call: TimedCall) -> bool:
+def _enqueues(calls: Sequence[Interval]) -> dict[Frozen, int] | None:
+    """Return the call that enqueued each value, or None if a dequeue's result is ambiguous.
+
+    It is ambiguous if a value was enqueued twice, or is None, which also means an empty queue.
+    """
+    adds: dict[Frozen, int] = {}
+    for at, (operation, *_) in enumerate(calls):
+        if isinstance(operation, Enqueue):
+            if operation.value is None or adds.setdefault(freeze(operation.value), at) != at:
+                return None
+        elif not isinstance(operation, Dequeue):
+            return None  # The search reports the unknown operation.
+    return adds
+
+
+def _is_open_dequeue(call: Interval) -> bool:
     return call.returned is None and isinstance(call.operation, Dequeue)
 
 
-def _overtaken(values: Iterable[_Value]) -> tuple[int, ...] | None:
+def _overtaken(values: Iterable[_Value]) -> Violation | None:
     """A value that was added after another, and taken before it."""
     earlier = sorted(values, key=lambda value: value.added)
     last: _Value | None = None
@@ -81,7 +93,7 @@ def _overtaken(values: Iterable[_Value]) -> tuple[int, ...] | None:
                 last = earlier[at]
             at += 1
         if last is not None and value.gone < last.taken:
-            return (*last.calls, *value.calls)
+            return Violation((*last.calls, *value.calls), "a value overtook an earlier one")
     return None
 
 
@@ -90,8 +102,8 @@ def _longer(one: _Value, other: _Value) -> _Value:
 
 
 def _never_empty(
-    calls: Sequence[TimedCall], empty: Iterable[int], values: Iterable[_Value]
-) -> tuple[int, ...] | None:
+    calls: Sequence[Interval], empty: Iterable[int], values: Iterable[_Value]
+) -> Violation | None:
     """A call that found the queue empty, while there was always some value in it."""
     there = sorted((each for each in values if each.added < each.taken), key=lambda v: v.added)
     added = [each.added for each in there]
@@ -105,5 +117,5 @@ def _never_empty(
                 break
             reached, needed = longest[known - 1].taken, [*needed, *longest[known - 1].calls]
         else:
-            return (*needed, at)
+            return Violation((*needed, at), "the queue was reported empty while it held a value")
     return None
