@@ -44,7 +44,7 @@ class AdoptedSurroundings(VirtualSystem, Surroundings):
         self, outside: Outside, seed: object = "", repeated: Iterable[int] | None = None
     ) -> None:
         self.now_ns, self.draws = outside.now_ns, outside.draws
-        self.seeded = outside.seeded and outside.seeded.copy()
+        self.seeded = outside.seeded.copy() if outside.seeded else None
         self.drawn: list[int] = []
         self._seed, self._outer = seed, here.surroundings
         self._repeated = None if repeated is None else iter(repeated)
@@ -53,7 +53,7 @@ class AdoptedSurroundings(VirtualSystem, Surroundings):
     @property
     def outside(self) -> Outside:
         """The state to start the next call with."""
-        return Outside(self.now_ns, self.draws, self.seeded and Snapshot.of(self.seeded))
+        return Outside(self.now_ns, self.draws, Snapshot.of(self.seeded) if self.seeded else None)
 
     @cached_property
     def _host(self) -> Host | None:

@@ -21,7 +21,7 @@ from happysim.errors import HappysimError
 from happysim.programs.config import EVERYWHERE, US_PER_S, Start, seconds
 from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.frames import own_caller, own_frame, package_of, place
-from happysim.programs.packets import Ask
+from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 
 # How a program has looked at its clock: not at all, so that the time is no part of its states; for
 # the earliest time that it can be; or so that the time is a choice.
@@ -111,12 +111,12 @@ class Loop(asyncio.BaseEventLoop):
     """The callbacks, timers and jobs of one program."""
 
     _ready: Any
-    ask: Ask
 
     def __init__(self, start: Start) -> None:
         super().__init__()
         self._debug = False
         self.start = start
+        self.scheduler: Scheduler = UNSCHEDULED
         self.note = start.remarks.fixed.add
         self.looks = _NEVER
         self.pending: dict[int, tuple[Pending, asyncio.Handle]] = {}
@@ -243,7 +243,7 @@ class Loop(asyncio.BaseEventLoop):
         self.looks = _EXACTLY
 
     def _time_us(self, looks: int) -> int:
-        now: int = self.ask("clock", looks == _EXACTLY) if looks else 0
+        now = self.scheduler.clock(looks == _EXACTLY) if looks else 0
         return now + (self.slept or 0)
 
     def call_at(self, when: float, callback: Any, *args: Any, context: Any = None) -> Any:  # type: ignore[override]

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 # A number, or the path of a Unix socket.
 Port = int | str
@@ -17,9 +16,6 @@ EOF, CLOSE, RESET = "eof", "close", "reset"
 FULL, ROOM = "full", "room"
 # A message from or to a node or a script; see `mail`.
 LETTER = "letter"
-
-# Asks the world in the middle of a step: the name of a method of `Change`, and its arguments.
-Ask = Callable[..., Any]
 
 
 class End(NamedTuple):

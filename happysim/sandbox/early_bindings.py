@@ -33,7 +33,7 @@ def rebind_from(root: Any) -> None:
 
 
 def _rebind_all(root: Any) -> None:
-    pending, seen = deque([root]), {}
+    pending, seen = deque([root]), dict[int, Any]()
     while pending and len(seen) < _OBJECTS_MAX:
         value = pending.popleft()
         if type(value) not in ATOMS and id(value) not in seen:

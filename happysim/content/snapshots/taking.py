@@ -111,7 +111,7 @@ class Taking:
                 if value in self._by_id:
                     return tree.ADDRESS, self.take(self._by_id[value])
             return value
-        if issubclass(kind, self._leaves):
+        if self._leaves and issubclass(type(value), self._leaves):
             return value
         known = self._seen.get(address_of(value))
         return _rule(kind)(self, value) if known is None else (tree.AGAIN, known[0])

@@ -6,7 +6,6 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import fields, is_dataclass, replace
 from functools import lru_cache
-from math import inf
 from typing import Any, NamedTuple
 
 from happysim.histories.fields.numbers import Numbers, plain_letters
@@ -43,11 +42,6 @@ class TimedCall(NamedTuple):
     invoked: int
     returned: int | None
     result: Any
-
-    @property
-    def end(self) -> float:
-        """When it returned; infinite where it did not."""
-        return inf if self.returned is None else self.returned
 
 
 def timed_calls(

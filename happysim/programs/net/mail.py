@@ -126,14 +126,17 @@ class Mail:
         task: Any = asyncio.current_task()
         if not hasattr(task, "happysim_client"):
             self.clients += 1
-            number = self.loop.ask("boots") * _CALLS_A_BOOT + self.clients
+            number = self.loop.scheduler.boots() * _CALLS_A_BOOT + self.clients
             task.happysim_client = self.name + f"~{number}" * (number > 1)
         return str(task.happysim_client)
 
     def post(self, asked: Request | Post, client: str) -> None:
         """Send a call of a client."""
         self.calls += 1
-        self.posted = asked, Operation(client, self.loop.ask("boots") * _CALLS_A_BOOT + self.calls)
+        self.posted = (
+            asked,
+            Operation(client, self.loop.scheduler.boots() * _CALLS_A_BOOT + self.calls),
+        )
         self.send(asked.to, asked.message, self.posted[1])
 
     def send(self, to: str, message: Any, operation: Operation | None = None) -> None:

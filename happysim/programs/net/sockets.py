@@ -64,7 +64,7 @@ class Network:
         """The program at an address. The loopback leads to whoever has that port."""
         name = self.named(host)
         if name is None and (is_datagram, port) not in self.bound:
-            name = self.loop.ask("owner", is_datagram, port)
+            name = self.loop.scheduler.port_owner(is_datagram, port)
         return name or self.name
 
     def first_port(self, name: str) -> int:
@@ -214,7 +214,7 @@ class Socket:
         network = self.network
         host, port = _parts(address)
         server = network.find(host, port, is_datagram=False)
-        number = network.loop.ask("connection", server, port)
+        number = network.loop.scheduler.connection_number(server, port)
         self.join(End(network.name, server, port, number, serves=False))
         network.send(Packet(packets.CONNECT, self.far))
 
@@ -228,7 +228,8 @@ class Socket:
             return
         network.send(Packet(packets.DATA, self.far, data))
         written = network.written[self.far] = network.written.get(self.far, 0) + len(data)
-        if not self.is_full and loop.ask("is_full", self.far, loop.start.window - written):
+        room = loop.start.window - written
+        if not self.is_full and loop.scheduler.is_window_full(self.far, room):
             self.is_full = True
             network.send(Packet(packets.FULL, self.far))
 

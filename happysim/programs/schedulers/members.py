@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from functools import cache, partial
 
 from happysim.programs.config import Start
+from happysim.programs.net.rules import owners_of
 from happysim.programs.packets import Port
 from happysim.programs.schedulers.member import Member
 from happysim.programs.schedulers.search import System
@@ -35,8 +36,7 @@ def timed(starts: Sequence[Start]) -> tuple[System, list[Member]]:
 
 def _first_ports(system: System) -> dict[tuple[bool, Port], str]:
     """Where the loopback leads before any program has heard of another."""
-    found: dict[tuple[bool, Port], str] = {}
-    for (name, states), first in zip(system.states.items(), system.first, strict=True):
-        ports = next((each.ports for each in starting(states, first) if each.ports), ())
-        found = dict.fromkeys(ports, name) | found
-    return found
+    return owners_of(
+        (name, next((each.ports for each in starting(states, first) if each.ports), ()))
+        for (name, states), first in zip(system.states.items(), system.first, strict=True)
+    )

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import field
-from typing import Any, ClassVar
+from typing import Any, ClassVar, TypeVar
 
 from happysim.content.prng import splitmix64
 from happysim.errors import DiskFull
@@ -16,8 +16,10 @@ from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import durable, on
 from happysim.programs import packets
+from happysim.programs.net import rules
 from happysim.programs.net.mail import letter, send_letter
-from happysim.programs.packets import ANY_PORT, End, Packet, Port
+from happysim.programs.packets import End, Packet, Port
+from happysim.programs.scheduler import Scheduler
 from happysim.programs.schedulers.channel import RESEND_MAX_NS, Acknowledged, Channel, Segment
 from happysim.programs.schedulers.member import Member, check_alive
 from happysim.programs.schedulers.search import BEGINS, GOES_ON
@@ -25,6 +27,7 @@ from happysim.programs.shims.files import Disk, File, after_crash
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
 from happysim.programs.states.local_state import Local
 
+_T = TypeVar("_T")
 _US, _MS = 1_000, 1_000_000
 # Packets that tell the other programs of a restart, and of a port.
 _IS_BACK, _LISTENS = "is back", "listens"
@@ -81,7 +84,7 @@ class TimedProgram(Member):
 TimedProgram.happysim_hidden = frozenset(TimedProgram.happysim_fields) - {"tasks"}
 
 
-class _Turn:
+class _Turn(Scheduler):
     """One run of a handler."""
 
     def __init__(self, node: TimedProgram, host: Host) -> None:
@@ -166,8 +169,8 @@ class _Turn:
         if kind == _RESEND:
             self._resend(what)
         elif not local.is_up:
-            if kind == PACKET and what.kind == packets.CONNECT:
-                self._send(Packet(packets.REFUSE, what.end.other))
+            for reply in rules.replies_while_down(what) if kind == PACKET else ():
+                self._send(reply)
         elif kind in (DUE, PACKET):
             self._step(kind, local.keys[what] if kind == DUE else what, is_last)
             return
@@ -180,7 +183,7 @@ class _Turn:
         node, before = self.node, self.local
         may_pause = None if node.polls < _POLLS_MAX else False
         happened = kind, what, may_pause if runs else True, may_pause
-        step = node._states.step(before, happened, self._answer)
+        step = node._states.step(before, happened, self)
         if step.error is not None:
             raise step.error.with_traceback(None)
         after = self.local = step.after
@@ -197,10 +200,8 @@ class _Turn:
         self._announce(sorted(after.ports - before.ports, key=repr), self.peers)
         if after.is_done:
             node.ended = after.name
-            opened = [each.end.other for each in step.sent if each.kind in _OPENS]
-            closed = [each.end.other for each in step.sent if each.kind == packets.CLOSE]
-            for end in (each for each in (*before.ends, *opened) if each not in closed):
-                self._send(Packet(packets.CLOSE, end.other))
+            for packet in rules.closes_at_exit(before.ends, step.sent):
+                self._send(packet)
         elif after.cancellable and self._befalls("cancels", self.start.cancels):
             self.plan(0, 0, CANCEL, None)
 
@@ -304,19 +305,16 @@ class _Turn:
         if kind not in (_LISTENS, _IS_BACK):
             self.plan(*self.start.latency, PACKET, packet)
 
-    # -- what programs ask: see `Change` ---------------------------------------------------------
+    # -- Scheduler -------------------------------------------------------------------------------
 
-    def _answer(self, question: str, *args: Any) -> Any:
-        return getattr(self, question)(*args)
-
-    def choose(self, options: Sequence[Any]) -> Any:
+    def choose(self, options: Sequence[_T]) -> _T:
         return options[self.sample(len(options))]
 
     def sample(self, outcomes: int) -> int:
         self.node.chance, drawn = splitmix64(self.node.chance)
         return outcomes * drawn >> 64
 
-    def fault(self, budget: str, without: str, text: str) -> bool:
+    def is_disk_full(self) -> bool:
         try:
             self.host.sync()
         except DiskFull:
@@ -329,17 +327,14 @@ class _Turn:
     def clock(self, is_exact: bool) -> int:
         return self.now // _US
 
-    def owner(self, is_datagram: bool, port: Port) -> str:
+    def port_owner(self, is_datagram: bool, port: Port) -> str:
         ports = type(self.node)._first_ports() | self.node.ports
-        return ports.get((is_datagram, port)) or ports.get((is_datagram, ANY_PORT), "")
+        return rules.port_owner(ports, is_datagram, port)
 
-    def connection(self, server: str, port: Port) -> int:
+    def connection_number(self, server: str, port: Port) -> int:
         """Other ones in each life: a peer may not yet have heard that the old ones are gone."""
         self.node.dialled += 1
         return self.node.boot * 101 % 16_381 + self.node.dialled - 1
 
-    def is_full(self, end: End, room: int) -> bool:
+    def is_window_full(self, end: End, room: int) -> bool:
         return self.node.written.get(end, 0) > room
-
-
-_OPENS = (packets.CONNECT, packets.ACCEPT)

@@ -12,18 +12,22 @@ from collections.abc import Sequence
 from functools import lru_cache
 from itertools import count
 from random import Random  # noqa: TID251 - it is seeded, and `random()` is the same in all versions
-from typing import Any
+from typing import Any, TypeVar
 
 from happysim.errors import ScenarioError
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, in_one_world
-from happysim.programs.packets import ANY_PORT, End, Packet, Port
+from happysim.programs.net import rules
+from happysim.programs.packets import End, Packet, Port
+from happysim.programs.scheduler import Scheduler
 from happysim.programs.schedulers.node import Program
 from happysim.programs.shims.files import first_disk
 from happysim.programs.states.instance import BEGIN, DUE, GO_ON, PACKET, TURNS_MAX, Running
 from happysim.programs.states.isolation import Isolation
 from happysim.programs.states.local_state import stuck
 from happysim.sandbox.intercept import surrounded
+
+_T = TypeVar("_T")
 
 
 def run_programs(*programs: Program, seed: int = 0, seconds: float = 86_400) -> dict[str, Any]:
@@ -56,7 +60,7 @@ def _isolations(programs: tuple[Program, ...]) -> list[Isolation]:
     return [*map(Isolation, in_one_world(starts))]
 
 
-class _Run:
+class _Run(Scheduler):
     def __init__(self, runs: list[Running], seed: int) -> None:
         self.runs = {each.start.name: each for each in runs}
         self.random = Random(seed).random
@@ -100,8 +104,9 @@ class _Run:
             self.flying[what.end] -= len(what.data)
         if not run.is_done:
             self._step(run, PACKET if is_packet else DUE, what)
-        elif is_packet and what.kind == packets.CONNECT:
-            self._send(Packet(packets.REFUSE, what.end.other))
+        elif is_packet:
+            for reply in rules.replies_while_down(what):
+                self._send(reply)
 
     def _enter(self, run: Running | None) -> None:
         """A program stays entered until another one runs."""
@@ -113,9 +118,9 @@ class _Run:
     def _step(self, run: Running, kind: str, what: Any) -> None:
         self._enter(run)
         loop, agenda = run.loop, self.agenda
-        first = loop.expected
+        first, open_ends = loop.expected, [*loop.network.ends]
         is_tied = agenda and agenda[0][0] == self.now and agenda[0][3] is run and kind != BEGIN
-        run.happen(kind, what, True if is_tied else None, None, self._answer)
+        run.happen(kind, what, True if is_tied else None, None, self)
         if (error := run.error()) is not None:
             raise error
         for key in range(first + 1, loop.expected + 1):
@@ -128,8 +133,8 @@ class _Run:
             surrounded(None, run.isolation.check)
             self.awaited -= not run.start.daemon
             loop.pending.clear()
-            for end in loop.network.ends:
-                self._send(Packet(packets.CLOSE, end.other))
+            for packet in rules.closes_at_exit(open_ends, loop.network.sent):
+                self._send(packet)
 
     def _when(self, least: int, most: int) -> tuple[int, float]:
         # Short delays are the likelier, as in life.
@@ -152,16 +157,16 @@ class _Run:
         finally:
             self._enter(None)
 
-    # -- what programs ask: see `Change` ---------------------------------------------------------
+    # -- Scheduler -------------------------------------------------------------------------------
 
-    def _answer(self, question: str, *args: Any) -> Any:
-        return getattr(self, question)(*args)
-
-    def choose(self, options: Sequence[Any]) -> Any:
+    def choose(self, options: Sequence[_T]) -> _T:
         return options[self.sample(len(options))]
 
     def sample(self, outcomes: int) -> int:
         return outcomes * int(self.random() * 2**53) >> 53
+
+    def is_disk_full(self) -> bool:
+        return False
 
     def boots(self) -> int:
         return 0
@@ -170,15 +175,15 @@ class _Run:
         self.epoch = self.now if self.epoch < 0 else self.epoch
         return self.now - self.epoch
 
-    def owner(self, is_datagram: bool, port: Port) -> str:
-        bound = {name: run.loop.network.bound for name, run in self.runs.items() if not run.is_done}
-        wanted = (is_datagram, port), (is_datagram, ANY_PORT)
-        return next((name for key in wanted for name in bound if key in bound[name]), "")
+    def port_owner(self, is_datagram: bool, port: Port) -> str:
+        runs = self.runs.items()
+        bound = ((name, run.loop.network.bound) for name, run in runs if not run.is_done)
+        return rules.port_owner(rules.owners_of(bound), is_datagram, port)
 
-    def connection(self, server: str, port: Port) -> int:
+    def connection_number(self, server: str, port: Port) -> int:
         return next(self.connections)
 
-    def is_full(self, end: End, room: int) -> bool:
+    def is_window_full(self, end: End, room: int) -> bool:
         sock = self.runs[end.owner].loop.network.ends.get(end)
         return self.flying[end] + (0 if sock is None else len(sock.buffer)) > room
 

@@ -7,12 +7,14 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
 from itertools import count
 from operator import attrgetter
-from typing import Any
+from typing import Any, TypeVar
 
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, seconds
+from happysim.programs.net import rules
 from happysim.programs.net.connections import Numbering, renumbered
-from happysim.programs.packets import ANY_PORT, End, Packet, Port
+from happysim.programs.packets import End, Packet, Port
+from happysim.programs.scheduler import Scheduler
 from happysim.programs.schedulers import zone
 from happysim.programs.schedulers.global_state import (
     EPOCH,
@@ -29,6 +31,7 @@ from happysim.programs.shims.files import File, after_crash
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
 from happysim.programs.states.transition_cache import States, Step
 
+_T = TypeVar("_T")
 Choose = Callable[[Sequence[Any]], Any]
 # Whether what an event sets off is left alone. So a run in which nothing overlaps is the shorter.
 TO_ITS_END, STEPWISE = "to its end", "turn by turn"
@@ -38,11 +41,11 @@ CUT_EVERYWHERE_MAX = 32
 _LONG_US = 3600 * US_PER_S
 
 
-class Change:
+class Change(Scheduler):
     """A moment that is being changed. `records` are for the history of clients."""
 
     def __init__(self, states: Mapping[str, States], moment: Moment, choose: Choose) -> None:
-        self.states, self.choose = states, choose
+        self.states, self._choose = states, choose
         self.programs = dict(zip(states, moment.programs, strict=True))
         self.timed, self.zone = list(moment.timed), moment.zone
         self.spent, self.side, self.held = list(moment.spent), moment.side, list(moment.held)
@@ -82,8 +85,9 @@ class Change:
             self._step(what.program, DUE, self.programs[what.program].keys[what.place])
         elif isinstance(what, Packet) and self.programs[owner(what)].is_up:
             self._step(owner(what), PACKET, what)
-        elif isinstance(what, Packet) and what.kind == packets.CONNECT:
-            self._send(Packet(packets.REFUSE, what.end.other))
+        elif isinstance(what, Packet) and (replies := rules.replies_while_down(what)):
+            for reply in replies:
+                self._send(reply)
             self._forget()
 
     def cut(self, at: int) -> None:
@@ -125,7 +129,8 @@ class Change:
     def crash(self, name: str) -> None:
         self._befall("crashes")
         self.records += [("abandon", lane, None) for lane in self.programs[name].calls]
-        self._hang_up(list(self.programs[name].ends), packets.RESET)
+        for end in self.programs[name].ends:
+            self._send(Packet(packets.RESET, end.other))
         self.programs[name] = self.states[name].down(self.programs[name].disk)
         self._renumber(name, ())
         self._forget()
@@ -189,7 +194,7 @@ class Change:
     def _begin(self, name: str, has_crashed: bool) -> None:
         disk = self.programs[name].disk
         if has_crashed and disk:
-            if self.fault("wipes", "the disk is there", "the disk is wiped"):
+            if self._inject("wipes", "the disk is there", "the disk is wiped"):
                 disk = tuple(each for each in disk[:1] if not each.contents)
             disk = tuple(self._left_of(each) if each.contents else each for each in disk)
         self.programs[name] = self.states[name].down(disk)
@@ -215,7 +220,7 @@ class Change:
             if kind == GO_ON and (may_ring or may_arrive):  # One turn, for either reason.
                 may_ring = may_arrive = True
             before, self._dialled = self.programs[name], []
-            step = states.step(before, (kind, what, may_ring, may_arrive), self._answer)
+            step = states.step(before, (kind, what, may_ring, may_arrive), self)
             if step.error is not None:
                 raise step.error.with_traceback(None)
             self._take_over(name, step)
@@ -250,12 +255,8 @@ class Change:
         if step.numbering:
             self._renumber_connections(name, step.numbering)
         if after.is_done:
-            ends = [
-                *before.ends,
-                *(each.end.other for each in step.sent if each.kind in _OPENS),
-            ]
-            closed = {each.end.other for each in step.sent if each.kind == packets.CLOSE}
-            self._hang_up([end for end in ends if end not in closed], packets.CLOSE)
+            for packet in rules.closes_at_exit(before.ends, step.sent):
+                self._send(packet)
         self._forget()
 
     def _at_once(self, name: str, may_overlap: bool) -> tuple[bool | None, bool | None]:
@@ -297,10 +298,6 @@ class Change:
             if type(each) is Packet and each.kind != packets.DATAGRAM:
                 self.timed[at] = Packet(each.kind, renumbered(each.end, numbering, name), *each[2:])
 
-    def _hang_up(self, ends: list[End], kind: str) -> None:
-        for end in ends:
-            self._send(Packet(kind, end.other))
-
     def _packets(self) -> list[Packet]:
         return [each for each in self.timed if type(each) is Packet] + self.held
 
@@ -316,10 +313,7 @@ class Change:
                 [at for at, each in enumerate(self.timed) if getattr(each, "end", 0) not in deaf]
             )
 
-    # -- what programs ask -----------------------------------------------------------------------
-
-    def _answer(self, question: str, *args: Any) -> Any:
-        return getattr(self, question)(*args)
+    # -- choices ---------------------------------------------------------------------------------
 
     def _pick(self, by_text: dict[str, Any]) -> Any:
         return by_text[self.choose(list(by_text))]
@@ -327,18 +321,25 @@ class Change:
     def _has(self, budget: str) -> bool:
         return bool(self.spent.count(budget) < getattr(self._start.faults, budget))
 
-    def fault(self, budget: str, without: str, text: str) -> bool:
-        """Whether a fault happens now."""
+    def _inject(self, budget: str, without: str, text: str) -> bool:
+        """Choose whether a fault happens now. The two texts name the choices in traces."""
         happens = self._has(budget) and self.choose((without, text)) == text
         self.spent += [budget] * happens
         return bool(happens)
 
+    # -- Scheduler -------------------------------------------------------------------------------
+
+    def choose(self, options: Sequence[_T]) -> _T:
+        chosen: _T = self._choose(options)
+        return chosen
+
+    def is_disk_full(self) -> bool:
+        return self._inject("fills", "the disk has room", "the disk is full")
+
     def sample(self, outcomes: int) -> int:
-        """One of too many outcomes."""
         return int(self._pick({"least": 0, "middle": outcomes // 2, "greatest": outcomes - 1}))
 
     def boots(self) -> int:
-        """How often the program was started again."""
         return self.spent.count(f"boots {self._start.name}")
 
     def clock(self, is_exact: bool) -> int:
@@ -359,14 +360,12 @@ class Change:
             self.zone = zone.with_distance(self.zone, at, now)
         return int(now)
 
-    def owner(self, is_datagram: bool, port: Port) -> str:
-        """The program that has a port of the loopback; empty where none has."""
-        wanted = (is_datagram, port), (is_datagram, ANY_PORT)
-        programs = self.programs.items()
-        return next((name for key in wanted for name, each in programs if key in each.ports), "")
+    def port_owner(self, is_datagram: bool, port: Port) -> str:
+        owners = rules.owners_of((name, each.ports) for name, each in self.programs.items())
+        return rules.port_owner(owners, is_datagram, port)
 
-    def connection(self, server: str, port: Port) -> int:
-        """The least number that no connection from the program to there has."""
+    def connection_number(self, server: str, port: Port) -> int:
+        """Return the smallest free number, so that equivalent states are merged."""
         client = self._start.name
         ends = [*self.programs[client].ends, *self.programs[server].ends, *self._dialled]
         ends += [each.end for each in self._packets()]
@@ -375,14 +374,12 @@ class Change:
         self._dialled.append(End(client, server, port, number, serves=False))
         return number
 
-    def is_full(self, end: End, room: int) -> bool:
-        """True where more bytes than these are on their way to an end, or unread there."""
+    def is_window_full(self, end: End, room: int) -> bool:
         unread = self.programs[end.owner].ends.get(end, 0)
         return unread + sum(len(each.data) for each in self._packets() if each.end == end) > room
 
 
 _IS_BUSY, _AT_REST = attrgetter("is_busy"), Burst()
-_OPENS = (packets.CONNECT, packets.ACCEPT)
 
 
 @lru_cache(maxsize=1 << 10)

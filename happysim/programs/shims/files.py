@@ -23,7 +23,6 @@ from happysim.programs.shims.sqlite import BESIDE, committed
 
 _FIRST_DESCRIPTOR = 1 << 29
 _COPIED_BYTES_MAX, _COPIED_FILES_MAX = 4 << 20, 200
-_HAS_ROOM, _IS_FULL = "the disk has room", "the disk is full"
 
 
 class File(NamedTuple):
@@ -128,7 +127,7 @@ class Folder:
     def before_write(self, real: int | Path) -> None:
         """Keep what a file holds now, where a fault may bring that back."""
         faults = self.loop.start.faults
-        if faults.fills and self.loop.ask("fault", "fills", _HAS_ROOM, _IS_FULL):
+        if faults.fills and self.loop.scheduler.is_disk_full():
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         if faults.tracks_writes or faults.images_kept:
             inode = os.stat(real).st_ino  # noqa: PTH116 - also of a descriptor

@@ -98,7 +98,7 @@ class ProgramSurroundings(VirtualSystem, Surroundings):
         """A draw. Of too many outcomes the least, the middle one and the greatest are tried."""
         loop = self.loop
         if outcomes <= OUTCOMES_MAX:
-            return int(loop.ask("choose", range(outcomes))) if outcomes > 1 else 0
+            return loop.scheduler.choose(range(outcomes)) if outcomes > 1 else 0
         if not loop.is_over:
             loop.start.remarks.gaps.add(
                 f"program {loop.start.name} draws from more than {OUTCOMES_MAX} outcomes "
@@ -107,13 +107,13 @@ class ProgramSurroundings(VirtualSystem, Surroundings):
         self.wide_draws += 1
         if self.wide_draws > _WIDE_DRAWS_MAX:
             return int.from_bytes(self.entropy(outcomes.bit_length() // 8 + 8)) % outcomes
-        return int(loop.ask("sample", outcomes))
+        return loop.scheduler.sample(outcomes)
 
     def entropy(self, length: int) -> bytes:
         """Bytes that no program has drawn before: keys and tokens, whose value does not matter."""
         self.loop.note("uuids and tokens had one value each, and all differed")
         self.uniques += 1
-        drawn = f"{self.loop.start.name} {self.loop.ask('boots')} {self.uniques}"
+        drawn = f"{self.loop.start.name} {self.loop.scheduler.boots()} {self.uniques}"
         return shake_128(drawn.encode()).digest(length)
 
 

@@ -16,7 +16,7 @@ from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.frames import own_frame, place, place_of_error
 from happysim.programs.loop import OWN_LOOP, Task
 from happysim.programs.net.network_loop import ProgramLoop
-from happysim.programs.packets import Ask
+from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 from happysim.programs.shims.captures import take_over
 from happysim.programs.shims.files import Disk, Folder
 from happysim.programs.shims.libraries import lead_libraries
@@ -46,7 +46,6 @@ class Running:
         lead_libraries()
         self.isolation, self.start = isolation, isolation.start
         self.loop = ProgramLoop(self.start)
-        self.loop.ask = no_choice
         if "when" in isolation.reachable.words:  # as in `timeout.reschedule(timeout.when() + 1)`
             self.loop.keep_time()
         if "Task" in isolation.reachable.words:
@@ -83,7 +82,7 @@ class Running:
 
     def __exit__(self, *error: object) -> None:
         here.surroundings, loop, hooks, collects = self._outer
-        self.loop.is_entered, self.loop.ask = False, no_choice
+        self.loop.is_entered, self.loop.scheduler = False, UNSCHEDULED
         events._set_running_loop(loop)
         sys.set_asyncgen_hooks(*hooks)
         self.surroundings.patches.swap()
@@ -108,7 +107,12 @@ class Running:
             return function(*args)
 
     def happen(
-        self, kind: str, what: Any, may_ring: bool | None, may_arrive: bool | None, ask: Ask
+        self,
+        kind: str,
+        what: Any,
+        may_ring: bool | None,
+        may_arrive: bool | None,
+        scheduler: Scheduler,
     ) -> None:
         """Let something happen, and the program run until it rests or something else may happen.
 
@@ -117,7 +121,8 @@ class Running:
         Raises `HappysimError` for what cannot be checked; what the program raises is its `error`.
         """
         loop, network = self.loop, self.loop.network
-        loop.ask, loop.may_ring, loop.may_arrive = ask, bool(may_ring), bool(may_arrive)
+        loop.scheduler = scheduler
+        loop.may_ring, loop.may_arrive = bool(may_ring), bool(may_arrive)
         network.sent, network.written = [], {}
         self.surroundings.records, self.surroundings.wide_draws = [], 0
         self.has_turned = kind not in (PACKET, DUE)
@@ -229,7 +234,7 @@ class Running:
     def close(self) -> None:
         """End it, from inside. What its `finally` blocks do then is no part of any run."""
         loop = self.loop
-        loop.is_over, loop.ask = True, no_choice
+        loop.is_over, loop.scheduler = True, UNSCHEDULED
         loop.note = lambda text: None
         with warnings.catch_warnings(action="ignore"):
             self._cancel_all()
@@ -260,8 +265,3 @@ class Running:
 
 def _is_busy(task: Any) -> bool:
     return not task.done() and task._fut_waiter is None
-
-
-def no_choice(question: str, *args: Any) -> Any:
-    """The answers for code that runs outside of any step."""
-    return args[0][0] if question == "choose" else 0

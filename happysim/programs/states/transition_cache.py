@@ -9,7 +9,7 @@ input are a tree of its questions.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import cached_property
+from functools import cached_property, partial
 from hashlib import blake2b
 from typing import Any, NamedTuple, NoReturn
 
@@ -17,12 +17,14 @@ from happysim.errors import DeterminismError
 from happysim.programs.config import Start
 from happysim.programs.heap.fingerprint import digest
 from happysim.programs.net.connections import Numbering, renumber
-from happysim.programs.packets import Ask, Packet
+from happysim.programs.packets import Packet
+from happysim.programs.scheduler import Scheduler
 from happysim.programs.shims.files import Disk
 from happysim.programs.states.instance import DUE, Running
 from happysim.programs.states.instance_pool import SpareRuns
 from happysim.programs.states.isolation import Isolation
 from happysim.programs.states.local_state import Content, Local, Move
+from happysim.programs.states.questions import Answer, Question, Recorder, ask
 from happysim.programs.states.task_text import task_texts
 from happysim.sandbox.intercept import surrounded
 
@@ -32,7 +34,6 @@ _LIVE_MAX, _LIVE_WITH_FILES_MAX = 500, 24
 _LIVE_SMALL_MAX, _SMALL_BYTES = 2000, 32_000
 # The first states are all made twice and compared, then one in so many.
 _CHECKED_FIRST, _CHECKED_EVERY = 8, 61
-_Answers = list[tuple[Any, Any]]
 
 
 class Step(NamedTuple):
@@ -49,7 +50,7 @@ class Step(NamedTuple):
 
 
 class _Asked(NamedTuple):
-    question: tuple[Any, ...]
+    question: Question
     by_answer: dict[Any, Any]
 
 
@@ -76,15 +77,15 @@ class States:
         name = f"down {digest(disk)[0]}" if disk else "down"
         return self.known.setdefault(name, Local(name, disk=disk))
 
-    def step(self, local: Local, happened: tuple[Any, ...], ask: Ask) -> Step:
+    def step(self, local: Local, happened: tuple[Any, ...], scheduler: Scheduler) -> Step:
         """What follows where something happens; see `Running.happen`."""
-        answers: _Answers = []
+        answers: list[Answer] = []
         found = local.steps.get(happened)
         while type(found) is _Asked:
-            answers.append((found.question, ask(*found.question)))
+            answers.append((found.question, ask(scheduler, found.question)))
             found = found.by_answer.get(answers[-1][1])
         if found is None:
-            found = surrounded(None, self._compute, local, happened, answers, ask)
+            found = surrounded(None, self._compute, local, happened, answers, scheduler)
             branches, key = local.steps, happened
             for question, answer in answers:
                 branches, key = branches.setdefault(key, _Asked(question, {})).by_answer, answer
@@ -93,15 +94,18 @@ class States:
         return step
 
     def _compute(
-        self, local: Local, happened: tuple[Any, ...], answers: _Answers, ask: Ask
+        self, local: Local, happened: tuple[Any, ...], answers: list[Answer], live: Scheduler
     ) -> Step:
+        """Run a step that is not cached. Its further questions are added to `answers`."""
         spare, way = self._spare.nearest(local)
         count, is_kept = self._told, False
         with spare or Running(self.isolation) as running:
             try:
                 self._replay(running, way)
                 keys, network = running.keys, running.loop.network
-                error = _happen(running, happened, self._answering(running, answers, ask))
+                recorder = self._recorder(running, answers, live)
+                error = _happen(running, happened, recorder)
+                answers[:] = recorder.answers
                 if error is not None:
                     surrounded(None, self.isolation.check)
                     return Step(local, error=error)
@@ -119,7 +123,7 @@ class States:
         return Step(move.after, origins, sent, records, None, running.is_polling, move.numbering)
 
     def _arrive(
-        self, running: Running, before: Local, happened: tuple[Any, ...], answers: _Answers
+        self, running: Running, before: Local, happened: tuple[Any, ...], answers: list[Answer]
     ) -> tuple[Move, bool]:
         """The move that a run has just made, and whether the run is of use for further ones."""
         self.isolation.check()
@@ -162,26 +166,16 @@ class States:
             self.start.remarks.fixed.add(self.without_content)
         return _by_history(before, happened, answers)
 
-    def _answering(self, running: Running, answers: Any, ask: Ask | None) -> Ask:
-        """Gives the answers that are there, and adds those of the world."""
-        given = iter(tuple(answers))
-
-        def answer(*question: Any) -> Any:
-            known = next(given, None)
-            if known is None and ask is not None:
-                known = question, ask(*question)
-                answers.append(known)
-            if known is None or known[0] != question:
-                self._differs(running)
-            return known[1]
-
-        return answer
+    def _recorder(
+        self, running: Running, known: Sequence[Answer], live: Scheduler | None = None
+    ) -> Recorder:
+        return Recorder(known, live, partial(self._differs, running))
 
     def _replay(self, running: Running, way: list[Move]) -> None:
-        running.surroundings.is_replayed, never = True, self._answering(running, (), None)
+        running.surroundings.is_replayed, never = True, self._recorder(running, ())
         for move in way:
-            ask = self._answering(running, move.answers, None) if move.answers else never
-            if (error := _happen(running, move.happened, ask)) is not None:
+            recorded = self._recorder(running, move.answers) if move.answers else never
+            if (error := _happen(running, move.happened, recorded)) is not None:
                 self._differs(running, [f"one raised {error!r}", vars(error)["happysim_place"]])
             if len(running.keys) != len(move.order):
                 self._differs(running, move.after.tasks)
@@ -227,12 +221,12 @@ class States:
         self._shown.close()
 
 
-def _happen(running: Running, happened: tuple[Any, ...], ask: Ask) -> Exception | None:
+def _happen(running: Running, happened: tuple[Any, ...], scheduler: Scheduler) -> Exception | None:
     """Returns what the program raises."""
     kind, what, may_ring, may_arrive = happened
     loop, keys = running.loop, running.keys
     last = loop.expected
-    running.happen(kind, keys[what] if kind == DUE else what, may_ring, may_arrive, ask)
+    running.happen(kind, keys[what] if kind == DUE else what, may_ring, may_arrive, scheduler)
     if loop.expected > last or len(keys) > len(loop.pending):
         keys = [*keys, *range(last + 1, loop.expected + 1)]
         running.keys = [key for key in keys if key in loop.pending]

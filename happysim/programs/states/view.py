@@ -12,7 +12,8 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from happysim.programs.net.asgi import is_serving
-from happysim.programs.states.instance import BEGIN, DUE, GO_ON, Running, no_choice
+from happysim.programs.scheduler import UNSCHEDULED
+from happysim.programs.states.instance import BEGIN, DUE, GO_ON, Running
 from happysim.programs.states.local_state import Local
 from happysim.programs.states.transition_cache import States
 
@@ -84,7 +85,7 @@ def starting(states: States, local: Local) -> Iterator[Local]:
                 return
             times = [each.least for each in local.pending]
             happens = DUE, min(zip(times, local.keys, strict=True))[1]
-        local = states.step(local, (*happens, None, None), no_choice).after
+        local = states.step(local, (*happens, None, None), UNSCHEDULED).after
 
 
 def _seen(running: Running, function: Callable[..., Any], *args: Any) -> Any:

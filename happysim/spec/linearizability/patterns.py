@@ -28,6 +28,6 @@ def violation_in(events: Events, object: SequentialObject, rows: Sequence[int]) 
     if check is None:
         return None
     columns = events.operations, events.invoked, events.returned, events.results
-    calls = [Interval(*[column[row] for column in columns]) for row in rows]
+    calls = [Interval._make(column[row] for column in columns) for row in rows]
     found = check(calls, object)
     return found and found._replace(calls=tuple(rows[at] for at in found.calls))

@@ -1,0 +1,85 @@
+"""`Scheduler`: the interface behind which all nondeterminism of a running program sits.
+
+A program's loop, sockets and shims call these methods in the middle of a step. There are three
+implementations in `schedulers/`: the search, the simulation, and a single random run.
+
+To add a method, declare it here and implement it in each subclass, `states/questions.py` included.
+Arguments and results must be hashable plain data, because steps are cached by them.
+"""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from collections.abc import Sequence
+from typing import Protocol, TypeVar
+
+from happysim.programs.packets import End, Port
+
+_T = TypeVar("_T")
+
+
+class Scheduler(Protocol):
+    """Decides what a program cannot decide by itself, and tells it about the other programs."""
+
+    @abstractmethod
+    def choose(self, options: Sequence[_T]) -> _T:
+        """Return one of `options`. A search tries each of them."""
+
+    @abstractmethod
+    def sample(self, outcomes: int) -> int:
+        """Return a number in `range(outcomes)`, which is too large to enumerate."""
+
+    @abstractmethod
+    def is_disk_full(self) -> bool:
+        """Return whether the write that the program is about to make fails with ENOSPC."""
+
+    @abstractmethod
+    def boots(self) -> int:
+        """Return a number that differs after each restart of the program."""
+
+    @abstractmethod
+    def clock(self, is_exact: bool) -> int:
+        """Return the time in microseconds. Unless `is_exact`, the earliest possible will do."""
+
+    @abstractmethod
+    def port_owner(self, is_datagram: bool, port: Port) -> str:
+        """Return the program that has bound the loopback `port`, or "" if none has."""
+
+    @abstractmethod
+    def connection_number(self, server: str, port: Port) -> int:
+        """Return a number that no open connection of the program to `server` and `port` has."""
+
+    @abstractmethod
+    def is_window_full(self, end: End, room: int) -> bool:
+        """Return whether more than `room` bytes are in flight to `end` or unread there."""
+
+
+class Unscheduled(Scheduler):
+    """Fixed answers for code that runs outside any step, such as cleanup after a run."""
+
+    def choose(self, options: Sequence[_T]) -> _T:
+        return options[0]
+
+    def sample(self, outcomes: int) -> int:
+        return 0
+
+    def is_disk_full(self) -> bool:
+        return False
+
+    def boots(self) -> int:
+        return 0
+
+    def clock(self, is_exact: bool) -> int:
+        return 0
+
+    def port_owner(self, is_datagram: bool, port: Port) -> str:
+        return ""
+
+    def connection_number(self, server: str, port: Port) -> int:
+        return 0
+
+    def is_window_full(self, end: End, room: int) -> bool:
+        return False
+
+
+UNSCHEDULED = Unscheduled()

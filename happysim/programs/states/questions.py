@@ -1,0 +1,68 @@
+"""Calls to a `Scheduler` as plain data, so that a step can be cached and replayed by them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any, NoReturn, TypeVar, cast
+
+from happysim.programs.packets import End, Port
+from happysim.programs.scheduler import Scheduler
+
+_T = TypeVar("_T")
+# The name of a method of `Scheduler`, then its arguments.
+Question = tuple[Any, ...]
+Answer = tuple[Question, Any]
+
+
+def ask(scheduler: Scheduler, question: Question) -> Any:
+    """Return the answer of `scheduler` to a `question` that a `Recorder` noted."""
+    return getattr(scheduler, question[0])(*question[1:])
+
+
+class Recorder(Scheduler):
+    """Replays the `known` answers, then asks `live` and adds its answers to `answers`.
+
+    `diverged` is called if the program asks another question than the recorded one, or a further
+    one while there is no `live` scheduler.
+    """
+
+    def __init__(
+        self, known: Sequence[Answer], live: Scheduler | None, diverged: Callable[[], NoReturn]
+    ) -> None:
+        self.answers, self._live, self._diverged = list(known), live, diverged
+        self._asked = 0
+
+    def _answer(self, *question: Any) -> Any:
+        if self._asked == len(self.answers):
+            if self._live is None:
+                self._diverged()
+            self.answers.append((question, ask(self._live, question)))
+        recorded, answer = self.answers[self._asked]
+        self._asked += 1
+        if recorded != question:
+            self._diverged()
+        return answer
+
+    def choose(self, options: Sequence[_T]) -> _T:
+        return cast("_T", self._answer("choose", options))
+
+    def sample(self, outcomes: int) -> int:
+        return int(self._answer("sample", outcomes))
+
+    def is_disk_full(self) -> bool:
+        return bool(self._answer("is_disk_full"))
+
+    def boots(self) -> int:
+        return int(self._answer("boots"))
+
+    def clock(self, is_exact: bool) -> int:
+        return int(self._answer("clock", is_exact))
+
+    def port_owner(self, is_datagram: bool, port: Port) -> str:
+        return str(self._answer("port_owner", is_datagram, port))
+
+    def connection_number(self, server: str, port: Port) -> int:
+        return int(self._answer("connection_number", server, port))
+
+    def is_window_full(self, end: End, room: int) -> bool:
+        return bool(self._answer("is_window_full", end, room))
