@@ -7,7 +7,8 @@ import enum
 from collections import Counter, OrderedDict, defaultdict, deque
 from typing import Any
 
-from happysim.content.freeze import Frozen
+from happysim.content.freeze import Frozen, freeze, thaw
+from happysim.content.standard_values import FORMS, standard_name
 
 _MAPS = (dict, OrderedDict, Counter)
 
@@ -41,6 +42,8 @@ def _corrupted_parts(value: tuple[Any, ...]) -> Frozen:
         return (float, (-number if number else 1.0).hex())
     if issubclass(made, enum.Enum):
         return _other_member(made, value)
+    if name := standard_name(made):
+        return freeze(FORMS[name].other(thaw(value)))
     if made in (set, frozenset, bytearray) or hasattr(made, "__thaw__"):
         return None
     if made in (tuple, list, deque, defaultdict, *_MAPS) or _has_fields(made):

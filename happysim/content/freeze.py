@@ -7,6 +7,7 @@ put in order of content.
 
 A class takes part by being a dataclass, a named tuple or an enum, or by the two methods
 `__freeze__(self)`, which returns a plain value, and the classmethod `__thaw__(cls, value)`.
+`standard_values.py` adds `Decimal`, `datetime`, `UUID`, `Path` and their relatives.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ from happysim.content.codec import field_names, held_fields, native_codec
 from happysim.content.describe import describe, described_by, in_python
 from happysim.content.names import Name, holds_name
 from happysim.content.stable_set import StableFrozenSet, StableSet, set_ordering
+from happysim.content.standard_values import FORMS, standard_class, standard_name
 from happysim.errors import FreezeError
 from happysim.sandbox.cpython import EXACT_ATOMS
 
@@ -280,6 +282,9 @@ def _make_freezer(kind: type) -> Callable[[Any, set[int]], Frozen]:
         return _dataclass_freezer(kind)
     if issubclass(kind, tuple) and hasattr(kind, "_fields"):
         return _freeze_sequence
+    if name := standard_name(kind):
+        tag, parts = standard_class(name), FORMS[name].parts
+        return lambda value, entered: (tag, *[_freeze(part, entered) for part in parts(value)])
     return _refuse
 
 
@@ -302,7 +307,8 @@ def _search(value: Any, path: str, entered: dict[int, str]) -> FreezeError | Non
             f"{path} holds a {kind.__name__}, which has no content to compare; "
             + _ADVICE.get(
                 kind,
-                "keep plain data there: numbers, text, lists, dicts, sets or dataclasses of them; "
+                "keep plain data there: numbers, text, lists, dicts, sets or dataclasses of them, "
+                "or a Decimal, datetime, UUID or Path; "
                 "a class of your own may say what it holds, by __freeze__ and __thaw__"
                 "; any other object goes into a field as adopt(object)",
             )
@@ -345,6 +351,8 @@ def _children(value: Any, path: str, kind: type) -> list[tuple[Any, str]]:
         return [(value.__freeze__(), f"{path}.__freeze__()")]
     if issubclass(kind, enum.Enum):
         return []
+    if name := standard_name(kind):
+        return [(part, path) for part in FORMS[name].parts(value)]
     if dataclasses.is_dataclass(kind):
         return [(getattr(value, name), f"{path}.{name}") for name in field_names(kind)]
     if isinstance(value, dict):
@@ -404,6 +412,8 @@ def _object_thawer(kind: type) -> Callable[[tuple[Any, ...]], Any]:
         return lambda frozen: kind[frozen[1]]
     if issubclass(kind, tuple):
         return lambda frozen: kind(*_thaw_items(frozen))
+    if name := standard_name(kind):
+        return lambda frozen: FORMS[name].make(kind, *_thaw_items(frozen))
     names = field_names(kind)
     assign = object.__setattr__
 
@@ -459,7 +469,7 @@ def _shape(kind: type) -> str:
         return "named tuple"
     if freezer is _freeze_hooked:
         return "hooked"
-    if freezer in (_refuse, _whole) or kind in _FREEZERS_BUILT_IN:
+    if freezer in (_refuse, _whole) or kind in _FREEZERS_BUILT_IN or standard_name(kind):
         return "unknown"
     return "dataclass"
 

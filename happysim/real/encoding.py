@@ -1,7 +1,7 @@
 """Frozen values as JSON, for sockets and files: `["module:Vote", 3]`.
 
-What is read is data. It imports nothing, and names only classes that are loaded and are plain data;
-in snapshots, only classes that whoever spawns has listed.
+What is read is data. It names only standard value classes, and classes of plain data that are
+already loaded; in snapshots, only classes that whoever spawns has listed.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from happysim.content.names import Name
 from happysim.content.snapshots import restoring, tree
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.content.snapshots.tree import Constant, Tree
+from happysim.content.standard_values import FORMS, standard_class, standard_name
 from happysim.real.errors import SpawnError
 
 _BUILT_IN: tuple[type, ...] = (
@@ -54,6 +55,8 @@ class Encoding:
         return {"class": self._note(frozen)} if isinstance(frozen, type) else frozen
 
     def _note(self, kind: type) -> str:
+        if name := standard_name(kind):
+            return name
         name = _name(kind)
         self._plain[name] = kind
         return name
@@ -112,6 +115,8 @@ class Encoding:
     def _class(self, name: str) -> type:
         if name in self._plain:
             return self._plain[name]
+        if name in FORMS:
+            return standard_class(name)
         module, _, path = name.partition(":")
         found: Any = sys.modules.get(module)
         for part in path.split("."):

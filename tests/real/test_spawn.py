@@ -220,8 +220,8 @@ HELLO = b'["happysim/1", "c", "a"]\n'
     [
         (b"GET / HTTP/1.1\r\n", "hangs up"),
         (b'["happysim/1", "c", "b"]\n', "the same addresses"),
-        (HELLO + b'[["pathlib:Path", "x"], null]\n', "no class of plain data"),
-        (HELLO + b'[{"object": {"constant": "pathlib:Path"}}, null]\n', "is not among"),
+        (HELLO + b'[["subprocess:Popen", "x"], null]\n', "no class of plain data"),
+        (HELLO + b'[{"object": {"constant": "subprocess:Popen"}}, null]\n', "is not among"),
         (HELLO + b'[["happysim.spec.objects:Put", "k"], null]\n', "sent no message"),
         (HELLO + b'[["happysim.model.script:TimedOut"], null]\n', "no handler for TimedOut"),
     ],

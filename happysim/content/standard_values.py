@@ -1,0 +1,100 @@
+"""Immutable classes of the standard library that fields and messages may hold.
+
+Each is frozen as a few plain parts. These keep every difference that code can observe, so
+`Decimal("1.0")` and `Decimal("1.00")` are two values, as are one instant in two time zones.
+Classes are named by text so that their modules are only imported if a protocol uses them.
+"""
+
+from __future__ import annotations
+
+import datetime
+import sys
+from collections.abc import Callable
+from functools import lru_cache
+from importlib import import_module
+from pathlib import PosixPath, WindowsPath
+from typing import Any, NamedTuple
+
+from happysim.errors import FreezeError
+
+
+class Form(NamedTuple):
+    """How the values of one class are frozen."""
+
+    # The plain parts of a value. Saved traces and data folders hold them.
+    parts: Callable[[Any], tuple[Any, ...]]
+    # The value, given its class and those parts.
+    make: Callable[..., Any] = lambda kind, *parts: kind(*parts)
+    # A different value, which a corruption fault reads in its place.
+    other: Callable[[Any], Any] = lambda value: value
+
+
+def _text(value: Any) -> tuple[str]:
+    return (str(value),)
+
+
+def _clock_parts(value: Any) -> tuple[Any, ...]:
+    """Return ISO 8601 text, then the time zone and the fold if the text does not imply them."""
+    zone = value.tzinfo
+    is_offset = type(zone) is datetime.timezone and len(_offset_parts(zone)) == 1
+    if (zone is None or is_offset) and not value.fold:
+        return (value.isoformat(),)
+    return value.replace(tzinfo=None).isoformat(), zone, value.fold
+
+
+def _from_iso(kind: Any, text: str, *more: Any) -> Any:
+    value = kind.fromisoformat(text)
+    return value.replace(tzinfo=more[0], fold=more[1]) if more else value
+
+
+def _offset_parts(zone: Any) -> tuple[Any, ...]:
+    return zone.__getinitargs__()  # type: ignore[no-any-return]
+
+
+def _zone_parts(zone: Any) -> tuple[str]:
+    if zone.key is None:
+        raise FreezeError(f'{zone!r} has no key to save; use ZoneInfo("Area/City") instead')
+    return (zone.key,)
+
+
+_CLOCK = Form(_clock_parts, _from_iso, lambda value: value.replace(second=value.second ^ 1))
+_PATH = Form(lambda path: (path.as_posix(),), other=lambda path: path / "?")
+# By the name under which `spawn` saves the class.
+FORMS = {
+    "datetime:datetime": _CLOCK,
+    "datetime:time": _CLOCK,
+    "datetime:date": Form(_text, _from_iso, lambda date: date.replace(day=1 + (date.day == 1))),
+    "datetime:timedelta": Form(
+        lambda span: (span.days, span.seconds, span.microseconds),
+        other=lambda span: datetime.timedelta(span.days, span.seconds ^ 1, span.microseconds),
+    ),
+    "datetime:timezone": Form(_offset_parts),
+    "zoneinfo:ZoneInfo": Form(_zone_parts),
+    "decimal:Decimal": Form(_text, other=lambda number: number.copy_negate() or type(number)(1)),
+    "fractions:Fraction": Form(lambda number: number.as_integer_ratio(), other=lambda x: x + 1),
+    "uuid:UUID": Form(_text, other=lambda uuid: type(uuid)(int=uuid.int ^ 1)),
+    "pathlib:Path": _PATH,
+    "pathlib:PurePosixPath": _PATH,
+    "pathlib:PureWindowsPath": _PATH,
+}
+
+
+@lru_cache(maxsize=1024)
+def standard_name(kind: type) -> str:
+    """Return the key of `FORMS` for exactly the class `kind`, or "" if there is none.
+
+    A `Path` has the same name on every operating system.
+    """
+    if kind in (PosixPath, WindowsPath):
+        return "pathlib:Path"
+    module = str(kind.__module__).partition(".")[0]
+    name = f"{module}:{kind.__name__}"
+    is_known = name in FORMS and getattr(sys.modules.get(module), kind.__name__, None) is kind
+    return name if is_known else ""
+
+
+def standard_class(name: str) -> type:
+    """Return the class for the key `name` of `FORMS`."""
+    module, _, attribute = name.partition(":")
+    kind: type = getattr(import_module(module), attribute)
+    return kind
