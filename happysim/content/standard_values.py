@@ -10,7 +10,6 @@ from __future__ import annotations
 import datetime
 import sys
 from collections.abc import Callable
-from functools import lru_cache
 from importlib import import_module
 from pathlib import PosixPath, WindowsPath
 from typing import Any, NamedTuple
@@ -79,7 +78,6 @@ FORMS = {
 }
 
 
-@lru_cache(maxsize=1024)
 def standard_name(kind: type) -> str:
     """Return the key of `FORMS` for exactly the class `kind`, or "" if there is none.
 

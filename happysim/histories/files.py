@@ -106,7 +106,7 @@ def read_file(
         why = getattr(error, "strerror", None) or error
         raise FileError(f"{path}: cannot be read: {why}") from None
     except FileError as error:
-        separator = ", " if str(error).startswith("line ") else ": "
+        separator = ": " if error.line is None else ", "
         raise FileError(f"{path}{separator}{error}") from None
 
 
@@ -178,12 +178,13 @@ def _numbers_of(records: Records) -> Numbers:
     values = _texts(single, ("value", "result"))
     if are_rounded(text for _, text in values):
         line, text = next(each for each in values if len(each[1]) > 15)
-        raise FileError(f"line {line}: {text} {LOST}")
+        raise FileError.at(line, f"{text} {LOST}")
     edged = next((each.line for each in single if each.has_edges), None)
     if "append" in kinds and edged is not None:
-        raise FileError(
-            f"line {edged}: a text has blanks around it, which may be part of it or of the table; "
-            "save the calls as JSON"
+        raise FileError.at(
+            edged,
+            "a text has blanks around it, which may be part of it or of the table; "
+            "save the calls as JSON",
         )
     return Numbers((times, values))
 
@@ -232,9 +233,10 @@ def _check_values(entries: Sequence[Record], names: set[str]) -> None:
         if names.isdisjoint((name, other)):
             entry = next((each for each in entries if kind_of(each) in kinds), None)
             if entry is not None:
-                raise FileError(
-                    f"line {entry.line}: a call is {entry.fields['op']!r}, and no field or column "
-                    f"has the values; name it {name!r}"
+                raise FileError.at(
+                    entry.line,
+                    f"a call is {entry.fields['op']!r}, and no field or column "
+                    f"has the values; name it {name!r}",
                 )
 
 
@@ -243,12 +245,13 @@ def _check_events(names: set[str], line: int) -> None:
     if {"kind", "client"} <= names:
         return
     if {"time", "duration"} <= names:
-        raise FileError(
-            f"line {line}: 'time' may be when a call began or when it ended; call it 'invoked' or "
-            "'returned'"
+        raise FileError.at(
+            line,
+            "'time' may be when a call began or when it ended; call it 'invoked' or 'returned'",
         )
-    raise FileError(
-        f"line {line}: a call needs the times at which it was invoked and returned, or an event "
+    raise FileError.at(
+        line,
+        f"a call needs the times at which it was invoked and returned, or an event "
         "its client and its type (invoke, ok, fail, info); here are "
-        f"{', '.join(sorted(names)) or 'none'}"
+        f"{', '.join(sorted(names)) or 'none'}",
     )

@@ -16,6 +16,16 @@ from happysim.worlds.events import HistoryError
 class FileError(HistoryError):
     """A file that holds no history; the message names the line, the cause and what to write."""
 
+    line: int | None = None
+    detail = ""
+
+    @classmethod
+    def at(cls, line: int, detail: str) -> FileError:
+        """Return the error that `detail` is wrong in the line numbered `line`."""
+        made = cls(f"line {line}: {detail}")
+        made.line, made.detail = line, detail
+        return made
+
 
 @dataclass(slots=True)
 class Record:

@@ -16,6 +16,7 @@ from happysim.content.freeze import freeze, refuse_kind, thaw
 from happysim.errors import ProtocolError
 from happysim.model.foreign import Foreign, unwrapping
 from happysim.model.host_ping import HostPing, HostPong
+from happysim.model.raised import Raised
 
 if TYPE_CHECKING:
     from happysim.model.host import Host
@@ -205,9 +206,9 @@ class Node:
         """Which choices of such nodes were too many to try, so that nothing holds; or nothing."""
         return ""
 
-    def happysim_stuck(self) -> str:
+    def happysim_stuck(self) -> Raised | None:
         """Of a program: what is wrong if nothing happens any more."""
-        return ""
+        return None
 
     def on_start(self, host: Host) -> None:
         """Run once when the node starts, and again after each restart. Does nothing here."""

@@ -13,6 +13,7 @@ class Stuck(Exception):
     """A program waits for ever, for nothing can happen any more."""
 
     __module__ = "builtins"  # so that a verdict shows its name alone
+    happysim_is_deadlock = True
 
     def __init__(self, place: str, waits: str = "") -> None:
         super().__init__(f"{waits and f'{waits}: '}it waits, and nothing can happen any more")

@@ -16,8 +16,8 @@ from happysim.search.bfs import Bfs
 from happysim.search.branches import Arcs
 from happysim.search.covered import coverage_of, handlers_run, tracing_handlers
 from happysim.search.dfs import Dfs
-from happysim.search.exhaustive import NEEDS_END, SHARE_OF_MEMORY
-from happysim.search.judged_search import STOPPED, Progress
+from happysim.search.exhaustive import SHARE_OF_MEMORY
+from happysim.search.judged_search import Progress
 from happysim.search.liveness.policies import searches_runs, with_runs
 from happysim.search.portfolio import Portfolio
 from happysim.search.random_runs import RandomRuns
@@ -26,6 +26,7 @@ from happysim.spec.policy import Policy
 from happysim.spec.property import Property, PropertyError, Sort, check_property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario, scenario_of
+from happysim.spec.stopped import INTERRUPTED, stop_in
 from happysim.spec.verdict import Unknown, Verdict
 from happysim.worlds.tables import Tables
 from happysim.worlds.world import HistoryNotKept, IgnoredNotUsedUp, World
@@ -171,7 +172,7 @@ def _search(
 
 def _nothing_known(scenario: Scenario, properties: Sequence[Property], seconds: float) -> Report:
     """The report on a search that was ended before it could say anything."""
-    verdicts = {prop: Unknown(prop, reason="interrupted") for prop in properties}
+    verdicts = {prop: Unknown(prop, reason=INTERRUPTED) for prop in properties}
     return Report(scenario, verdicts, 0, 0, 0, seconds, complete=False, stopped="interrupt")
 
 
@@ -179,14 +180,18 @@ def _said_why(report: Report, watch: Watch) -> Report:
     """The report on a search that a watch has ended: it was no person."""
     if report.stopped != "interrupt" or watch.ended is None:
         return report
-    why = STOPPED[watch.ended]
+    cause = watch.ended
     while_ = f", while {watch.during}" if watch.during else ""
 
     def said(verdict: Verdict) -> Verdict:
         if not isinstance(verdict, Unknown):
             return verdict
-        reason = verdict.reason.partition(NEEDS_END)[0] if watch.during else verdict.reason
-        return replace(verdict, reason=reason.replace("interrupted", why, 1) + while_)
+        stop = stop_in(verdict.reason)
+        if stop is None:
+            return replace(verdict, reason=verdict.reason + while_)
+        advice = "" if watch.during else stop.advice
+        stop = replace(stop, cause=cause, after=stop.after + while_, advice=advice)
+        return replace(verdict, reason=stop.reason)
 
     verdicts = {prop: said(verdict) for prop, verdict in report.verdicts.items()}
     return replace(report, verdicts=verdicts, stopped=watch.ended)

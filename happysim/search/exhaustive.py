@@ -21,10 +21,11 @@ from happysim.sandbox.watchdog import ended_by_the_watch
 from happysim.search.dead_messages import ReducedModel
 from happysim.search.endless import places_round, way_round
 from happysim.search.judge import Finding, PropertyJudge
-from happysim.search.judged_search import STOPPED, JudgedSearch, Progress
+from happysim.search.judged_search import JudgedSearch, Progress
 from happysim.search.path import choices_along, raising_here
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.stopped import Stop
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
 # What is kept of each world that was met; see `bfs`.
@@ -281,15 +282,14 @@ class Exhaustive(JudgedSearch):
     def verdict_not_found(self, prop: Property, exploration: Exploration) -> Verdict:
         """The verdict on a property that was neither broken nor reached."""
         if exploration.stopped is not None and exploration.stopped != "done":
-            why = STOPPED[exploration.stopped]
-            reason = f"{why} after {exploration.worlds:,} worlds"
+            after = f" after {exploration.worlds:,} worlds"
             if exploration.trouble:
-                reason += f": {exploration.trouble}"
+                after += f": {exploration.trouble}"
             unasked = exploration.stopped == "memory" and self.bounds.memory_mib is None
             unbounded = self.bounds.max_depth is None and self.bounds.within is None
-            if unasked or (exploration.stopped == "interrupt" and unbounded):
-                reason += NEEDS_END
-            return Unknown(prop, reason=reason)
+            needs_end = unasked or (exploration.stopped == "interrupt" and unbounded)
+            stop = Stop(exploration.stopped, after=after, advice=NEEDS_END * needs_end)
+            return Unknown(prop, reason=stop.reason)
         if exploration.stopped == "done":
             return Unknown(prop, reason="the search ended when every other property was decided")
         raised = self.judge.raised_property

@@ -182,7 +182,7 @@ class PropertyJudge:
         prop = self.raised_property
         if prop is None or prop in self.findings:
             return 0
-        self.findings[prop] = Finding(index, str(move.raised), raising=(slot, move))
+        self.findings[prop] = Finding(index, move.raised.reason, raising=(slot, move))
         return FOUND | self._done()
 
     # -- checkpoints -----------------------------------------------------------------------------

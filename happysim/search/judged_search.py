@@ -21,15 +21,6 @@ from happysim.spec.verdict import Broken, Holds, Verdict
 
 Progress = Callable[[Exploration], None]
 
-STOPPED = {
-    "worlds": "the budget of worlds ran out",
-    "seconds": "the time ran out",
-    "memory": "the memory budget ran out",
-    "disk full": "the disk is full",
-    "disk": "a file could not be written or read",
-    "interrupt": "interrupted",
-}
-
 
 class JudgedSearch:
     """A search that begins now. A policy visits worlds, has `judge` judge them, and reports.

@@ -18,8 +18,8 @@ from typing import Any
 from happysim.errors import ScenarioError
 from happysim.kernel.contract import Exploration
 from happysim.search.bfs import Bfs
-from happysim.search.exhaustive import NEEDS_END, Exhaustive
-from happysim.search.judged_search import STOPPED, JudgedSearch, Progress
+from happysim.search.exhaustive import Exhaustive
+from happysim.search.judged_search import JudgedSearch, Progress
 from happysim.search.mixed_runs import MixedRuns
 from happysim.search.program_rounds import ProgramRounds
 from happysim.search.random_runs import check_seed
@@ -27,6 +27,7 @@ from happysim.spec.policy import register_policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.stopped import STOPPED, stop_in
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
 # The first mark. Each further one is half as far again.
@@ -201,11 +202,15 @@ def _with_what_was_covered(
     if mixed is not None:
         drawn = f"{mixed.runs:,} random run{'s' * (mixed.runs != 1)}"
         covered += f", {'nor' if is_sought else 'and'} {drawn}"
-    why, advice, _ = verdict.reason.partition(NEEDS_END)
+    notes = (*verdict.notes, *(() if mixed is None else mixed.notes))
+    stop = stop_in(verdict.reason)
+    if stop is None:
+        return replace(verdict, reason=f"{verdict.reason}; {covered}", notes=notes)
+    advice = stop.advice
     if report.stopped == "seconds":
         advice = "; give it longer" + ", or bound it with within=" * (bounds.within is None)
-    notes = () if mixed is None else mixed.notes
-    return replace(verdict, reason=f"{why}; {covered}{advice}", notes=(*verdict.notes, *notes))
+    stop = replace(stop, after=f"{stop.after}; {covered}", advice=advice)
+    return replace(verdict, reason=stop.reason, notes=notes)
 
 
 @register_policy

@@ -16,11 +16,12 @@ from happysim.errors import ScenarioError
 from happysim.kernel.contract import Exploration
 from happysim.kernel.switch import kernel
 from happysim.model.choice import Choice
-from happysim.search.judged_search import STOPPED, JudgedSearch, Progress
+from happysim.search.judged_search import JudgedSearch, Progress
 from happysim.search.walk import Picker, PlainWalks, Walks, choices_at
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.stopped import after_runs
 from happysim.spec.verdict import Unknown, Verdict
 
 _RUNS_A_TICK = 16
@@ -113,9 +114,8 @@ class RandomRuns:
 def _undecided(prop: Property, exploration: Exploration) -> Unknown:
     """The verdict on a property of which the runs have found nothing."""
     said = "not reached" if prop.sort is Sort.REACHABLE else "no violation"
-    stopped = STOPPED.get(exploration.stopped or "")
-    why = f"; {stopped}" if stopped else ""
-    return Unknown(prop, reason=f"{said} in {exploration.waiting:,} random runs{why}")
+    result = f"{said} in {exploration.waiting:,} random runs"
+    return Unknown(prop, reason=after_runs(result, exploration.stopped))
 
 
 def _make_runs(

@@ -116,7 +116,7 @@ def follow(  # noqa: C901 - one choice after the other, with all that may become
         if isinstance(move, Move) and move.raised is not None:
             taken.append(choice)
             raises = prop is not None and prop.sort is Sort.NO_RAISE
-            return Run(tuple(taken), tuple(worlds), str(move.raised) if raises else None)
+            return Run(tuple(taken), tuple(worlds), move.raised.reason if raises else None)
         after = at_time(world.take(choice, slot, move), choice.at)
         if within is not None and not within(after):
             if not skip_missing:

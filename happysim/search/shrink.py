@@ -24,6 +24,7 @@ from typing import Any
 from happysim.errors import NoClock
 from happysim.model.choice import BUDGETS, Choice
 from happysim.model.disk import LIES_KEPT
+from happysim.model.raised import site_of
 from happysim.search.bfs import Bfs
 from happysim.search.check import explore
 from happysim.search.liveness.lassos import shrink_lasso
@@ -127,8 +128,6 @@ class _Shrinker:
         self.reordering = 0  # so many of them for no more than another order
         # Whether choices that are gone have others of their sort take their place.
         self.similar = False
-        # A schedule that raises must go on raising in the same handler.
-        self.handler = broken.reason.split(" raised ")[0]
         # One that leads to an error of ours must go on to, and any other must not.
         self.errors = broken.of.scenario.errors or {}
         self.is_error = broken.reason in self.errors
@@ -143,6 +142,8 @@ class _Shrinker:
         judge = self.judge(0)
         self.best = self.follow(self.world, untimed, judge)
         self.kept = judge.kept if judge is not None else {}
+        # A schedule that raises must go on raising in the same handler.
+        self.site = site_of(broken.reason) or site_of(self.best.wrong)
         if not self.breaks(self.best):
             raise ValueError(
                 f"the schedule does not break {self.prop.name}; has the protocol changed?"
@@ -177,7 +178,7 @@ class _Shrinker:
     def breaks(self, run: Run) -> bool:
         if run.wrong is None or self.is_error != (run.wrong in self.errors):
             return False
-        return self.prop.sort is not Sort.NO_RAISE or run.wrong.startswith(self.handler)
+        return site_of(run.wrong) == self.site
 
     def run(self) -> None:
         """Apply every pass until none finds anything."""
@@ -374,9 +375,8 @@ def _prove(best: Broken, search: _Shrinker, worlds: int, by: Policy | None) -> B
     raised = [each for each in report.verdicts.values() if isinstance(each, Broken)]
     if best.of.sort is Sort.NO_RAISE and raised and (nearest := raised[0].schedule):
         # A step that raises leads to no world, so the search also meets those of as many choices.
-        if measure(nearest)[:2] < measure(schedule)[:2] and raised[0].reason.startswith(
-            f"{search.handler} raised "
-        ):
+        is_same_failure = site_of(raised[0].reason) == search.site
+        if measure(nearest)[:2] < measure(schedule)[:2] and is_same_failure:
             shorter = replace(best, schedule=nearest, reason=raised[0].reason, shortest=True)
             return shrink(shorter, progress=search.progress, prove_worlds=0)
         return replace(best, shortest=len(nearest) == len(schedule))

@@ -16,6 +16,7 @@ from happysim.content.prng import Random
 from happysim.errors import HandlerRaised, ScenarioError
 from happysim.model.choice import Choice
 from happysim.model.link import Link
+from happysim.model.raised import is_deadlock
 from happysim.sandbox.hidden_state import HiddenState
 from happysim.sandbox.watchdog import OutOfBudget, Watch, end_with, ended_by_the_watch
 from happysim.sim.ending_error import broken_by, noted_errors
@@ -32,8 +33,8 @@ from happysim.spec.policy import register_policy
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.stopped import after_runs
 from happysim.spec.verdict import Broken, Course, Holds, Unknown, Verdict
-from happysim.worlds.program_forms import is_stuck
 from happysim.worlds.world import World
 
 Plans = tuple[At | Randomly, ...]
@@ -42,7 +43,6 @@ _WARNED = (Sort.MONITOR, Sort.ALWAYS, Sort.QUIESCENT)
 # Seconds that a process which makes runs is given to end by itself and say why.
 _PATIENCE = 2.0
 # Why a search stops before its last run, in words.
-_STOPPED = {"interrupt": "interrupted", "seconds": "the budget of seconds was used up"}
 
 
 @dataclass(frozen=True)
@@ -382,10 +382,8 @@ class _Runs:
         said = "not reached" if prop.sort is Sort.REACHABLE else "no violation"
         runs = f"{self.made:,} simulated run{'s' * (self.made != 1)}"
         others = ", ".join(self.properties[each].name for each in sorted(self.broken))
-        why = f"; {_STOPPED[self.stopped]}" if self.stopped else ""
-        if self.broken and not self.policy.keep_going:
-            why += f"; {others} was broken then"
-        return Unknown(prop, reason=f"{said} in {runs}{why}")
+        more = f"; {others} was broken then" if self.broken and not self.policy.keep_going else ""
+        return Unknown(prop, reason=after_runs(f"{said} in {runs}", self.stopped, more))
 
     def failure(self, prop: Property, number: int, reason: str) -> Broken:
         """The same run again, with a trace this time."""
@@ -397,7 +395,7 @@ class _Runs:
         drawn = f": {knobs.description}" if knobs.description else ""
         notes = (f"run {number}, seed {knobs.seed}{drawn}",)
         schedule = simulation.schedule
-        if prop.sort is Sort.QUIESCENT or is_stuck(reason):
+        if prop.sort is Sort.QUIESCENT or is_deadlock(reason):
             lost = losses(of.scenario.worlds[start], schedule, simulation.now)
             schedule = (*schedule, *lost)
         course = course_of(simulation, prop, world, knobs)

@@ -190,7 +190,7 @@ class Simulation(Controls):
             if live.raised is not None and self.broken is None:
                 if self._no_raise is None:
                     raise HandlerRaised(f"at {self.seconds} s: {live.raised}")
-                self.broken = self._no_raise, str(live.raised)
+                self.broken = self._no_raise, live.raised.reason
         self.agenda.stopped = self.broken is not None
 
     # -- running it ------------------------------------------------------------------------------
@@ -256,7 +256,7 @@ class Simulation(Controls):
         """Judge what is judged at the end of a run, and everything else once more."""
         if self.first_world.tables.has_programs and self.broken is None and self.cluster.rests:
             for live in self.nodes:
-                live.raised = live.node.happysim_stuck() or None
+                live.raised = live.node.happysim_stuck()
             self._note_end()
         if self._checker is not None and self.broken is None:
             self._checker.last()

@@ -134,7 +134,7 @@ class _Realiser:
         formula = self._formula(reals)
         clash = self._minimal_clash(formula)
         if clash is not None:
-            return self._refused(clash)
+            return self._refused(formula, clash)
         right = self._right_clocks(formula)
         gap = self._widest_gap(reals, right)
         return self._in_nanoseconds(right, gap)
@@ -146,7 +146,7 @@ class _Realiser:
         formula = self._formula(reals, pairs=pairs)
         clash = self._minimal_clash(formula)
         if clash is not None:
-            return self._refused(clash, in_any_order=True)
+            return self._refused(formula, clash, in_any_order=True)
         schedule = [self.steps[number - 1].choice for number in self._widest_order(reals, pairs)]
         self.steps = list(schedule_steps(self.world, schedule))
         return self.run()
@@ -164,12 +164,14 @@ class _Realiser:
         moment = [fraction_of(model.eval(each, model_completion=True)) for each in at]
         return sorted(range(1, len(at)), key=lambda number: (moment[number], number))
 
-    def _refused(self, clash: tuple[str, ...], *, in_any_order: bool = False) -> Realisation:
+    def _refused(
+        self, formula: ScheduleFormula, clash: tuple[str, ...], *, in_any_order: bool = False
+    ) -> Realisation:
         """That rules clash, unless a timer in them may be set anew by what is no step."""
         choices = [step.choice for step in self.steps]
         anew = hidden_timer_resets(self.world, choices, in_any_order=in_any_order)
         for node, timer in sorted(anew):
-            if any(rule.startswith(f"timer {timer} of {node} is not overdue") for rule in clash):
+            if (node, timer) in map(formula.deadlines.get, clash):
                 return Undecided(
                     f"a delivery that changes nothing else may set timer {timer} of {node} anew"
                 )

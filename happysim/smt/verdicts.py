@@ -18,10 +18,10 @@ from happysim.spec.kept_outside import check_outside, note_outside
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
+from happysim.spec.stopped import INTERRUPTED
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
 _COVERED = (Sort.ALWAYS, Sort.STEP_ALWAYS, Sort.REACHABLE, Sort.NO_RAISE)
-_INTERRUPTED = "interrupted"
 
 
 class Prover(Protocol):
@@ -51,7 +51,7 @@ def verdict_of(name: str, prop: Property, prover: Prover) -> Verdict:
     except NotCoveredError as error:
         return Unknown(prop, reason=f"it reads {error}, and {name} covers local states only")
     except KeyboardInterrupt:
-        return Unknown(prop, reason=_INTERRUPTED)
+        return Unknown(prop, reason=INTERRUPTED)
     except z3_error() as error:
         return Unknown(prop, reason=f"the solver failed: {error}")
 
@@ -74,10 +74,10 @@ def report_of(
     interrupted = False
     for prop in properties:
         if interrupted:
-            verdicts[prop] = Unknown(prop, reason=_INTERRUPTED)
+            verdicts[prop] = Unknown(prop, reason=INTERRUPTED)
             continue
         verdict = verdicts[prop] = verdict_of(name, prop, prover)
-        interrupted = isinstance(verdict, Unknown) and verdict.reason == _INTERRUPTED
+        interrupted = isinstance(verdict, Unknown) and verdict.reason is INTERRUPTED
     holds = any(verdict.holds for verdict in verdicts.values())
     if last is not None and holds and not any(verdict.unknown for verdict in verdicts.values()):
         verdicts[last] = verdict_of(name, last, prover)

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 from happysim.content.freeze import Frozen
 from happysim.model.choice import DISK_BUDGETS
 from happysim.model.disk import BadRecord, DiskFault, Image
+from happysim.model.raised import Raised
 from happysim.model.script import Operation, Response
 
 # A node that is failing has let out that its disk is full: a crash follows, and nothing else.
@@ -84,26 +85,6 @@ class ScriptState(NamedTuple):
     waiting: bool = False
 
 
-class Raised(NamedTuple):
-    """An exception that a handler let out: a violation, not an error of ours."""
-
-    handler: str
-    message: str
-    where: str
-
-    def __str__(self) -> str:
-        return f"{self.handler} raised {self.message} ({self.where})"
-
-
-class Misused(Raised):
-    """An error of ours that ended a handler; its message says where."""
-
-    __slots__ = ()
-
-    def __str__(self) -> str:
-        return self.message
-
-
 class Outcome(NamedTuple):
     """What one local step does. `sends` are (receiver, frozen message, operation), in order.
 
@@ -147,7 +128,8 @@ def raised_by(where: str, error: BaseException, handler: Any = None) -> Raised:
         file, line, name = code.co_filename, code.co_firstlineno, code.co_name
     place = getattr(error, "happysim_place", f"{Path(file).name}, line {line}, in {name}")
     message = "".join(traceback.format_exception_only(error)).strip()
-    return Raised(getattr(error, "happysim_where", where), message, place)
+    is_deadlock = getattr(error, "happysim_is_deadlock", False)
+    return Raised(getattr(error, "happysim_where", where), message, place, is_deadlock)
 
 
 def is_response(frozen: Frozen) -> bool:

@@ -15,7 +15,8 @@ from happysim.errors import NoClock
 from happysim.model.choice import Choice, Kind
 from happysim.model.host import FULL
 from happysim.model.network import Inbox
-from happysim.step.local_step import Event, Misused, NodeState, ScriptState
+from happysim.model.raised import Misused
+from happysim.step.local_step import Event, NodeState, ScriptState
 from happysim.step.process import NodeProcess, Process
 from happysim.worlds.rows import FREE, NOWHERE, Effect, Envelope, Move
 from happysim.worlds.tables import Tables

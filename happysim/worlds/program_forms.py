@@ -5,6 +5,7 @@ from __future__ import annotations
 from happysim.errors import NoClock, ScenarioError
 from happysim.model.choice import Kind
 from happysim.model.node import IN_TIME
+from happysim.model.raised import Raised
 from happysim.worlds.world import World
 
 
@@ -28,15 +29,10 @@ def in_form(world: World, form: str = IN_TIME) -> World:
     return world
 
 
-def is_stuck(reason: str) -> bool:
-    """True for what is said of a program that waits in vain."""
-    return " raised Stuck: " in reason
-
-
 def stuck_in(world: World) -> str | None:
     """What is wrong where a program waits and nothing can happen, not even the end of a fault."""
     nodes = world.own_nodes() if world.tables.has_programs else ()
-    wrong: str | None = next(filter(None, (each.happysim_stuck() for each in nodes)), None)
+    wrong: Raised | None = next(filter(None, (each.happysim_stuck() for each in nodes)), None)
     if wrong is None:
         return None
     try:
@@ -46,4 +42,4 @@ def stuck_in(world: World) -> str | None:
         )
     except NoClock:
         return None
-    return None if goes_on else wrong
+    return None if goes_on else wrong.reason

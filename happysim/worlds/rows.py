@@ -7,8 +7,8 @@ from typing import Any, NamedTuple
 from happysim.content.freeze import Frozen
 from happysim.model.choice import BUDGETS, DISK_BUDGETS, Choice, Kind
 from happysim.model.network import Inbox
+from happysim.model.raised import Raised
 from happysim.model.script import Operation
-from happysim.step.local_step import Raised
 
 # How a node's being up or down is called among its fields; no field can have this name.
 STATUS = "(status)"

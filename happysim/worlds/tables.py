@@ -26,6 +26,7 @@ from happysim.model.choice import BUDGET_OF, Choice, Faults, Kind
 from happysim.model.disk import DiskFault
 from happysim.model.network import Delivery, Inbox
 from happysim.model.node import Node
+from happysim.model.raised import Misused
 from happysim.model.script import Operation
 from happysim.model.topology import Network
 from happysim.sandbox.hidden_state import HiddenState
@@ -34,7 +35,6 @@ from happysim.step.local_step import (
     FAILING,
     UP,
     Event,
-    Misused,
     NodeState,
     Outcome,
 )

@@ -12,8 +12,8 @@ from happysim.front.plugin.settings import search_settings
 from happysim.front.reporting.counterexamples import show, shrink_and_prove
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.programs.program import program
-from happysim.programs.schedulers.nontermination import NEVER_ENDS
-from happysim.programs.states.instance import GIVEN_UP
+from happysim.programs.schedulers.nontermination import NeverEnds
+from happysim.programs.states.instance import PytestOutcome
 from happysim.search.check import explore
 from happysim.search.until_raised import until_raised
 from happysim.spec.verdict import Broken, Holds, Verdict
@@ -59,9 +59,8 @@ def _conclude(item: pytest.Function, verdict: Verdict) -> None:
     if not isinstance(verdict, Holds):
         pytest.fail(f"{item.name}: {verdict}", pytrace=False)
     for note in verdict.notes:
-        if NEVER_ENDS in note:
+        if isinstance(note, NeverEnds):
             pytest.fail(f"{note}\nWhere that is meant, write {MARK}(daemon=True)", pytrace=False)
     for note in verdict.notes:
-        if note.startswith(GIVEN_UP):
-            how, _, reason = note.removeprefix(GIVEN_UP).partition(": ")
-            getattr(pytest, how)(reason)
+        if isinstance(note, PytestOutcome):
+            getattr(pytest, note.function)(note.reason)

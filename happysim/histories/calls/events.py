@@ -32,14 +32,15 @@ def calls_of_events(records: Records, clock: Clock | None) -> Recording:
             aside.append((place, entry))
             continue
         if not client:
-            raise FileError(f"line {entry.line}: the event has no client (process), so no call")
+            raise FileError.at(entry.line, "the event has no client (process), so no call")
         if kind == "invoke":
             if client in open_:
                 before = open_[client]
-                raise FileError(
-                    f"line {entry.line}: client {client!r} invokes {entry.fields.get('op')!r} "
+                raise FileError.at(
+                    entry.line,
+                    f"client {client!r} invokes {entry.fields.get('op')!r} "
                     f"while its {before.name!r} of line {before.line} has no result; end that with "
-                    "`info` where none came, or give each of them a client"
+                    "`info` where none came, or give each of them a client",
                 )
             given_up.discard(client)
             open_[client] = calls[place] = _invoked(entry, client, place)
@@ -53,9 +54,10 @@ def calls_of_events(records: Records, clock: Clock | None) -> Recording:
             else:
                 given_up.add(client)
         elif not (kind == "info" and client in given_up):
-            raise FileError(
-                f"line {entry.line}: client {client!r} gets a result ({kind}), but has invoked "
-                "nothing before; the file may lack its beginning"
+            raise FileError.at(
+                entry.line,
+                f"client {client!r} gets a result ({kind}), but has invoked "
+                "nothing before; the file may lack its beginning",
             )
     return Recording(
         tuple(calls.values()),
@@ -86,9 +88,10 @@ def _check_same(entry: Record, call: RecordedCall) -> None:
     """Raise where the end is of another operation than the beginning."""
     name, key = str(entry.fields.get("op") or call.name), entry.fields.get("key")
     if name.lower() != call.name.lower() or (key not in (None, "") and key != call.key):
-        raise FileError(
-            f"line {entry.line}: client {call.client!r} gets a result of {name!r}, but has invoked "
-            f"{call.name!r} on line {call.line}"
+        raise FileError.at(
+            entry.line,
+            f"client {call.client!r} gets a result of {name!r}, but has invoked "
+            f"{call.name!r} on line {call.line}",
         )
 
 
@@ -121,9 +124,10 @@ def _check_times(entries: Sequence[Record], clock: Clock) -> None:
         time, begins = clock.times["time", text], outcome_of(entry) == "invoke"
         before = latest.get(not begins)
         if before is not None and time < before[0]:
-            raise FileError(
-                f"line {entry.line}: its time {text} is before that of line {before[1]}; sort the "
-                "lines by time, or leave the column of times out where the lines are in order"
+            raise FileError.at(
+                entry.line,
+                f"its time {text} is before that of line {before[1]}; sort the "
+                "lines by time, or leave the column of times out where the lines are in order",
             )
         if begins not in latest or time > latest[begins][0]:
             latest[begins] = time, entry.line

@@ -97,10 +97,10 @@ def _kind(call: RecordedCall, known: Mapping[str, Any]) -> str:
     if name in _KINDS:
         return _KINDS[name]
     if not name:
-        raise FileError(f"line {call.line}: the call has no operation; is it the line of a call?")
+        raise FileError.at(call.line, "the call has no operation; is it the line of a call?")
     there = ", ".join([*known, *_NAMES])
     hint = "give its class, as in --model module:Object, whose module has a class of that name"
-    raise FileError(f"line {call.line}: no operation {call.name!r} is known, but {there}; {hint}")
+    raise FileError.at(call.line, f"no operation {call.name!r} is known, but {there}; {hint}")
 
 
 def _keyed(calls: Sequence[RecordedCall], kinds: Sequence[str]) -> Sequence[RecordedCall]:
@@ -108,7 +108,7 @@ def _keyed(calls: Sequence[RecordedCall], kinds: Sequence[str]) -> Sequence[Reco
     without = [each for each in calls if each.key in (None, "")]
     if len(without) < len(calls):
         if without:
-            raise FileError(f"line {without[0].line}: the call has no key, and others have one")
+            raise FileError.at(without[0].line, "the call has no key, and others have one")
         return calls
     pairs = [each.value for each in calls]
     reads = [each for each, kind in zip(calls, kinds, strict=True) if kind == "read"]
@@ -136,10 +136,11 @@ def _texts(calls: Sequence[RecordedCall], kinds: Sequence[str]) -> Sequence[Reco
     ]
     if found and all(re.fullmatch(r"\d+(\.0)?", str(each.result)) for each in found):
         if any(re.match(r"0\d*$", piece) for piece in pieces):
-            raise FileError(
-                f"line {found[0].line}: a spreadsheet may have taken the zeros from the beginning "
+            raise FileError.at(
+                found[0].line,
+                f"a spreadsheet may have taken the zeros from the beginning "
                 f"of {found[0].result!r}; save the column as text there, or take the file from "
-                "before"
+                "before",
             )
         if not any("." in piece for piece in pieces):
             return [
@@ -158,9 +159,10 @@ def _standard(
     if kind == "cas":
         pair = pair_of(call.value)
         if pair is None:
-            raise FileError(
-                f"line {line}: a compare-and-set needs the value that it expects and the new one, "
-                f"as in [1 2], and not {call.value!r}"
+            raise FileError.at(
+                line,
+                f"a compare-and-set needs the value that it expects and the new one, "
+                f"as in [1 2], and not {call.value!r}",
             )
         old, new = (values.read(each, line) for each in pair)
         return PutIf(key, old, new) if has_key else Cas(old, new), _done(call)
@@ -174,7 +176,7 @@ def _standard(
         return Get(key) if has_key else Read(), result
     value = values.read(call.value, line)
     if value is None and values.numbers is not None and kind != "delete":
-        raise FileError(f"line {line}: the {call.name} has no value")
+        raise FileError.at(line, f"the {call.name} has no value")
     if kind == "append":
         return Append(key, (value,) if is_list else value), None
     if kind == "delete":
@@ -193,9 +195,10 @@ def _done(call: RecordedCall) -> bool | None:
         return word in _YES
     if call.ends_well:
         return True
-    raise FileError(
-        f"line {call.line}: the result of {call.name!r} is {call.result!r}, which does not say "
-        "whether it did what it was to do; write true or false"
+    raise FileError.at(
+        call.line,
+        f"the result of {call.name!r} is {call.result!r}, which does not say "
+        "whether it did what it was to do; write true or false",
     )
 
 
@@ -222,7 +225,7 @@ def _own(call: RecordedCall, make: Callable[..., Any], values: Values) -> Any:
     try:
         return make(*given)
     except TypeError as error:
-        raise FileError(
-            f"line {call.line}: {call.name!r} with {given!r} is no "
-            f"{getattr(make, '__name__', make)}: {error}"
+        raise FileError.at(
+            call.line,
+            f"{call.name!r} with {given!r} is no {getattr(make, '__name__', make)}: {error}",
         ) from None

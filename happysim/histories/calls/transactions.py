@@ -83,9 +83,10 @@ def _operations(value: Any, line: int, values: Values) -> list[tuple[str, Any, A
         given = (value,)
     for each in given:
         if not isinstance(each, list | tuple) or len(each) != 3 or _kind(each) not in _KINDS:
-            raise FileError(
-                f"line {line}: {each!r:.60} is no operation of a transaction; write "
-                '["append", "x", 1], ["r", "x", [1]] or ["w", "x", 1]'
+            raise FileError.at(
+                line,
+                f"{each!r:.60} is no operation of a transaction; write "
+                '["append", "x", 1], ["r", "x", [1]] or ["w", "x", 1]',
             )
         _, key, value = each
         if not (isinstance(value, tuple) and _WHOLE.issuperset(map(type, value))):

@@ -47,7 +47,7 @@ def calls_of_wholes(records: Records, clock: Clock) -> Recording:
             continue
         outcome = outcome_of(entry) if word_of(entry) else ""
         if outcome == "invoke":
-            raise FileError(f"line {entry.line}: the call has ended, and is said to be invoked")
+            raise FileError.at(entry.line, "the call has ended, and is said to be invoked")
         value = fields.get("value")
         if fields.get("expected") not in (None, ""):
             value = fields["expected"], fields.get("update")
@@ -55,7 +55,7 @@ def calls_of_wholes(records: Records, clock: Clock) -> Recording:
         returned = order[end] if end is not None and is_known else None
         result = fields.get("result") if has_result else fields.get("value")
         if end is None and has_result and is_known and result not in (None, ""):
-            raise FileError(f"line {entry.line}: the call has a result, but no time of return")
+            raise FileError.at(entry.line, "the call has a result, but no time of return")
         name = str(fields.get("op") or "")
         (failed if outcome == "fail" else calls).append(
             RecordedCall(
@@ -91,14 +91,15 @@ def _span(entry: Record, clock: Clock) -> tuple[Decimal, Decimal | None]:
     if begin is None and end is not None and took is not None:
         begin = end - took
     if begin is None:
-        raise FileError(f"line {entry.line}: the call has no time at which it was invoked")
+        raise FileError.at(entry.line, "the call has no time at which it was invoked")
     if end is None and took is not None:
         end = begin + took
     if end is not None and end < begin:
-        raise FileError(
-            f"line {entry.line}: the call returned before it was invoked: "
+        raise FileError.at(
+            entry.line,
+            f"the call returned before it was invoked: "
             f"{entry.fields.get('returned', entry.fields.get('duration'))} is less than "
-            f"{entry.fields.get('invoked')}"
+            f"{entry.fields.get('invoked')}",
         )
     return begin, end
 
@@ -115,8 +116,9 @@ def _check_units(spans: Sequence[tuple[Record, Decimal, Decimal | None]]) -> Non
     if len(ended) < 2 or latest <= 0 or any(end <= latest for _, _, end in ended):
         return
     if all(end >= begin * _UNITS_APART for _, begin, end in ended):
-        raise FileError(
-            f"line {ended[0][0].line}: no call returned before the last was invoked, and each time "
+        raise FileError.at(
+            ended[0][0].line,
+            "no call returned before the last was invoked, and each time "
             "of return is more than 1000 times that of invocation; if they are in two units, name "
-            "the columns 'invoked_s' and 'returned_ms', and else both with one unit"
+            "the columns 'invoked_s' and 'returned_ms', and else both with one unit",
         )

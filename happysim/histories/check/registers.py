@@ -78,9 +78,10 @@ def calls_of_registers(found: FileTransactions) -> FileHistory:
 
 def _call(given: Transaction, line: int) -> TimedCall:
     if given.invoked is None or any(kind == APPEND for kind, _, _ in given.operations):
-        raise FileError(
-            f"line {line}: registers need the time at which each transaction began, and take reads "
-            "and writes alone; leave --model out for others"
+        raise FileError.at(
+            line,
+            "registers need the time at which each transaction began, and take reads "
+            "and writes alone; leave --model out for others",
         )
     plain = [(kind, key, None if kind == READ else value) for kind, key, value in given.operations]
     read = tuple(value for kind, _, value in given.operations if kind == READ)

@@ -116,9 +116,10 @@ def fields_of(headings: Iterable[str], line: int) -> tuple[dict[str, str], dict[
         field, rank, unit = found
         field = meant.get(heading, field)
         if field in best and (field in _ONCE or best[field][0] == rank):
-            raise FileError(
-                f"line {line}: {best[field][1]!r} and {heading!r} may both be the {field} of a "
-                "call; give one of them another name"
+            raise FileError.at(
+                line,
+                f"{best[field][1]!r} and {heading!r} may both be the {field} of a "
+                "call; give one of them another name",
             )
         if field not in best or rank < best[field][0]:
             best[field] = rank, heading, unit
@@ -133,9 +134,9 @@ def _settle(best: dict[str, tuple[int, str, str]], line: int) -> None:
         found = best.pop("response_time")
         if "returned" not in best and "duration" not in best:
             if plain_name(best.get("invoked", (0, "", ""))[1]) != "request_time":
-                raise FileError(
-                    f"line {line}: {found[1]!r} may be a moment or a duration; call it 'returned' "
-                    "or 'duration'"
+                raise FileError.at(
+                    line,
+                    f"{found[1]!r} may be a moment or a duration; call it 'returned' or 'duration'",
                 )
             best["returned"] = found
     if "update" in best and not {"expected", "value"} & best.keys():

@@ -38,7 +38,7 @@ def dated(texts: Sequence[tuple[int, str]]) -> Times | None:
         if match is None and not found:
             return None
         if match is None:
-            raise FileError(f"line {line}: {text!r} is no date or time of day, as the others are")
+            raise FileError.at(line, f"{text!r} is no date or time of day, as the others are")
         found[text] = match
     _check_alike(texts, found)
     readings = []
@@ -51,9 +51,10 @@ def dated(texts: Sequence[tuple[int, str]]) -> Times | None:
         raise made
     if len({tuple(sorted(each, key=each.__getitem__)) for each in readings}) > 1:
         line, text = next(each for each in texts if found[each[1]]["one"])
-        raise FileError(
-            f"line {line}: {text!r} may be two days, with the day or the month first, and the "
-            "order of the calls depends on it; write 2024-12-31"
+        raise FileError.at(
+            line,
+            f"{text!r} may be two days, with the day or the month first, and the "
+            "order of the calls depends on it; write 2024-12-31",
         )
     _check_wrap(texts, found, readings[0])
     return readings[0]
@@ -66,9 +67,8 @@ def _check_alike(texts: Sequence[tuple[int, str]], found: dict[str, re.Match[str
         each = found[text]
         for part, name in ((0, "date"), ("hour", "time of day"), ("zone", "time zone")):
             if _has(each, part) != _has(first, part):
-                raise FileError(
-                    f"line {line}: {text!r} and {texts[0][1]!r} cannot be compared: one has a "
-                    f"{name}"
+                raise FileError.at(
+                    line, f"{text!r} and {texts[0][1]!r} cannot be compared: one has a {name}"
                 )
 
 
@@ -87,7 +87,7 @@ def _read(
             try:
                 made[text] = _seconds(found[text], day_first)
             except ValueError:
-                return FileError(f"line {line}: there is no such time as {text!r}")
+                return FileError.at(line, f"there is no such time as {text!r}")
     return made
 
 
@@ -141,7 +141,8 @@ def _check_wrap(
     turn = _DAY if first["second"] or not first["part"] else 3600
     for (_, before), (line, text) in pairwise(texts):
         if made[before] - made[text] > turn / 2:
-            raise FileError(
-                f"line {line}: {text!r} comes after {before!r}; has the clock begun anew? Write "
-                "times with their dates"
+            raise FileError.at(
+                line,
+                f"{text!r} comes after {before!r}; has the clock begun anew? Write "
+                "times with their dates",
             )

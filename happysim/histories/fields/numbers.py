@@ -49,10 +49,11 @@ class Numbers:
             self.decimal = "."
             if open_:
                 line, text = open_[0]
-                raise FileError(
-                    f"line {line}: {text!r} may be {re.sub('[.,]', '', text)} or "
+                raise FileError.at(
+                    line,
+                    f"{text!r} may be {re.sub('[.,]', '', text)} or "
                     f"{text.replace(',', '.')}, and no other number here tells; write it without "
-                    "a mark between thousands"
+                    "a mark between thousands",
                 )
 
     def _look_at(self, line: int, text: str) -> bool:
@@ -74,9 +75,10 @@ class Numbers:
 
     def _decide(self, decimal: str, line: int, text: str) -> None:
         if self.decimal not in ("", decimal):
-            raise FileError(
-                f"line {line}: {text!r} has another decimal mark than the numbers before it; write "
-                "all of them in one way"
+            raise FileError.at(
+                line,
+                f"{text!r} has another decimal mark than the numbers before it; write "
+                "all of them in one way",
             )
         self.decimal = decimal
 

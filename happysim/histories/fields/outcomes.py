@@ -35,8 +35,9 @@ def outcome_of(entry: Record) -> str:
     """`invoke`, `ok`, `fail` or `info`. Raises `FileError` for a word that is none of them."""
     word = word_of(entry)
     if word not in OUTCOMES:
-        raise FileError(
-            f"line {entry.line}: {entry.fields.get('kind')!r} does not say what became of a call; "
-            "write invoke, ok, fail (it did not happen) or info (nobody knows)"
+        raise FileError.at(
+            entry.line,
+            f"{entry.fields.get('kind')!r} does not say what became of a call; "
+            "write invoke, ok, fail (it did not happen) or info (nobody knows)",
         )
     return OUTCOMES[word]

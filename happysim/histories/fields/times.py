@@ -56,9 +56,10 @@ def read_times(texts: Sequence[TimeText], units: dict[str, str], numbers: Number
         kinds.setdefault(unit and "s", (each, unit))
     if len(kinds) > 1:
         with_unit, without = kinds["s"][0], kinds[""][0]
-        raise FileError(
-            f"line {without.line}: {without.text!r} has no unit, and {with_unit.text!r} of line "
-            f"{with_unit.line} has one; name the column '{without.field}_ms', or whichever it is"
+        raise FileError.at(
+            without.line,
+            f"{without.text!r} has no unit, and {with_unit.text!r} of line "
+            f"{with_unit.line} has one; name the column '{without.field}_ms', or whichever it is",
         )
     for field in {each.field for each in texts}:
         if are_rounded(each.text for each in texts if each.field == field):
@@ -78,13 +79,13 @@ def _number(each: TimeText, units: dict[str, str], numbers: Numbers) -> tuple[De
         _refuse_lost(each)
     number = numbers.read(text)
     if number is None:
-        raise FileError(f"line {each.line}: {each.field} is {each.text!r}, which is no time")
+        raise FileError.at(each.line, f"{each.field} is {each.text!r}, which is no time")
     with localcontext(prec=60):
         return number * 60 if unit == "min" else number.scaleb(_POWERS[unit]), unit
 
 
 def _refuse_lost(each: TimeText) -> None:
-    raise FileError(f"line {each.line}: {each.field} is {each.text!r}, which {LOST}")
+    raise FileError.at(each.line, f"{each.field} is {each.text!r}, which {LOST}")
 
 
 def places(times: Iterable[Decimal]) -> dict[Decimal, int]:

@@ -57,12 +57,12 @@ class Values:
         if text.lower() in ("true", "false"):
             return text.lower() == "true"
         if _ERRORS.fullmatch(text):
-            raise FileError(f"line {line}: {text} is an error of a spreadsheet, and no value")
+            raise FileError.at(line, f"{text} is an error of a spreadsheet, and no value")
         number = self.numbers.read(text)
         if number is None:
             return _listed(text, lambda each: self._text(each, line))
         if has_lost_digits(text):
-            raise FileError(f"line {line}: {text} {LOST}")
+            raise FileError.at(line, f"{text} {LOST}")
         self._check_spelling(number, text, line)
         return _number(number, text)
 
@@ -76,9 +76,10 @@ class Values:
             form = _ZEROS.sub("", form)
         known, where = self._spelled.setdefault(number, (form, line))
         if form != known:
-            raise FileError(
-                f"line {line}: {text!r} and {known!r} of line {where} may be one value or two; "
-                "write both in one way"
+            raise FileError.at(
+                line,
+                f"{text!r} and {known!r} of line {where} may be one value or two; "
+                "write both in one way",
             )
 
 

@@ -47,17 +47,19 @@ def read_table(text: str) -> Records | None:
         if cells == headings or not _is_row(cells, columns, made):
             continue
         if any(cells[len(headings) :]):
-            raise FileError(
-                f"line {line}: {len(cells)} fields, for {len(headings)} columns; put a text or "
-                f"number that holds {separator!r} in quotes"
+            raise FileError.at(
+                line,
+                f"{len(cells)} fields, for {len(headings)} columns; put a text or "
+                f"number that holds {separator!r} in quotes",
             )
         last = line, cells
         fields = {name: cells[place] for place, name in columns if place < len(cells)}
         made.entries.append(Record(line, fields, cells != row and _has_edges(row, columns)))
     if cut_off and last is not None and len(last[1]) < len(headings):
-        raise FileError(
-            f"line {last[0]}: {len(last[1])} fields, for {len(headings)} columns, and no end of "
-            "the line; the file may have been cut off"
+        raise FileError.at(
+            last[0],
+            f"{len(last[1])} fields, for {len(headings)} columns, and no end of "
+            "the line; the file may have been cut off",
         )
     return made
 
@@ -83,7 +85,7 @@ def _rows(text: str, separator: str, *, strict: bool) -> Iterator[Row]:
             yield reader.line_num, row
     except csv.Error as error:
         if strict:
-            raise FileError(f"line {reader.line_num}: no row of a table: {error}") from None
+            raise FileError.at(reader.line_num, f"no row of a table: {error}") from None
 
 
 def _cell(text: str) -> str:

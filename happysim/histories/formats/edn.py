@@ -112,7 +112,7 @@ class _Reader:
         elif kind == "close":
             opened = self.open.pop()
             if not self.open or _CLOSES[opened.kind] != token:
-                raise FileError(f"line {self.line(at)}: {token!r} closes nothing that is open")
+                raise FileError.at(self.line(at), f"{token!r} closes nothing that is open")
             self.add(_closed(opened, self.line(opened.at)))
         elif kind == "skip":
             self.open[-1].items.append(_SKIP)
@@ -125,12 +125,12 @@ class _Reader:
             rest = self.text[at:].lstrip(" \t\n,")
             what = "text in quotes that do not end well" if rest[0] == '"' else f"{rest[0]!r}"
             where = self.line(len(self.text) - len(rest))
-            raise FileError(f"line {where}: {what}, which is no EDN")
+            raise FileError.at(where, f"{what}, which is no EDN")
         if len(self.open) > 1:
             opened = self.open[-1]
-            raise FileError(
-                f"line {self.line(opened.at)}: {opened.kind!r} is never closed; the file may have "
-                "been cut off"
+            raise FileError.at(
+                self.line(opened.at),
+                f"{opened.kind!r} is never closed; the file may have been cut off",
             )
         return self.open[0].items
 
@@ -144,10 +144,10 @@ def _closed(opened: _Open, line: int) -> Any:
     try:
         made = Map(zip(items[::2], items[1::2], strict=False))
     except TypeError:
-        raise FileError(f"line {line}: a map is the key of another") from None
+        raise FileError.at(line, "a map is the key of another") from None
     made.line = line
     if len(made) * 2 != len(items):
-        raise FileError(f"line {line}: a map needs a value for each key, and each key once")
+        raise FileError.at(line, "a map needs a value for each key, and each key once")
     return made
 
 

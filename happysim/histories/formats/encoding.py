@@ -59,6 +59,6 @@ def _strict(data: bytes, encoding: str) -> str:
 
 def _unreadable(data: bytes, error: UnicodeDecodeError, encoding: str) -> FileError:
     line = len(data[: error.start].decode(error.encoding, "replace").splitlines()) or 1
-    return FileError(
-        f"line {line}: a letter is no {encoding}, as the others are; save the file as UTF-8"
+    return FileError.at(
+        line, f"a letter is no {encoding}, as the others are; save the file as UTF-8"
     )

@@ -23,12 +23,13 @@ def read_log(text: str) -> Records | None:
         try:
             values = read_edn(rest)
         except FileError as error:
-            raise FileError(f"line {number}:{str(error).partition(':')[2]}") from None
+            raise FileError.at(number, error.detail) from None
         fields = {"client": client.lstrip(":"), "kind": kind, "op": name}
         entries.append(Record(number, {**fields, "value": values[0] if values else None}))
     if entries and odd:
-        raise FileError(
-            f"line {odd}: part of an operation; a whole one has its process, type and function, as "
-            "in `3 :invoke :write 1`"
+        raise FileError.at(
+            odd,
+            "part of an operation; a whole one has its process, type and function, as "
+            "in `3 :invoke :write 1`",
         )
     return Records(entries, in_order=True) if entries else None

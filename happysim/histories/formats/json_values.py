@@ -42,29 +42,25 @@ def read_json(text: str) -> list[Any]:
         if is_array and text[at] == "]":
             rest = _after_blanks(text, at + 1)
             if rest < len(text):
-                raise FileError(
-                    f"line {bisect_left(ends, rest) + 1}: there is text after the array"
-                )
+                raise FileError.at(bisect_left(ends, rest) + 1, "there is text after the array")
             return made
         try:
             value, at = decoder.raw_decode(text, at)
         except _Twice as error:
-            raise FileError(f"line {line}: the key {str(error)!r} stands twice") from None
+            raise FileError.at(line, f"the key {str(error)!r} stands twice") from None
         except json.JSONDecodeError as error:
-            where = f"line {error.lineno}: no JSON: {error.msg} at letter {error.colno}"
-            raise FileError(where) from None
+            where = f"no JSON: {error.msg} at letter {error.colno}"
+            raise FileError.at(error.lineno, where) from None
         except ValueError:
-            raise FileError(f"line {line}: a number with thousands of digits") from None
+            raise FileError.at(line, "a number with thousands of digits") from None
         except RecursionError:
-            raise FileError(f"line {line}: lists in lists, too deep to be a call") from None
+            raise FileError.at(line, "lists in lists, too deep to be a call") from None
         if isinstance(value, Map):
             value.line = line
         made.append(value)
         at = _after_blanks(text, at)
     if is_array:
-        raise FileError(
-            f"line {len(ends) + 1}: the array has no end; the file may have been cut off"
-        )
+        raise FileError.at(len(ends) + 1, "the array has no end; the file may have been cut off")
     return _inner(made)
 
 

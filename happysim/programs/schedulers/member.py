@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import Any, ClassVar
 
 from happysim.model.node import Handlers, Node
+from happysim.model.raised import Raised
+from happysim.programs.errors import Stuck
 from happysim.programs.states.local_state import Local
 from happysim.programs.states.transition_cache import States
 from happysim.programs.states.view import ProgramView
@@ -46,13 +48,14 @@ class Member(Node):
         """Its state."""
         return self._states.known[self.own]
 
-    def happysim_stuck(self) -> str:
+    def happysim_stuck(self) -> Raised | None:
         """What is wrong with it if nothing happens any more."""
         error = self.happysim_local().stuck
         if error is None:
-            return ""
+            return None
         at = vars(error)["happysim_place"]
-        return f"program {self.name} raised {type(error).__name__}: {error} ({at})"
+        message = f"{type(error).__name__}: {error}"
+        return Raised(f"program {self.name}", message, at, isinstance(error, Stuck))
 
     @classmethod
     def happysim_where(cls, handler: str, name: str) -> str:

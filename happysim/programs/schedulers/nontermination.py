@@ -8,7 +8,9 @@ from typing import Any
 
 from happysim.programs.config import Start
 
-NEVER_ENDS = "can never end"
+
+class NeverEnds(str):
+    """The note of a verdict that a program can reach a state from which it never ends."""
 
 
 def unending(
@@ -31,4 +33,5 @@ def unending(
             waiting += new
         left = [each for name, each in states.items() if name not in may_end]
         if left and not (start.daemon or start.is_app or (starts[1:] and left[-1].ports)):
-            yield f"program {start.name} {NEVER_ENDS} from here on: {'; '.join(left[-1].tasks)}"
+            tasks = "; ".join(left[-1].tasks)
+            yield NeverEnds(f"program {start.name} can never end from here on: {tasks}")

@@ -207,12 +207,17 @@ class System:
         ]
         if "crashes" in self._spent:
             found.append("programs crashed only while they waited")
-        unused = [
-            each for each in _BUDGETS if getattr(self.faults, each) and each not in self._spent
-        ]
-        found += [f"the faults declare {each}, but none befell a program" for each in unused]
+        found += self._unused_budgets()
         found += unending([*map(self._start, self.states)], self.known, self._steps)
         return [*found, *sorted(self.remarks.fixed), _SHARED]
+
+    def _unused_budgets(self) -> list[str]:
+        declared = (each for each in _BUDGETS if getattr(self.faults, each))
+        return [
+            f"the faults declare {each}, but none was injected into a program"
+            for each in declared
+            if each not in self._spent
+        ]
 
     def close(self) -> None:
         """Let go of the runs that are alive."""

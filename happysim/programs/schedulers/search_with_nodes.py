@@ -74,7 +74,11 @@ class JointSystem(System):
                 )
 
     def assumptions(self) -> list[str]:
-        return [*(each for each in super().assumptions() if "befell" not in each), _UNTIMED]
+        return [*super().assumptions(), _UNTIMED]
+
+    def _unused_budgets(self) -> list[str]:
+        """The budgets are shared with the nodes, so the search reports unused ones."""
+        return []
 
 
 class JointProgram(Member):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import sys
+import traceback
 import warnings
 from asyncio import events
 from collections.abc import Callable
@@ -32,9 +33,21 @@ BEGIN, DUE, PACKET, CANCEL, GO_ON = "begin", "due", "packet", "cancel", "go on"
 TURNS_MAX = 10_000
 # A run that is left gets so many turns to end.
 _CLOSINGS_MAX = 64
-# How a note begins, and goes on by the class of what pytest has raised.
-GIVEN_UP = "a run ended by pytest."
-_WAYS_TO_GIVE_UP = {"Skipped": "skip", "XFailed": "xfail"}
+# By the name of the exception that pytest raises: the function of pytest that raises it.
+_PYTEST_OUTCOMES = {"Skipped": "skip", "XFailed": "xfail"}
+
+
+class PytestOutcome(str):
+    """The note of a verdict that some run called `pytest.skip` or `pytest.xfail`."""
+
+    function: str
+    reason: str
+
+    @classmethod
+    def of(cls, function: str, reason: str) -> PytestOutcome:
+        made = cls(f"a run ended by pytest.{function}: {reason}")
+        made.function, made.reason = function, reason
+        return made
 
 
 class Running:
@@ -194,8 +207,8 @@ class Running:
                 error = error or RuntimeError("its main task was cancelled")
         elif main.done() and not self.has_exited:
             raised = main.exception()
-            if hasattr(raised, "pytrace") and (how := _WAYS_TO_GIVE_UP.get(type(raised).__name__)):
-                loop.note(f"{GIVEN_UP}{how}: {raised}")
+            if hasattr(raised, "pytrace") and (how := _PYTEST_OUTCOMES.get(type(raised).__name__)):
+                loop.note(PytestOutcome.of(how, str(raised)))
             else:
                 error = error or raised
         return None if error is None else self._placed(error)
@@ -221,7 +234,7 @@ class Running:
         while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
             error = error.exceptions[0]
         at, name = place_of_error(error, self.start.ownership), self.start.name
-        if "cannot be called from a running event loop" in str(error):
+        if _is_from_nested_run(error):
             raise ProgramError(f"program {name} {OWN_LOOP[0]} ({at}): {OWN_LOOP[1]}")
         if hasattr(error, "pytrace"):
             error = AssertionError(str(error))
@@ -265,3 +278,11 @@ class Running:
 
 def _is_busy(task: Any) -> bool:
     return not task.done() and task._fut_waiter is None
+
+
+def _is_from_nested_run(error: BaseException) -> bool:
+    """Return whether `asyncio.run` or `uvloop.run` raised `error` because a loop is running."""
+    frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
+    if type(error) is not RuntimeError or not frames or frames[-1].f_code.co_name != "run":
+        return False
+    return frames[-1].f_globals.get("__name__") in ("asyncio.runners", "uvloop")

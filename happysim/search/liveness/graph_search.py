@@ -7,12 +7,12 @@ graph is one of the whole; only `Holds` needs all of it.
 from __future__ import annotations
 
 from happysim.search.exhaustive import NEEDS_END
-from happysim.search.judged_search import STOPPED
 from happysim.search.liveness.explorer import PlainExplorer, explorer_of
 from happysim.search.liveness.graph import ASKED, HOT, Path
 from happysim.search.liveness.run_search import RunSearch
 from happysim.search.liveness.walk import Walk
 from happysim.search.random_runs import RandomRuns
+from happysim.spec.stopped import Stop
 from happysim.spec.verdict import Holds, Unknown, Verdict
 
 # Worlds that are expanded between two looks at the budgets.
@@ -163,7 +163,7 @@ class GraphSearch:
         if stopped is not None:
             runs = f" and {search.runs:,} random runs" if search.runs else ""
             advice = "" if bounds or stopped == "worlds" else f"{NEEDS_END}, or view="
-            return f"{STOPPED[stopped]} after {graph.worlds:,} worlds{runs}{advice}"
+            return Stop(stopped, "", f" after {graph.worlds:,} worlds{runs}", advice).reason
         is_never_met = graph.count(HOT) == graph.worlds and (self.space.anew or graph.count(ASKED))
         return f"it never comes about within {bounds}, and every run leaves" if is_never_met else ""
 

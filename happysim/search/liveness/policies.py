@@ -15,7 +15,6 @@ from typing import Any
 from happysim.sandbox.watchdog import ended_by_the_watch
 from happysim.search.bfs import Bfs
 from happysim.search.dfs import Dfs
-from happysim.search.judged_search import STOPPED
 from happysim.search.liveness.graph_search import GraphSearch
 from happysim.search.liveness.run_search import RunSearch
 from happysim.search.portfolio import Portfolio
@@ -25,6 +24,7 @@ from happysim.spec.policy import Policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.stopped import INTERRUPTED, STOPPED, after_runs
 from happysim.spec.verdict import Unknown
 
 # Seconds for which the graph may still be judged once the time has run out.
@@ -73,7 +73,7 @@ def _not_in_time(properties: Sequence[Property]) -> list[str]:
 
 def _together(properties: Sequence[Property], reports: list[Report]) -> Report:
     said = {prop: verdict for report in reports for prop, verdict in report.verdicts.items()}
-    verdicts = {prop: said.get(prop, Unknown(prop, reason="interrupted")) for prop in properties}
+    verdicts = {prop: said.get(prop, Unknown(prop, reason=INTERRUPTED)) for prop in properties}
     if raising := [prop for prop in said if prop not in verdicts]:
         first = max(raising, key=lambda prop: said[prop].broken)
         verdicts[first] = said[first]
@@ -132,8 +132,7 @@ def _at_random(search: RunSearch, policy: RandomRuns) -> Report:
 
     _until_interrupted(search, make_runs)
     done.stopped = done.stopped or "runs"
-    why = f"; {STOPPED[done.stopped]}" if done.stopped in STOPPED else ""
-    reason = f"no violation in {search.runs:,} random runs{why}"
+    reason = after_runs(f"no violation in {search.runs:,} random runs", done.stopped)
     return search.conclude(Unknown(search.prop, reason=reason))
 
 

@@ -77,6 +77,8 @@ class ScheduleFormula:
         self.spare = spare
         self.pairs = total_order(len(steps)) if pairs is None else pairs
         self._own: list[tuple[Any, str]] = []
+        # For each rule that a timer is not overdue, by its text: the node and the timer.
+        self.deadlines: dict[str, tuple[str, str]] = {}
         self.arrivals: list[Arrival] = []
         self.timer_runs: list[TimerRun] = []
         self.sent: dict[MessageContent, list[SentCopy]] = {}
@@ -198,6 +200,7 @@ class ScheduleFormula:
         if run.most is not None:
             name = f"timer {run.timer} of {run.node}"
             text = f"{name} is not overdue at {self.step_text(number)}, after {set_by}"
+            self.deadlines[text] = run.node, run.timer
             self._rule(passed <= run.most if fires else passed + self.spare <= run.most, text)
 
     # -- clocks ----------------------------------------------------------------------------------

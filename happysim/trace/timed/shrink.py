@@ -16,13 +16,13 @@ from dataclasses import replace
 from typing import TypeVar
 
 from happysim.model.choice import Choice, Kind
+from happysim.model.raised import is_deadlock, site_of
 from happysim.search.schedule import first_world, follow
 from happysim.sim.losses import losses
 from happysim.sim.replay.guide import BEFALLS, STATES, Guide, Trip, ends_of, in_force, is_end
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken
 from happysim.trace.timed.guided import Again, again_like, course_of, trips_of
-from happysim.worlds.program_forms import is_stuck
 
 _T = TypeVar("_T")
 # So many choices are made again at the most, in all candidates together.
@@ -70,7 +70,7 @@ class _Shrinker:
         trips = trips_of(follow(self.world, schedule, broken.of), self.course.ends)
         self.trips = [each for each in trips if each.came is not None]
         self.losses = [each for each in trips if each.came is None]
-        self.handler = broken.reason.split(" raised ")[0]
+        self.site = site_of(broken.reason)
         self.effort = 0
 
     def run(self) -> Broken:
@@ -84,7 +84,7 @@ class _Shrinker:
         ends = ends_of(in_force(schedule), self.course.ends)
         if self.course.calm is None:
             ends = (*ends, *best.coming)
-        if self.broken.of.sort is Sort.QUIESCENT or is_stuck(self.broken.reason):
+        if self.broken.of.sort is Sort.QUIESCENT or is_deadlock(best.wrong):
             schedule = (*schedule, *losses(self.world, schedule, best.now))
         return replace(
             self.broken,
@@ -130,7 +130,9 @@ class _Shrinker:
         self.effort += len(made.schedule)
         if made.wrong is None:
             return None
-        if self.broken.of.sort is Sort.NO_RAISE and not made.wrong.startswith(self.handler):
+        # A reason that was read from a file has no site; then the first run that fails gives it.
+        self.site = self.site or site_of(made.wrong)
+        if site_of(made.wrong) != self.site:
             return None
         if self.progress is not None:
             self.progress(made.schedule)

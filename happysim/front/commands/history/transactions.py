@@ -69,4 +69,4 @@ def _check_model(model: str | None, found: FileTransactions) -> None:
     for line, each in zip(found.lines, found.transactions, strict=True):
         for name, kind in TRANSACTIONS.items():
             if name != model and any(operation[0] == kind for operation in each.operations):
-                raise FileError(f"line {line}: {kind!r} is none of {model}; take --model {name}")
+                raise FileError.at(line, f"{kind!r} is none of {model}; take --model {name}")

@@ -18,6 +18,7 @@ from happysim.front.commands.try_app.requests import parse_request, requests_of
 from happysim.front.commands.try_app.trials import NotHeld, Trials
 from happysim.front.options import UsageError
 from happysim.front.reporting.results import ResultStatus
+from happysim.model.raised import raised_in
 from happysim.programs.http_clients import APP
 from happysim.programs.program import program
 from happysim.search.schedule import first_world, follow
@@ -123,7 +124,9 @@ def _story(verdict: Broken) -> Iterator[str]:
     width = max((len(step.event) for step in told if step.notes), default=0)
     for step in told:
         yield f"{step.event:{width}}  {'; '.join(step.notes)}".rstrip()
-    reason = verdict.reason.removeprefix("program clients raised TimeoutError: ")
-    first, *more = reason.removesuffix(" (in no line of its own)").splitlines()
+    raised = raised_in(verdict.reason)
+    # The clients are ours, so their name and place would tell the user nothing.
+    reason = raised.message if raised and raised.handler != f"program {APP}" else verdict.reason
+    first, *more = reason.splitlines()
     yield f"broken: {first}"
     yield from (f"  {line}" for line in more)

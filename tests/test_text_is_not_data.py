@@ -1,0 +1,102 @@
+"""No code branches on the English text of a reason, a note or an error, so any may be reworded."""
+
+from __future__ import annotations
+
+import ast
+import re
+from pathlib import Path
+
+import pytest
+
+from happysim import Node, World, action, always, check, explore, replay, shrink
+from happysim.model.raised import Raised
+from happysim.spec import stopped
+from happysim.spec.verdict import Broken
+
+PACKAGE = Path(__file__).resolve().parents[1] / "happysim"
+PROSE = re.compile(r"(.*\.)?(reason|wrong|note|explanation)|str\(\w*error\)")
+MATCHING = {"startswith", "endswith", "partition", "split", "replace", "find", "index"}
+MATCHING |= {"rpartition", "rsplit", "removeprefix", "removesuffix"}
+# z3 gives its reason for `unknown` only as text.
+FOREIGN = {"smt/solver.py"}
+
+
+def text_matches(source: str) -> list[int]:
+    """Return the lines that search in prose, or compare it with a literal."""
+    lines = []
+    for node in ast.walk(ast.parse(source)):
+        match node:
+            case ast.Call(func=ast.Attribute(value=text, attr=method), args=[sought, *_]):
+                is_match = method in MATCHING and not _is_newline(sought)
+            case ast.Compare(left=sought, ops=[ast.In() | ast.NotIn()], comparators=[text]):
+                # `wrong` is also the name of a tuple of calls.
+                is_match = not ast.unparse(text).endswith("wrong") and not _is_newline(sought)
+            case ast.Compare(left=text, comparators=[ast.Constant(value=str(literal))]):
+                is_match = bool(literal)
+            case _:
+                continue
+        if is_match and PROSE.fullmatch(ast.unparse(text)):
+            lines.append(node.lineno)
+    return lines
+
+
+def _is_newline(node: ast.expr) -> bool:
+    return isinstance(node, ast.Constant) and node.value == "\n"
+
+
+def test_the_package_matches_no_prose() -> None:
+    found = [
+        f"{name}:{line}"
+        for path in sorted(PACKAGE.rglob("*.py"))
+        if (name := path.relative_to(PACKAGE).as_posix()) not in FOREIGN
+        for line in text_matches(path.read_text(encoding="utf-8"))
+    ]
+    assert not found, "carry the fact as a field, as `RaisedReason` and `StopReason` do"
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        '" raised Stuck: " in reason',
+        'broken.reason.split(" raised ")',
+        'str(error).startswith("line ")',
+        'verdict.reason == "interrupted"',
+    ],
+)
+def test_the_scan_finds_such_a_match(source: str) -> None:
+    assert text_matches(source) == [1]
+
+
+class Fragile(Node):
+    steps: int = 0
+
+    @action(when=lambda self: self.steps < 3)
+    def work(self, host):
+        self.steps += 1
+        assert self.steps < (3 if self.name == "n" else 2)
+
+
+@pytest.mark.parametrize("wording", [None, "{0.message} in {0.handler}"])
+def test_shrinking_keeps_the_handler_that_raised_however_that_is_worded(
+    monkeypatch, wording
+) -> None:
+    if wording:
+        monkeypatch.setattr(Raised, "__str__", lambda self: wording.format(self) + ".")
+    world = World.of(Fragile("n"), Fragile("n2"))
+    (found,) = explore(world).verdicts.values()
+    longer = check(found.of, by=replay(["act n2 work", *["act n work"] * 3]))
+    assert isinstance(longer, Broken)
+    # The other node can fail sooner, but that is another bug.
+    assert [str(each) for each in shrink(longer).schedule] == ["act n work"] * 3
+
+
+def test_a_time_limit_is_reported_however_an_interrupt_is_worded(monkeypatch) -> None:
+    class Spins(Node):
+        @action
+        def spin(self, host):
+            while self.name:
+                pass
+
+    monkeypatch.setitem(stopped.STOPPED, "interrupt", "stopped by the user")
+    verdict = check(always(World.of(Spins("n")))(lambda world: True), seconds=0.1)
+    assert verdict.reason.startswith(stopped.STOPPED["seconds"])
