@@ -16,16 +16,16 @@ from happysim.search.checkpoint import (
     Checkpoint,
     Checkpointer,
     SearchIdentity,
-    check_writable,
     read,
 )
+from happysim.search.checkpoint_file import check_writable
 from happysim.search.distributed import Distributed
 from happysim.search.exhaustive import Exhaustive, Memory, check_memory, check_reduce
 from happysim.spec.policy import register_policy
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.worlds.world import HistoryNotKept, IgnoredNotUsedUp
+from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
 
 # Seconds from one checkpoint to the next.
 EVERY = 600.0

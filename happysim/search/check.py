@@ -29,7 +29,8 @@ from happysim.spec.scenario import Bounds, Scenario, scenario_of
 from happysim.spec.stopped import INTERRUPTED, stop_in
 from happysim.spec.verdict import Unknown, Verdict
 from happysim.worlds.tables import Tables
-from happysim.worlds.world import HistoryNotKept, IgnoredNotUsedUp, World
+from happysim.worlds.world import World
+from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
 
 
 def check(prop: Property, **options: Any) -> Verdict:

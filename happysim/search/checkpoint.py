@@ -1,50 +1,35 @@
-"""Checkpoints: an exhaustive search that was interrupted goes on, perhaps in another process.
+"""Checkpoints: resume an interrupted exhaustive search, possibly in another process.
 
-A search goes on where the code of today finds what was found, whatever the text of that code:
+A search resumes if the current code gives the same results, whatever its text:
 
-- Every local step that was computed is computed again, and must do what it did.
-- What was judged is not judged again while each module reads as it did. Otherwise the properties
-  and the bound `within` are asked again all that they were asked, and must say the same.
+- Every cached local step is run again and must have the same effect.
+- Properties are not evaluated again if no module has changed. Otherwise the properties and the
+  `within` constraint are evaluated on everything that they saw, and must give the same answers.
 
-What comes later cannot differ from what was found, for nothing was. Only how happysim puts worlds
-together from local steps (the rules of networks, budgets and quiescence) is taken for granted:
-whoever changes that raises the version in the first line, and has older versions refused.
+Only the way that happysim builds states from local steps (networks, fault budgets, quiescence) is
+trusted. A change to that must raise the version in `checkpoint_file.py` and reject older versions.
 
-Version 1 does not say what properties were asked, so there the user's modules must read as they
-did. Those of happysim may have changed.
-
-A checkpoint is one file: a line that says its version, a head in JSON, what the kernel writes (see
-`kernel/native/src/checkpoint.rs`), and a checksum over all of it. It holds numbers and texts, and
-nothing that is run when it is read. It is data from a stranger all the same, so each part is
-checked before it is used.
+Version 1 does not record what the properties saw, so it requires the user's modules to be
+unchanged. happysim's own modules may differ.
 """
 
 from __future__ import annotations
 
 import json
-import os
-import sys
-import zlib
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from hashlib import blake2b
-from pathlib import Path
-from typing import Any, BinaryIO
+from typing import Any
 
 from happysim.errors import CheckpointError
 from happysim.search import judgements
+from happysim.search.checkpoint_file import read_head
 from happysim.search.judge import PropertyJudge
+from happysim.search.module_digests import digests_of_modules
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 from happysim.worlds.journal import digest_of, ledgers_as_data, ledgers_from_data, redo
 from happysim.worlds.tables import Tables
 from happysim.worlds.world import World
-
-_KIND = b"happysim checkpoint "
-# Written is the last of them; each is as long as the others.
-FIRST_LINES = (_KIND + b"1\n", _KIND + b"2\n")
-_FIRST_BYTES = len(FIRST_LINES[0])
-_LENGTH_BYTES, _CHECKSUM_BYTES, _BLOCK_BYTES = 8, 4, 1 << 20
 
 
 @dataclass(frozen=True)
@@ -71,38 +56,6 @@ class SearchIdentity:
             "memory": self.memory,
             "history": self.history,
         }
-
-
-def digests_of_modules(known: Mapping[str, str]) -> dict[str, str]:
-    """A digest of the file of each module that is loaded, but for those of Python itself.
-
-    A file that is `known` is not read again: it may have changed since it was loaded.
-    """
-    found = dict(known)
-    for name, module in list(sys.modules.items()):
-        path = getattr(module, "__file__", None)
-        if name in found or not path or name.partition(".")[0] in sys.stdlib_module_names:
-            continue
-        try:
-            found[name] = _digest_of_file(path, getattr(module, "__spec__", None))
-        except OSError:
-            continue  # It lies in an archive, say. No checkpoint has it, so all is judged again.
-    return found
-
-
-# By path: the import that loaded a file, what the system said of the file, and its digest.
-_digests_of_files: dict[str, tuple[object, tuple[int, ...], str]] = {}
-
-
-def _digest_of_file(path: str, spec: object) -> str:
-    """The digest of a module's file, which is read again where it was written or imported again."""
-    status = os.stat(path)  # noqa: PTH116 - a `Path` takes longer than the call
-    stamp = status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
-    known = _digests_of_files.get(path)
-    if known is None or spec is None or known[0] is not spec or known[1] != stamp:
-        digest = blake2b(Path(path).read_bytes(), digest_size=16).hexdigest()
-        known = _digests_of_files[path] = spec, stamp, digest
-    return known[2]
 
 
 @dataclass
@@ -228,94 +181,6 @@ def _short(value: Any) -> str:
     return text if len(text) < 100 else f"{text[:97]}..."
 
 
-def check_writable(path: str) -> None:
-    """Raise `CheckpointError` where no checkpoint can be written; leave what is there as it is.
-
-    A search asks before it begins: the first one may be written after hours.
-    """
-    why, place = "", Path(path)
-    try:
-        place = place.resolve()
-        # The kernel writes this file, and gives it the other name when it is whole.
-        part = place.with_name(f"{place.name}.part")
-        if place.exists() and not place.is_file():
-            why = "a folder has that name" if place.is_dir() else "that is no ordinary file"
-        elif not place.parent.is_dir():
-            why = f"there is no folder {place.parent}"
-        elif part.exists() and not part.is_file():
-            why = f"Is a directory: {part}" if part.is_dir() else f"{part} is no ordinary file"
-        else:
-            _try_to_write(part)
-    except OSError as error:
-        why = error.strerror or str(error)
-    except (RuntimeError, ValueError) as error:  # links in a ring; a zero in the name
-        why = str(error)
-    if why:
-        raise CheckpointError(
-            f"{path}: no checkpoint can be written there: {why}; "
-            "name a file in a folder that is there, on a disk with room"
-        )
-
-
-def _try_to_write(part: Path) -> None:
-    """Write as much as shows that the disk has room, and take it away again."""
-    try:
-        with part.open("wb") as file:
-            file.write(bytes(_BLOCK_BYTES))
-            file.flush()
-            os.fsync(file.fileno())
-    finally:
-        if part.is_file():
-            part.unlink()
-
-
 def read(path: str) -> Checkpoint:
-    """Read a checkpoint as far as it is of this side, and check that all of it is there.
-
-    Raises `CheckpointError` for a file that is none, is of another version, or is damaged.
-    """
-    try:
-        with Path(path).open("rb") as file:
-            return _read(path, file)
-    except OSError as error:
-        raise CheckpointError(f"{path}: cannot be read: {error.strerror}") from None
-
-
-def _read(path: str, file: BinaryIO) -> Checkpoint:
-    first = file.read(_FIRST_BYTES)
-    if not first.startswith(_KIND[: max(1, len(first))]):
-        raise CheckpointError(f"{path}: this is no checkpoint of happysim")
-    if first not in FIRST_LINES:
-        version = first[len(_KIND) :].decode("ascii", "replace").strip()
-        raise CheckpointError(
-            f"{path}: a checkpoint of version {version or '?'}; this happysim reads 1 and 2"
-        )
-    file.seek(0, 2)
-    left = file.tell() - _CHECKSUM_BYTES
-    if left < _FIRST_BYTES + _LENGTH_BYTES or _checksum(file, left) != file.read():
-        raise CheckpointError(f"{path}: the file is damaged, or the end of it is missing")
-    file.seek(_FIRST_BYTES)
-    length = int.from_bytes(file.read(_LENGTH_BYTES), "little")
-    start = _FIRST_BYTES + _LENGTH_BYTES + length
-    if start > left:
-        raise CheckpointError(f"{path}: its head is longer than the file")
-    try:
-        head = json.loads(file.read(length))
-    except (ValueError, RecursionError):
-        head = None
-    if not isinstance(head, dict) or not isinstance(head.get("search"), dict):
-        raise CheckpointError(f"{path}: its head cannot be read")
-    return Checkpoint(path, head, start)
-
-
-def _checksum(file: BinaryIO, length: int) -> bytes:
-    """The checksum over so many bytes from the start, as it stands in a file."""
-    file.seek(0)
-    made = 0
-    while length > 0:
-        block = file.read(min(length, _BLOCK_BYTES))
-        if not block:
-            break
-        made = zlib.crc32(block, made)
-        length -= len(block)
-    return made.to_bytes(_CHECKSUM_BYTES, "little")
+    """Read the checkpoint at `path`. Raises `CheckpointError` if it is not one, or is damaged."""
+    return Checkpoint(path, *read_head(path))

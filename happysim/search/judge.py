@@ -20,7 +20,8 @@ from happysim.spec.remember import OF_STATES, Remembered
 from happysim.worlds.program_forms import stuck_in
 from happysim.worlds.rows import Move, Numbering
 from happysim.worlds.tables import Tables
-from happysim.worlds.world import IgnoredNotUsedUp, World
+from happysim.worlds.world import World
+from happysim.worlds.world_parts import IgnoredNotUsedUp
 
 # Parts that say what is in flight.
 _IN_FLIGHT = frozenset({"inbox", "all"})

@@ -22,14 +22,14 @@ Two worlds with the same content are equal, whatever led to them.
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from functools import cache, partial
-from typing import Any, Protocol
+from typing import Any
 
 from happysim.content.describe import digest
 from happysim.content.freeze import Frozen
 from happysim.errors import HandlerRaised, NoClock, ScenarioError, ScheduleError
-from happysim.model.choice import BUDGETS, NAMED_BUDGETS, Choice, Faults
+from happysim.model.choice import BUDGETS, Choice, Faults
 from happysim.model.network import Delivery
 from happysim.model.node import Node
 from happysim.model.script import Operation, Script
@@ -43,34 +43,14 @@ from happysim.worlds.lookup import find, not_enabled
 from happysim.worlds.rows import Cell, Envelope, Ledger, Move, is_ignored
 from happysim.worlds.tables import Tables
 from happysim.worlds.view import Message, NodeView, views_of
+from happysim.worlds.world_lines import lines_of
+from happysim.worlds.world_parts import Log, WorldParts
 
 
-class Log(Protocol):
-    """Receives the key of each part of a world that is read."""
-
-    def append(self, key: tuple[Any, ...], /) -> None: ...
-
-
-class World:
+class World(WorldParts):
     """One global state. Make the first with `World.of(...)`, others with `step` and `after`."""
 
-    __slots__ = ("_log", "_views", "cells", "history_number", "ledger", "tables")
-
-    def __init__(
-        self,
-        tables: Tables,
-        cells: tuple[int, ...],
-        ledger: int = 0,
-        history_number: int = 0,
-        reads: Log | None = None,
-    ) -> None:
-        """For the engine: a world by its numbers in `tables`."""
-        self.tables = tables
-        self.cells = cells
-        self.ledger = ledger
-        self.history_number = history_number
-        self._log = reads
-        self._views: dict[int, NodeView] | None = None
+    __slots__ = ()
 
     @classmethod
     def of(
@@ -328,28 +308,7 @@ class World:
     def lines(self) -> list[str]:
         """The world as text, a line for each fact, in a fixed order. The history is not in it."""
         self._read_all()
-        found = []
-        for slot, name in enumerate(self.tables.names):
-            for field, text in self.tables.state_text(slot, self._cell(slot).state):
-                found.append(f"{name}.{field} = {text}")
-        for slot in range(len(self.tables.names)):
-            waiting = self.tables.network.waiting(self._cell(slot).inbox)
-            found += map(self.tables.letter_lines[slot].__getitem__, waiting)
-        ledger: Ledger = self.tables.fault_budgets.values[self.ledger]
-        found.append(f"faults left: {self._budgets_text(ledger.budgets)}")
-        if ledger.cut:
-            found.append(f"partition: {self.tables.fault_budgets.cut_text(ledger.cut)}")
-        return found
-
-    def _budgets_text(self, left: tuple[float, ...]) -> str:
-        """The budgets in their order; later ones by name, and only where there were any."""
-        first = self.tables.faults.budgets
-        shown = [
-            f"{name} {budget}" if name in NAMED_BUDGETS else str(budget)
-            for name, budget, at_first in zip(BUDGETS, left, first, strict=True)
-            if at_first or name not in NAMED_BUDGETS
-        ]
-        return " ".join(shown)
+        return lines_of(self.tables, self.cells, self.ledger)
 
     def digest(self) -> str:
         """A digest of the content, 32 hexadecimal digits: the same on every machine."""
@@ -395,92 +354,9 @@ class World:
         self._read_all()
         return (*self.cells, self.ledger, self.history_number)
 
-    # -- for the engine --------------------------------------------------------------------------
-
-    def _cell(self, slot: int) -> Cell:
-        cell: Cell = self.tables.cells[slot].values[self.cells[slot]]
-        return cell
-
-    def read(self, key: tuple[Any, ...]) -> Any:
-        """For the engine: one part of the world by its key, as frozen content.
-
-        Keys: ("field", slot, index), ("status", slot), ("timers", slot), ("inbox", slot),
-        ("ledger",), ("history",), ("quiescent",). A property is remembered by the parts it read.
-        """
-        what = key[0]
-        tables = self.tables
-        if what == "field":
-            return self.mark(key)
-        if what == "history":
-            if self.history_number < 0:
-                raise HistoryNotKept
-            return tables.histories.values[self.history_number]
-        if what == "ledger":
-            return tables.fault_budgets.values[self.ledger]
-        cell = self._cell(key[1])
-        if what == "inbox":
-            return cell.inbox
-        state: NodeState = tables.states[key[1]].values[cell.state]
-        return state.timers if what == "timers" else state.status
-
-    def mark(self, key: Sequence[Any]) -> Hashable:
-        """For the engine: what `read(key)` returns, or a number that stands for it."""
-        what = key[0]
-        if what == "field":
-            field: Hashable = self.tables.fields_by_cell[key[1]][self.cells[key[1]]][key[2]]
-            return field
-        if what == "history":
-            if self.history_number < 0:
-                raise HistoryNotKept
-            return self.history_number
-        if what == "ledger":
-            return self.ledger
-        if what == "all":
-            return (*self.cells, self.ledger)
-        if what == "state":
-            return self._cell(key[1]).state
-        value: Hashable = self.read(tuple(key))
-        return value
-
     def watched(self, log: Log) -> World:
         """For the engine: the same world, which notes in `log` what is read of it."""
         return World(self.tables, self.cells, self.ledger, self.history_number, log)
-
-    def end_watch(self, log: Log) -> None:
-        """For the engine: note in another log what is still read of this world."""
-        # Without its views it is no cycle, and goes at once.
-        self._log, self._views = log, None
-
-    def _read_state(self, slot: int) -> int:
-        """The number of a local state; noted as read."""
-        if self._log is not None:
-            self._log.append(("state", slot))
-        return self._cell(slot).state
-
-    def _read_all(self) -> None:
-        """Note that the whole world but its history was read."""
-        if self._log is not None:
-            self._log.append(("all",))
-
-    def _read(self, key: tuple[Any, ...]) -> Any:
-        value = self.read(key)
-        if self._log is not None:
-            self._log.append(key)
-        return value
-
-
-class IgnoredNotUsedUp(BaseException):
-    """For the engine: something depends on whether messages that are ignored are used up.
-
-    The search that met it leaves such steps out, and starts again with them.
-    """
-
-
-class HistoryNotKept(BaseException):
-    """For the engine: a property reads the history in a search that does not keep it.
-
-    Not an Exception, so that no property swallows it: the search starts again and keeps it.
-    """
 
 
 def _started(world: World) -> World:

@@ -14,7 +14,8 @@ from happysim.search.liveness.walk import HOT_STEPS, Lasso, Walk
 from happysim.search.schedule import Run, first_world, follow
 from happysim.spec.property import Property
 from happysim.spec.verdict import Broken, Holds
-from happysim.worlds.world import HistoryNotKept, World
+from happysim.worlds.world import World
+from happysim.worlds.world_parts import HistoryNotKept
 
 _T = TypeVar("_T")
 # A step takes about so many times as long here as in a run in which nothing is owed.

@@ -19,7 +19,8 @@ from happysim.spec.asked_again import AskedAgain
 from happysim.spec.property import PropertyError
 from happysim.worlds.rows import Cell
 from happysim.worlds.tables import Tables
-from happysim.worlds.world import HistoryNotKept, World
+from happysim.worlds.world import World
+from happysim.worlds.world_parts import HistoryNotKept
 
 # Answers None where all is well, else what is wrong.
 PropertyFunction = Callable[..., str | None]

@@ -1,0 +1,115 @@
+"""The file format of a checkpoint.
+
+A checkpoint is one file: a version line, a JSON head, the kernel's part (see
+`kernel/native/src/checkpoint.rs`), and a checksum over all of these. Reading it runs no code. The
+file is untrusted all the same, so each part is validated before it is used.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import zlib
+from pathlib import Path
+from typing import Any, BinaryIO
+
+from happysim.errors import CheckpointError
+
+_KIND = b"happysim checkpoint "
+# Written is the last of them; each is as long as the others.
+FIRST_LINES = (_KIND + b"1\n", _KIND + b"2\n")
+_FIRST_BYTES = len(FIRST_LINES[0])
+_LENGTH_BYTES, _CHECKSUM_BYTES, _BLOCK_BYTES = 8, 4, 1 << 20
+
+
+def check_writable(path: str) -> None:
+    """Raise `CheckpointError` where no checkpoint can be written; leave what is there as it is.
+
+    A search asks before it begins: the first one may be written after hours.
+    """
+    why, place = "", Path(path)
+    try:
+        place = place.resolve()
+        # The kernel writes this file, and gives it the other name when it is whole.
+        part = place.with_name(f"{place.name}.part")
+        if place.exists() and not place.is_file():
+            why = "a folder has that name" if place.is_dir() else "that is no ordinary file"
+        elif not place.parent.is_dir():
+            why = f"there is no folder {place.parent}"
+        elif part.exists() and not part.is_file():
+            why = f"Is a directory: {part}" if part.is_dir() else f"{part} is no ordinary file"
+        else:
+            _try_to_write(part)
+    except OSError as error:
+        why = error.strerror or str(error)
+    except (RuntimeError, ValueError) as error:  # links in a ring; a zero in the name
+        why = str(error)
+    if why:
+        raise CheckpointError(
+            f"{path}: no checkpoint can be written there: {why}; "
+            "name a file in a folder that is there, on a disk with room"
+        )
+
+
+def _try_to_write(part: Path) -> None:
+    """Write as much as shows that the disk has room, and take it away again."""
+    try:
+        with part.open("wb") as file:
+            file.write(bytes(_BLOCK_BYTES))
+            file.flush()
+            os.fsync(file.fileno())
+    finally:
+        if part.is_file():
+            part.unlink()
+
+
+def read_head(path: str) -> tuple[dict[str, Any], int]:
+    """Verify the checkpoint at `path`, and return its head and the offset of the kernel's part.
+
+    Raises `CheckpointError` for a file that is none, is of another version, or is damaged.
+    """
+    try:
+        with Path(path).open("rb") as file:
+            return _read(path, file)
+    except OSError as error:
+        raise CheckpointError(f"{path}: cannot be read: {error.strerror}") from None
+
+
+def _read(path: str, file: BinaryIO) -> tuple[dict[str, Any], int]:
+    first = file.read(_FIRST_BYTES)
+    if not first.startswith(_KIND[: max(1, len(first))]):
+        raise CheckpointError(f"{path}: this is no checkpoint of happysim")
+    if first not in FIRST_LINES:
+        version = first[len(_KIND) :].decode("ascii", "replace").strip()
+        raise CheckpointError(
+            f"{path}: a checkpoint of version {version or '?'}; this happysim reads 1 and 2"
+        )
+    file.seek(0, 2)
+    left = file.tell() - _CHECKSUM_BYTES
+    if left < _FIRST_BYTES + _LENGTH_BYTES or _checksum(file, left) != file.read():
+        raise CheckpointError(f"{path}: the file is damaged, or the end of it is missing")
+    file.seek(_FIRST_BYTES)
+    length = int.from_bytes(file.read(_LENGTH_BYTES), "little")
+    start = _FIRST_BYTES + _LENGTH_BYTES + length
+    if start > left:
+        raise CheckpointError(f"{path}: its head is longer than the file")
+    try:
+        head = json.loads(file.read(length))
+    except (ValueError, RecursionError):
+        head = None
+    if not isinstance(head, dict) or not isinstance(head.get("search"), dict):
+        raise CheckpointError(f"{path}: its head cannot be read")
+    return head, start
+
+
+def _checksum(file: BinaryIO, length: int) -> bytes:
+    """The checksum over so many bytes from the start, as it stands in a file."""
+    file.seek(0)
+    made = 0
+    while length > 0:
+        block = file.read(min(length, _BLOCK_BYTES))
+        if not block:
+            break
+        made = zlib.crc32(block, made)
+        length -= len(block)
+    return made.to_bytes(_CHECKSUM_BYTES, "little")

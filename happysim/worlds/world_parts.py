@@ -1,0 +1,122 @@
+"""A world as numbers in its tables, with a log of which parts were read.
+
+A property's result is cached by the parts that it read, so every read goes through this class.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Sequence
+from typing import Any, Protocol
+
+from happysim.step.local_step import NodeState
+from happysim.worlds.rows import Cell
+from happysim.worlds.tables import Tables
+
+
+class IgnoredNotUsedUp(BaseException):
+    """For the engine: something depends on whether messages that are ignored are used up.
+
+    The search that met it leaves such steps out, and starts again with them.
+    """
+
+
+class HistoryNotKept(BaseException):
+    """For the engine: a property reads the history in a search that does not keep it.
+
+    Not an Exception, so that no property swallows it: the search starts again and keeps it.
+    """
+
+
+class Log(Protocol):
+    """Receives the key of each part of a world that is read."""
+
+    def append(self, key: tuple[Any, ...], /) -> None: ...
+
+
+class WorldParts:
+    """The base of `World`: its representation, and tracked access to its parts."""
+
+    __slots__ = ("_log", "_views", "cells", "history_number", "ledger", "tables")
+
+    def __init__(
+        self,
+        tables: Tables,
+        cells: tuple[int, ...],
+        ledger: int = 0,
+        history_number: int = 0,
+        reads: Log | None = None,
+    ) -> None:
+        """For the engine: a world by its numbers in `tables`."""
+        self.tables = tables
+        self.cells = cells
+        self.ledger = ledger
+        self.history_number = history_number
+        self._log = reads
+        self._views: dict[int, Any] | None = None
+
+    def _cell(self, slot: int) -> Cell:
+        cell: Cell = self.tables.cells[slot].values[self.cells[slot]]
+        return cell
+
+    def read(self, key: tuple[Any, ...]) -> Any:
+        """For the engine: one part of the world by its key, as frozen content.
+
+        Keys: ("field", slot, index), ("status", slot), ("timers", slot), ("inbox", slot),
+        ("ledger",), ("history",), ("quiescent",). A property is remembered by the parts it read.
+        """
+        what = key[0]
+        tables = self.tables
+        if what == "field":
+            return self.mark(key)
+        if what == "history":
+            if self.history_number < 0:
+                raise HistoryNotKept
+            return tables.histories.values[self.history_number]
+        if what == "ledger":
+            return tables.fault_budgets.values[self.ledger]
+        cell = self._cell(key[1])
+        if what == "inbox":
+            return cell.inbox
+        state: NodeState = tables.states[key[1]].values[cell.state]
+        return state.timers if what == "timers" else state.status
+
+    def mark(self, key: Sequence[Any]) -> Hashable:
+        """For the engine: what `read(key)` returns, or a number that stands for it."""
+        what = key[0]
+        if what == "field":
+            field: Hashable = self.tables.fields_by_cell[key[1]][self.cells[key[1]]][key[2]]
+            return field
+        if what == "history":
+            if self.history_number < 0:
+                raise HistoryNotKept
+            return self.history_number
+        if what == "ledger":
+            return self.ledger
+        if what == "all":
+            return (*self.cells, self.ledger)
+        if what == "state":
+            return self._cell(key[1]).state
+        value: Hashable = self.read(tuple(key))
+        return value
+
+    def end_watch(self, log: Log) -> None:
+        """For the engine: note in another log what is still read of this world."""
+        # Without its views it is no cycle, and goes at once.
+        self._log, self._views = log, None
+
+    def _read_state(self, slot: int) -> int:
+        """The number of a local state; noted as read."""
+        if self._log is not None:
+            self._log.append(("state", slot))
+        return self._cell(slot).state
+
+    def _read_all(self) -> None:
+        """Note that the whole world but its history was read."""
+        if self._log is not None:
+            self._log.append(("all",))
+
+    def _read(self, key: tuple[Any, ...]) -> Any:
+        value = self.read(key)
+        if self._log is not None:
+            self._log.append(key)
+        return value
