@@ -6,7 +6,10 @@
 import sys
 
 from happysim._lazy import PublicNames
+from happysim._moved import MovedModules
 
 __version__ = "0.2.0.dev0"
 
 sys.modules[__name__].__class__ = PublicNames
+# First, or a file in a moved package would be loaded a second time under its old name.
+sys.meta_path.insert(0, MovedModules())

@@ -11,6 +11,7 @@ from happysim.errors import (
     FreezeError,
     HandlerRaised,
     HappysimError,
+    NoClock,
     ProtocolError,
     ScenarioError,
     ScheduleError,
@@ -47,9 +48,11 @@ from happysim.model.link import (
 from happysim.model.message import message
 from happysim.model.network import duplicating, ordered, unordered
 from happysim.model.node import Node, action, durable, on
+from happysim.model.quorums import QuorumError
 from happysim.model.script import Operation, Script, TimedOut, call, post, sleep
 from happysim.model.service_messages import HttpRequest, HttpResponse, TcpRequest, TcpResponse
 from happysim.model.topology import Network
+from happysim.programs.errors import ProgramError, Stuck
 from happysim.programs.net.mail import Received, receive
 from happysim.programs.program import program, recorded
 from happysim.programs.schedulers.single_run import run_programs
@@ -92,6 +95,7 @@ from happysim.protocols.status import AskStatus, ServerStatus
 from happysim.protocols.swim import MembershipProtocol
 from happysim.real.errors import SpawnError
 from happysim.real.spawn import spawn
+from happysim.real.spawned import Spawned
 from happysim.search.bfs import bfs
 from happysim.search.check import check, explore
 from happysim.search.delays import delays
@@ -102,6 +106,7 @@ from happysim.search.replay import replay
 from happysim.search.schedule import Run
 from happysim.search.shrink import shrink
 from happysim.search.uniform import uniform
+from happysim.sim.faults import Fault
 from happysim.sim.faults.disk import (
     FillDisk,
     LoseUnsynced,
@@ -126,11 +131,12 @@ from happysim.smt.induction import induction
 from happysim.smt.margin import Margin, NoMargin, margin
 from happysim.smt.prove import prove, smt
 from happysim.smt.realise import Realised, Undecided, Unrealisable, realise, realise_schedule
+from happysim.smt.solver import SolverMissingError
 from happysim.smt.timing import Timing
 from happysim.spec.contracts.consistency import Consistency, consistency, consistent
 from happysim.spec.fairness import patient, strongly_fair, unfair, weakly_fair
 from happysim.spec.hazard import Hazard
-from happysim.spec.linearizability import linearize
+from happysim.spec.linearizability import Linearization, linearize
 from happysim.spec.linearizable import linearizable
 from happysim.spec.liveness import every_call_is_answered, leads_to, recovers
 from happysim.spec.nondeterministic import NondeterministicObject
@@ -141,13 +147,16 @@ from happysim.spec.objects import (
     Delete,
     Get,
     KeyValue,
+    ObjectError,
     Put,
     PutIf,
     Read,
     Register,
     SequentialObject,
+    UnknownOperation,
     Write,
 )
+from happysim.spec.policy import Policy, register_policy
 from happysim.spec.property import (
     Property,
     PropertyError,
@@ -163,11 +172,12 @@ from happysim.spec.property import (
 from happysim.spec.queue_and_lock import Acquire, Dequeue, Enqueue, Lock, Queue, Release
 from happysim.spec.ranks import by_rank
 from happysim.spec.report import Report
-from happysim.spec.scenario import Scenario, bounded
+from happysim.spec.scenario import Bounds, Scenario, bounded
 from happysim.spec.transactions.isolated import Aborted, Transact, isolated
-from happysim.spec.transactions.isolation import isolation
+from happysim.spec.transactions.isolation import Isolation, isolation
 from happysim.spec.transactions.transaction import Transaction
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.trace.file.format import TraceError
 from happysim.trace.timed.shrink import shrink_in_time
 from happysim.worlds.events import HistoryError
 from happysim.worlds.history import Call, History
@@ -182,6 +192,7 @@ __all__ = [
     "Append",
     "AskStatus",
     "Atlas",
+    "Bounds",
     "Bridge",
     "Broken",
     "BullyStrategy",
@@ -210,6 +221,7 @@ __all__ = [
     "Drift",
     "Echo",
     "Enqueue",
+    "Fault",
     "Faults",
     "FencedStore",
     "FencedWrite",
@@ -228,12 +240,14 @@ __all__ = [
     "Host",
     "HttpRequest",
     "HttpResponse",
+    "Isolation",
     "Jump",
     "KeyValue",
     "Kind",
     "LWWRegister",
     "Latency",
     "LeaderElection",
+    "Linearization",
     "Link",
     "Lock",
     "LockGrant",
@@ -248,12 +262,14 @@ __all__ = [
     "MultiPaxosNode",
     "Name",
     "Network",
+    "NoClock",
     "NoMargin",
     "Node",
     "NodeView",
     "NondeterministicObject",
     "NotLeader",
     "ORSet",
+    "ObjectError",
     "Operation",
     "Overwritten",
     "PNCounter",
@@ -261,7 +277,9 @@ __all__ = [
     "Pause",
     "PaxosNode",
     "PhiAccrualDetector",
+    "Policy",
     "PrimaryBackupServer",
+    "ProgramError",
     "Property",
     "PropertyError",
     "Propose",
@@ -269,6 +287,7 @@ __all__ = [
     "Put",
     "PutIf",
     "Queue",
+    "QuorumError",
     "RaftNode",
     "Random",
     "RandomizedStrategy",
@@ -295,17 +314,22 @@ __all__ = [
     "Skew",
     "Slow",
     "SlowDisk",
+    "SolverMissingError",
     "SpawnError",
+    "Spawned",
+    "Stuck",
     "Swizzle",
     "TcpRequest",
     "TcpResponse",
     "TearWrites",
     "TimedOut",
     "Timing",
+    "TraceError",
     "Transact",
     "Transaction",
     "Undecided",
     "Unknown",
+    "UnknownOperation",
     "Unrealisable",
     "Upgrade",
     "Verdict",
@@ -373,6 +397,7 @@ __all__ = [
     "receive",
     "recorded",
     "recovers",
+    "register_policy",
     "replay",
     "replay_in_time",
     "run_programs",

@@ -28,11 +28,13 @@ def test_what_every_run_of_pytest_loads_is_next_to_nothing() -> None:
     loaded = {*run(f"import happysim.front.pytest_plugin{LOADED}").split()}
     assert {name for name in loaded if name.startswith("happysim")} == {
         "happysim",
-        "happysim.content",
-        "happysim.sandbox.intercept",
         "happysim._lazy",
+        "happysim._moved",
+        "happysim.sandbox",
+        "happysim.sandbox.intercept",
         "happysim.front",
         "happysim.front.pytest_plugin",
+        "happysim.front.discovery",
         "happysim.front.discovery.source_files",
     }
     assert not loaded & {"rich", "z3", "hypothesis"}

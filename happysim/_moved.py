@@ -1,0 +1,127 @@
+"""Old module paths still import: each gives the module at its new place.
+
+Only the paths in the reference are public. These are kept because programs written for earlier
+versions had to import some exceptions and result types from them.
+"""
+
+from __future__ import annotations
+
+import sys
+from functools import cache
+from importlib import import_module
+from importlib.machinery import ModuleSpec
+from types import ModuleType
+
+# By old and new package: the modules, as `name` or `old name>new name`.
+_MOVES = {
+    ("content", ""): ("errors public_names>_lazy"),
+    ("content", "sandbox"): (
+        "outside>intercept refusal determinism hidden_state running>current_handler watch>watchdog"
+    ),
+    ("content", "search"): ("branches"),
+    ("programs", "programs"): ("start>config"),
+    ("programs", "programs.net"): (
+        "sockets wires>transports tls connections network_loop asgi exchange mail"
+    ),
+    ("programs", "sandbox"): ("held_early>early_bindings"),
+    ("programs", "programs.heap"): (
+        "content>fingerprint parts>fingerprint_rules places reachable patches"
+    ),
+    ("programs", "programs.shims"): (
+        "surroundings>time_and_random stand_in files file_calls databases>sqlite sql_functions "
+        "captures libraries"
+    ),
+    ("programs", "programs.states"): (
+        "running>instance isolation local>local_state spare_runs>instance_pool shown>task_text view"
+    ),
+    ("programs", "programs.schedulers"): (
+        "zone moment>global_state change>transition system>search unending>nontermination "
+        "joint>search_with_nodes timed>simulation channel once>single_run member members node"
+    ),
+    ("sim", "sim.runtime"): (
+        "agenda>event_queue clock timers route streams>random_streams values stable_fields "
+        "changed_fields live_node>node live_host>host live_disk>disk live_client>client "
+        "live_view>view client_history cluster recorder"
+    ),
+    ("sim", "sim.faults"): ("net_faults>network node_faults>node disk_faults>disk"),
+    ("sim", "sim.replay"): (
+        "guide guided scripted_client scripted_cluster scripted_node scripted_route scripted_steps"
+    ),
+    ("trace", "trace.file"): (
+        "format reading>parser saved_lines spelling content_texts files>storage first_world "
+        "record class_names imports stated_in resolve"
+    ),
+    ("trace", "trace.divergence"): (
+        "another_order>set_order never_taken>impossible_steps new_fields stale_names "
+        "more_looks>extra_clock_reads programs_again>changed_programs"
+    ),
+    ("trace", "trace.timed"): (
+        "again>guided in_time>strict still_in_time>recheck shrink_in_time>shrink"
+    ),
+    ("trace", "trace.render"): (
+        "captions program_captions diagram timeline time_axis picture>plot parting>diff"
+    ),
+    ("histories", "histories.fields"): ("columns dates times numbers values outcomes"),
+    ("histories", "histories.formats"): (
+        "edn json_values log_lines>jepsen_log table>delimited rejoined workbook text>encoding"
+    ),
+    ("histories", "histories.calls"): ("events whole_calls faults operations transactions"),
+    ("histories", "histories.check"): (
+        "judge>verdict models registers smallest>minimize free_calls"
+    ),
+    ("histories", "histories.render"): ("lanes brief>labels"),
+    ("spec", "spec.linearizability"): ("answers>model_calls frontier given_up>timeouts"),
+    ("spec.orders", "spec.linearizability"): (
+        "calls contents dead_ends judges limits lineup numbering parts search unique_values"
+    ),
+    ("front", "front.discovery"): ("source_files property_files property_cases marks"),
+    ("front", "front.reporting"): (
+        "counterexamples short_run errors_as_text results coverage_text growth progress "
+        "plain_console terminal"
+    ),
+    ("front", "front.web"): ("html_page history_page explored explorer_server"),
+    ("front", "front.commands"): (
+        "mutation>mutate "
+        "check_command>check diff_command>diff explore_command>explore realise_command>realise "
+        "trace_commands>traces doctor hazards"
+    ),
+    ("front", "front.commands.history"): (
+        "history_command>command history_contracts>consistency history_transactions>transactions"
+    ),
+    ("front", "front.commands.try_app"): (
+        "try_command>command try_options>options app_requests>requests app_trials>trials"
+    ),
+    ("front.mutation", "front.commands.mutate"): (
+        "command mutants trial wanted>selection apart>forking"
+    ),
+    ("front", "front.plugin"): (
+        "property_items trace_items program_tests async_fixtures shared_searches "
+        "pytest_settings>settings xdist_scheduler"
+    ),
+    ("spec", "spec"): "orders>linearizability",
+}
+
+
+@cache
+def new_paths() -> dict[str, str]:
+    """Return the current path of each module that has moved, by its old path."""
+    paths = {}
+    for (source, target), modules in _MOVES.items():
+        for old, _, new in (each.partition(">") for each in modules.split()):
+            paths[f"happysim.{source}.{old}"] = f"happysim.{target}{'.' * bool(target)}{new or old}"
+    return paths
+
+
+class MovedModules:
+    """An import hook for `sys.meta_path` that resolves the old paths."""
+
+    def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
+        if name.startswith("happysim.") and name in new_paths():
+            return ModuleSpec(name, self)  # type: ignore[arg-type]
+        return None
+
+    def create_module(self, spec: ModuleSpec) -> None:
+        """Use the default, which `exec_module` replaces."""
+
+    def exec_module(self, module: ModuleType) -> None:
+        sys.modules[module.__name__] = import_module(new_paths()[module.__name__])
