@@ -1,8 +1,7 @@
-"""Public names: a package whose names are imported when they are first used.
+"""Lazy exports: a public name is imported when it is first used.
 
-Whoever needs three names of a large package does not wait for all of it, and a plugin that is
-loaded into every run of pytest costs next to nothing until there is something to do. Source: PEP
-562, and PEP 484 on stub files, which say here what is imported from where.
+The pytest plugin is loaded into every pytest run, so importing the package must be cheap. This uses
+module `__getattr__` (PEP 562), and reads each name's home from the stub file (PEP 484).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Errors of ours. Each says what is wrong, where, and what to write instead."""
+"""The exceptions that happysim raises. Each says what is wrong, where, and what to do."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Work on other machines: numbered runs (`runs.py`) and breadth-first search (`search.py`).
+"""Distributes simulations (`runs.py`) and breadth-first search (`search.py`) over workers.
 
-Both go over a `concurrent.futures.Executor` or Dask, and give the results of one process.
+Both use a `concurrent.futures.Executor` or Dask, and give the same results as one process.
 """

@@ -1,0 +1,5 @@
+"""The inner loop of an exhaustive search, on numbers alone.
+
+`contract` is its interface, `reference` the Python implementation, and `native/` the same in Rust.
+`switch` picks one. Nothing here imports the rest of happysim.
+"""

@@ -1,4 +1,4 @@
-"""What a program is made of, and what it knows of the world that it runs in."""
+"""The configuration of a program: its target and options, and facts about its world."""
 
 from __future__ import annotations
 

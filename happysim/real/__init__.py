@@ -1,1 +1,1 @@
-"""The nodes that were checked, on real sockets, clocks and disks. Begin with `spawn.py`."""
+"""Runs checked nodes on real sockets, clocks and disks. Start with `spawn.py`."""

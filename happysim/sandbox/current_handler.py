@@ -1,4 +1,4 @@
-"""Which handler or property runs at a moment, as the frames of Python say it."""
+"""Stack inspection: finds the handler, property or program that is running, for the watchdog."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Catching handlers that read what is not theirs: hidden counters, addresses, hashes, file times.
+"""Determinism check: catches handlers that depend on counters, addresses, hashes or file times.
 
-The check runs a handler a second time on the same input, where `id`, `hash` and `os.stat` answer
-differently, and compares. A handler that reads only its fields, its message and its host cannot
-tell the two runs apart. What reaches outside is refused in the first run already: see `refusal.py`.
+It runs a handler a second time on the same input, with different results from `id`, `hash` and
+`os.stat`, and compares the outcomes. A handler that reads only its fields, its message and its host
+gives the same one. Calls to the outside are already rejected in the first run (`refusal.py`).
 """
 
 from __future__ import annotations

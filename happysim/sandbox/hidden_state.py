@@ -1,8 +1,7 @@
-"""State that code keeps outside the fields of a node: found by what it names, before and after.
+"""Hidden state detection: finds globals, closures and class attributes that handlers change.
 
-`places_of` follows what the methods of a class name, in their modules, closures and defaults, to
-the functions and classes that these lead to or hold. `HiddenState` notes what is there, and later
-tells what has changed.
+`places_of` follows the names in a class's methods through modules, closures and defaults.
+`HiddenState` records the values there before a check and compares them afterwards.
 """
 
 from __future__ import annotations

@@ -1,14 +1,12 @@
-"""What code can reach outside: clocks, chance, files, the network, processes and threads.
+"""Interception of clocks, randomness, files, the network, processes and threads.
 
-`watch` puts a gate before every function that `GATES` and `METHODS` list, once and for good, in all
-modules that hold it. A gate asks what surrounds the code that runs in its thread:
+`watch` permanently replaces each function in `GATES` and `METHODS` with an interceptor, in every
+module that holds it. The interceptor consults its thread's `Surroundings`. If there are none, the
+call is real. While `surrounded` runs they answer it: a handler's reject it (`refusal.py`), and
+others emulate it (`virtual.py`).
 
-- nothing, as everywhere in a program but in a handler: the call is real;
-- some `Surroundings`, for as long as `surrounded` runs: they answer it. Those of a handler refuse
-  (`refusal.py`); others may have a clock, or chance, of their own.
-
-Files, sockets and processes are opened under many names. Of these an audit hook hears, however they
-were called: it asks the same surroundings, which can refuse, but not answer.
+Files, sockets and processes can be opened under many names, so an audit hook covers these. It can
+reject a call but not answer it.
 """
 
 from __future__ import annotations

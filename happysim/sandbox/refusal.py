@@ -1,4 +1,4 @@
-"""The surroundings of a handler: whatever reaches outside is refused, before it happens."""
+"""The sandbox of a handler: rejects clocks, randomness and I/O before they take effect."""
 
 from __future__ import annotations
 

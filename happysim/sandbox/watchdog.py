@@ -1,4 +1,4 @@
-"""Budgets that end what does not look at them: a handler or a property that never returns.
+"""Watchdog: enforces time and memory limits on user code that does not return.
 
 A search looks at its budgets between steps. A watch looks at it from outside, a few times a second,
 and raises `OutOfBudget` where Python code is then, which ends a search as Ctrl-C does. It does so

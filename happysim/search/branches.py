@@ -1,7 +1,7 @@
-"""Branches of Python code: which there are, and which were taken while lines were traced.
+"""Branch coverage: lists the branches of Python source, and traces which were taken.
 
-A branch is a way on from a statement: both of an `if`, and the body of a loop, a `case` or an
-`except`. What stands on the line of its own condition cannot be told from it, and is none.
+The branches are both outcomes of an `if`, and the body of a loop, a `case` or an `except`. A body
+on the line of its own condition is not counted, because line tracing cannot tell the two apart.
 """
 
 from __future__ import annotations

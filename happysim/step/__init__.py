@@ -1,0 +1,1 @@
+"""The local step: runs one handler or client script on frozen values, and returns its effects."""

@@ -1,5 +1,5 @@
-"""Any object as content: a tree of all that it holds, from which a copy of it is made.
+"""Snapshots: a comparable, restorable copy of any object, for adopted objects and monitors.
 
-`freeze` takes plain data. A snapshot also takes instances of any class, cycles, shared parts, bound
-methods and closures. `tree.py` says what a tree is, and `snapshot.py` is what others use.
+Unlike `freeze`, a snapshot handles instances of any class, cycles, shared parts, bound methods and
+closures. `snapshot.py` is the interface, and `tree.py` describes the representation.
 """

@@ -1,0 +1,1 @@
+"""The subcommands of `happysim`, one module or package for each. `front/cli.py` registers them."""

@@ -1,4 +1,4 @@
-"""The command `happysim check`: judges properties, and shows what breaks them."""
+"""`happysim check`: checks properties and prints their counterexamples."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""happysim diff: where the runs of two saved traces part."""
+"""`happysim diff`: shows where two saved traces diverge."""
 
 from __future__ import annotations
 

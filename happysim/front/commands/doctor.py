@@ -1,4 +1,4 @@
-"""happysim doctor: what is installed here, what is missing, and how to get it."""
+"""`happysim doctor`: reports what is installed, what is missing, and how to get it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""happysim explore: walk through the worlds of a scenario, in a browser."""
+"""`happysim explore`: steps through a scenario's states in a browser."""
 
 from __future__ import annotations
 

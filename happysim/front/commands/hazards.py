@@ -1,4 +1,4 @@
-"""The table of known hazards: which property holds for the correct protocol, and what is caught."""
+"""`happysim list --hazards`: each protocol's known bugs, and the property that catches each."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
-"""happysim realise: real times for a saved trace, within bounds, in a timed trace of its own.
+"""`happysim realise`: finds times for an untimed trace within bounds, and saves a timed trace.
 
-What is found has to happen before it is believed: it is replayed in time, and must break there what
-the untimed trace breaks.
+The result is replayed in virtual time, and is accepted only if it violates the same property.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The commands on saved traces: happysim replay | shrink | show."""
+"""`happysim replay`, `shrink` and `show`: the commands on saved traces."""
 
 from __future__ import annotations
 

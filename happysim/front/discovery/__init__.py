@@ -1,0 +1,1 @@
+"""Finds property files, imports them, and expands their pytest marks without pytest."""

@@ -1,6 +1,6 @@
-"""What the marks `skip`, `skipif` and `xfail` of a property mean where pytest does not run.
+"""Evaluates the marks `skip`, `skipif` and `xfail` for the command line.
 
-Marks are only read: pytest is not imported, nor is its configuration read.
+pytest is not imported, and its configuration is not read.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
-"""The cases that `@pytest.mark.parametrize` makes of a property, where pytest does not run.
+"""Expands `@pytest.mark.parametrize` on a property for the command line, without importing pytest.
 
-They have the order and the names that pytest gives them, so the id of a test is a target of the
-command line, too. Marks are only read: pytest is not imported.
+The cases have pytest's order and ids, so a test id is also a valid command-line target.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Property files: what they define when they are imported."""
+"""Imports a property file and collects the properties that it defines."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Source files: which files of a folder may hold properties. Looks at names and texts alone."""
+"""Finds the files that may define properties, by name and text, without importing them."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""The async fixtures of a test that runs in every order: each run sets them up, on its own loop.
+"""Defers the async fixtures of an `every_order` test, so that each run sets up its own.
 
-So pytest is given a placeholder for such a fixture, and for each one that is built on it. Also for
-one that asserts when it is torn down: outside of the runs it would find that nothing has happened.
+pytest gets a placeholder for such a fixture and for each one that depends on it. So it does for a
+fixture that asserts in its teardown, which would see no effects outside the runs.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Tests written as coroutine functions, judged over every order of what may happen to them."""
+"""The `every_order` mark: model-checks an `async def` test over all schedules."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Properties as tests of pytest: what marks and fixtures do to a test function, they do to them."""
+"""Collects properties as pytest items, to which marks and fixtures apply as to any test."""
 
 from __future__ import annotations
 

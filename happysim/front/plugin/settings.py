@@ -1,4 +1,4 @@
-"""What the settings of a project say about searches: `happysim_seconds = 60` in its pytest.ini."""
+"""Reads search settings from pytest's configuration, such as `happysim_seconds = 60`."""
 
 from __future__ import annotations
 

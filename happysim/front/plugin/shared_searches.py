@@ -1,4 +1,4 @@
-"""The searches of a session of pytest: one for each scenario, when its first item runs."""
+"""Shares one search among the properties of a scenario. It runs when the first of them does."""
 
 from __future__ import annotations
 

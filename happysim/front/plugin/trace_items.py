@@ -1,4 +1,4 @@
-"""Saved traces as tests: each replays its run."""
+"""Collects saved traces as pytest items that replay them."""
 
 from __future__ import annotations
 

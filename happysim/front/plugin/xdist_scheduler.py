@@ -1,6 +1,6 @@
-"""With xdist: the properties of a scenario go to one worker, which searches it once.
+"""An xdist scheduler that sends all properties of a scenario to one worker, to be searched once.
 
-Tests are else dealt out as xdist does: in batches of neighbours, which share fixtures.
+Other tests are distributed as usual, in batches of neighbours that share fixtures.
 """
 
 from __future__ import annotations

@@ -1,0 +1,1 @@
+"""Output for people: results, counterexamples, errors, progress and coverage."""

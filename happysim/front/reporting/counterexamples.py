@@ -1,4 +1,4 @@
-"""Counterexamples as a person sees them: shrunk, drawn as text, saved with how to replay them."""
+"""Presents a counterexample: shrinks it, draws it, and saves it with its replay command."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What never happened in all the searches of a check, in words."""
+"""Formats the coverage report: what never happened in any search of a check."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Errors as text: what an exception says, and where in a person's own files it happened."""
+"""Formats an exception with the lines of the user's code that led to it."""
 
 from __future__ import annotations
 

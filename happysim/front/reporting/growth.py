@@ -1,4 +1,4 @@
-"""Growth: why a search has no end. What its processes hold says what grows for ever."""
+"""Diagnoses an infinite state space by finding the fields and channels that keep growing."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""A console on which text stays text.
+"""A console that prints the user's text literally.
 
-Names, messages, reasons and files may hold anything. Here nothing of it moves the cursor or is read
-as markup of rich. Tables, and lines that are updated, take each text as a `cell`.
+Names, messages, reasons and paths may contain anything. None of it moves the cursor or is parsed as
+rich markup. Tables and live lines must wrap each text with `cell`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Progress of a search: worlds, steps a second, depth, memory, time."""
+"""The progress line of a search: states, steps per second, depth, memory and time."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Results: what a verdict means to a test and to a command: passed, failed, or not decided."""
+"""Maps a verdict to the result of a test or command: passed, failed or inconclusive."""
 
 from __future__ import annotations
 

@@ -1,9 +1,8 @@
-"""A long run in time as a short one, where its mistake does not need all that time.
+"""Shortens a long simulated counterexample whose bug does not need that much time.
 
-What a swarm finds after a minute may take ten steps. A search's shrinker finds these, but knows no
-time. So they are given times within what the links of the run took (`happysim.smt.realise`), and
-then happen live, with all that the other nodes do meanwhile. Only a run that breaks the property
-there too takes the place of the long one.
+The untimed shrinker finds the few steps that matter. `happysim.smt.realise` gives them times within
+the run's link delays, and they are then simulated with all other nodes running. The result replaces
+the long run only if it violates the property too.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The terminal: prints the run of a verdict, shrunk and drawn, and where its trace is kept."""
+"""Prints a verdict's shrunk counterexample, and where its trace was saved."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""What the explorer shows of one scenario: a path through its worlds, and what may happen next.
+"""The model behind the explorer: a path through a scenario's states, and the enabled choices.
 
-A path is a list of choices by their texts, as in a trace. Each is looked up among those that are
-enabled, so whoever sends one can take steps of this scenario, and do nothing else.
+A path is a list of choice texts, as in a trace. Each is looked up among the enabled choices, so a
+request can take steps of this scenario and nothing else.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The explorer's server: one page on the loopback interface, for whoever knows its address.
+"""The explorer's HTTP server: loopback only, and protected by a token.
 
 Any page that is open in the same browser, and any user of the same machine, can reach a port of the
 loopback interface. So each request must name this server as its host (else a stranger's name could

@@ -1,7 +1,6 @@
-"""A history as a page: all calls over time, zoomable, as one file that needs nothing but itself.
+"""Builds a self-contained HTML page that shows all calls of a history over time.
 
-`history.html` draws; this file says what there is to draw. Texts of a history reach the page as
-data and are never read as HTML.
+`history.html` draws the data from this module. The user's text is never parsed as HTML.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""HTML page: a run to step through in a browser, as one file that needs nothing but itself.
+"""Builds a self-contained HTML page that steps through a run.
 
 It draws what `trace/render/diagram.py` does, and more: each message is a line from where it was
 sent to where it arrived, and the state after the selected step is shown with its changes. The

@@ -1,0 +1,1 @@
+"""Builds calls, transactions and faults from records, pairing invocations with completions."""

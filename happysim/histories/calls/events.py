@@ -1,7 +1,7 @@
-"""Histories of events: an entry where a call is invoked, and one where it ends, as Jepsen has them.
+"""Pairs invocation and completion events into calls, as in Jepsen's histories.
 
-`ok`: the call has returned. `fail`: it did not happen. `info`: nobody knows; it may take effect at
-any later time, or never, and so may a call whose end is not in the file.
+`ok` means that the call returned, and `fail` that it did not happen. An `info` call, or one that
+never completes, is indeterminate: it may take effect at any later time, or never.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
-"""Faults in a history, which are drawn beside the calls and judge nothing.
+"""Reads the nemesis events of a history. They are drawn, but do not affect the verdict.
 
-Jepsen's nemesis notes when it begins and when it ends one, each time twice: as it sets out to, and
-when it is done.
+Jepsen logs the start and the end of a fault twice each: on invocation and on completion.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""From the names, keys and values of a file to the operations of sequential objects."""
+"""Converts a file's function names, keys and values to operations of a sequential specification."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
-"""Transactions in a file: calls whose value is a list of operations, as Jepsen and Elle have them.
+"""Reads transactions in Elle's notation: calls whose value is a list of micro-operations.
 
-`[[:append x 1] [:r x [1]]]` in EDN, `[["append", "x", 1], ["r", "x", [1]]]` in JSON. What was read
-stands where the call ends. Entries without a client are whole transactions, of which only that much
-is known that they ended.
+That is `[[:append x 1] [:r x [1]]]` in EDN, or `[["append", "x", 1], ["r", "x", [1]]]` in JSON. The
+values read are in the completion. A record without a client is a whole, completed transaction.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
-"""Histories of whole calls: an entry a call, with the times at which it began and ended.
+"""Reads histories with one record per call, which has its start and end time.
 
-A call without an end may take effect at any later time, or never. Calls of one client may overlap,
-for a client may be a pool of them.
+A call without an end is indeterminate. Calls of one client may overlap, because it may be a pool.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Calls that are free: each may take effect at any time, or never, but only as it really did."""
+"""Searches for an order in which some calls are free: they take effect at any time, or never."""
 
 from __future__ import annotations
 

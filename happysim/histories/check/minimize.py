@@ -1,13 +1,12 @@
-"""The smallest part of a history that is wrong by itself.
+"""Minimizes a non-linearizable history to a few calls that prove the violation.
 
-A call that is left out of it is not forgotten, or a read would be wrong for want of its write. It
-is free: it may have taken effect at any time, or never. A part is wrong by itself if there is no
-order of its calls wherever the free ones are placed.
+An omitted call cannot just be dropped, or a read would fail because its write is missing. It
+becomes *free*: it may take effect at any time, or never. A set of calls proves the violation if it
+has no order, wherever the free calls are placed.
 
-The history is cut after the first return that no order explains; the call that returned is in every
-such part. From there the part grows: an order of it is found, and a call that cannot be put into
-that order joins the part; until there is no order. Then each call is set free again that need not
-be in it.
+The history is cut after the first return that no order explains, and the set starts with that call.
+While the set has an order, a call that does not fit that order is added. Then every call that is
+not needed is freed again.
 """
 
 from __future__ import annotations

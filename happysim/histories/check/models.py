@@ -1,4 +1,4 @@
-"""Which sequential object a history is judged against: by its name, or by what was asked of it."""
+"""Selects the sequential specification for a history, by name or from its operations."""
 
 from __future__ import annotations
 

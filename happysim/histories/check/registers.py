@@ -1,7 +1,6 @@
-"""Transactions on registers, judged as calls on one object: is there an order true to real time?
+"""Checks strict serializability of register transactions as linearizability of one object.
 
-That is strict serializability, by trying orders. It needs no value to be written only once, which
-the cycles of `happysim.spec.transactions` do.
+Unlike the cycle search of `happysim.spec.transactions`, this does not need unique writes.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The verdict on the calls of a file, and which of them are wrong."""
+"""The linearizability verdict on a history file, and the calls that prove a violation."""
 
 from __future__ import annotations
 

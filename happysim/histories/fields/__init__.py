@@ -1,0 +1,1 @@
+"""Interprets the fields of records: column names, times, numbers, values and outcomes."""

@@ -1,4 +1,4 @@
-"""The names of columns: what people call the fields of a call, and the units that a name gives."""
+"""Maps column names to the fields of a call, and reads units from the names."""
 
 from __future__ import annotations
 

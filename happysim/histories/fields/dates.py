@@ -1,7 +1,7 @@
-"""Dates and times of day as times: as ISO 8601 has them, and as programs and spreadsheets do.
+"""Parses timestamps: ISO 8601, and the date formats of logs and spreadsheets.
 
-`01/02/2024` is read as whichever of the two days the others in its file allow. Where both are
-possible and the order of the calls depends on it, the file is refused.
+`01/02/2024` is read in the way that the other dates in its file allow. If both readings are
+possible and the order of calls depends on it, the file is rejected.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Numbers as spreadsheets and people write them: `1,234.5`, `1.234,5`, `1 234,5`, `1,5E+03`.
+"""Parses localized numbers: `1,234.5`, `1.234,5`, `1 234,5`, `1,5E+03`.
 
-Which mark is the decimal one is a matter of a whole file. Where nothing in it tells `1.200` and a
-plain `900` apart, and that would matter, it is refused.
+The decimal mark is decided for the whole file. If the file does not settle it and it matters, as
+with `1.200` beside `900`, the file is rejected.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""How a call ended, in the words that files have for it."""
+"""Maps the words for how a call ended to Jepsen's `ok`, `fail` and `info`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The times of calls: numbers in some unit, or dates. Their order counts, and is kept exactly."""
+"""Converts the times of calls, as numbers with units or as dates, preserving their exact order."""
 
 from __future__ import annotations
 

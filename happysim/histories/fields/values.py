@@ -1,7 +1,7 @@
-"""The values that calls wrote and read: what a file spells in several ways is one value.
+"""Normalizes the values that calls wrote and read, so that different spellings are one value.
 
-`1.0` is 1, for so a spreadsheet keeps a column in which a cell is empty, and so is the text "1". In
-a history that appends texts, texts stay as they are.
+`1.0` and the text "1" are both 1, because a spreadsheet writes a column with an empty cell that
+way. In a history that appends strings, strings are kept as they are.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Tables, as CSV, TSV and what spreadsheets and people make of them.
+"""A parser for CSV, TSV and other delimited tables.
 
-The separator is the one with which the most columns have a name that `columns` knows; the row of
-those names is the header, whatever stands above it.
+The separator is the one that yields the most known column names. The row with those names is the
+header, and anything above it is ignored.
 """
 
 from __future__ import annotations

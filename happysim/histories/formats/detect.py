@@ -1,4 +1,4 @@
-"""Which format a file is in, and its entries."""
+"""Detects the format of a history file and parses it into records."""
 
 from __future__ import annotations
 

@@ -1,9 +1,7 @@
-"""EDN, the notation in which Jepsen keeps its histories.
+"""A parser for EDN, the notation of Jepsen's histories.
 
-An own reader, for each map has to know its line, a tag that nobody has registered (as that of an
-operation of Jepsen) stands before a value like any other, and histories are long.
-
-A keyword is read as its name: `:read` as "read".
+We have our own because each map must know its line, unregistered tags such as Jepsen's must be
+accepted, and histories are long. A keyword is read as its name: `:read` as "read".
 """
 
 from __future__ import annotations

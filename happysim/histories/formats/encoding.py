@@ -1,6 +1,6 @@
-"""The bytes of a file as text, in whichever encoding a person, Windows or a spreadsheet saved it.
+"""Detects the text encoding of a file and decodes it.
 
-Lines keep their numbers: what is left out becomes an empty line.
+Line numbers are preserved: a skipped line becomes an empty one.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Log lines of Jepsen: `INFO  jepsen.util - 3 :ok :read nil`, among whatever else a log has."""
+"""Extracts operations from a Jepsen log, such as `INFO  jepsen.util - 3 :ok :read nil`."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
-"""JSON: an array, or a value a line; each object with the line on which it begins.
+"""A parser for JSON arrays and JSON lines that keeps the line of each object.
 
-What people leave in such files is let pass where it can mean one thing: a comma too many, an empty
-line, a comment line. A key that stands twice in one object is refused.
+It accepts trailing commas, blank lines and comment lines, and rejects duplicate keys.
 """
 
 from __future__ import annotations

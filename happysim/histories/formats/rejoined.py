@@ -1,4 +1,4 @@
-"""Lines that a spreadsheet has split into cells, and saved with more quotes: as they were."""
+"""Restores lines that a spreadsheet split into cells and saved with extra quotes."""
 
 from __future__ import annotations
 

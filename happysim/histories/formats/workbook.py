@@ -1,4 +1,4 @@
-"""Workbooks of spreadsheets (`.xlsx`, `.xls`, `.ods`) as text. Needs python-calamine."""
+"""Converts a spreadsheet (`.xlsx`, `.xls`, `.ods`) to text. Needs python-calamine."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Calls and times in few words, for pictures."""
+"""Short labels for calls and times in pictures."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The wrong part of a history as a picture in text: a lane a client, calls as bars over time.
+"""Draws a violation as text: one lane for each client, with its calls as bars over time.
 
       ├1 write 2┤            a call, the first in the order that goes farthest
            ├2 write 3╌╌╌╌    one that never returned

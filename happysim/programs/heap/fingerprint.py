@@ -1,10 +1,9 @@
-"""What makes two states of a program one: the content of all that its tasks hold.
+"""State fingerprints: a hash of every object reachable from a program's tasks.
 
-Suspended frames are part of it, with their locals and what lies on their stacks. Where an object
-has no content that can be told, `Opaque` is raised, and the state is known by how it came about.
+Suspended frames are included, with their locals and evaluation stacks. An object that cannot be
+hashed by value raises `Opaque`, and the state is then identified by its input history.
 
-The rules in `_NATIVE_RULES`, and what `Walk` begins with, have twins in
-`kernel/native/src/content_walk.rs`.
+`kernel/native/src/content_walk.rs` implements the core of `Walk` and `_NATIVE_RULES` too.
 """
 
 from __future__ import annotations

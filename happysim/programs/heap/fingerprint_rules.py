@@ -1,4 +1,4 @@
-"""The content of objects whose attributes say too much, such as an address, or too little."""
+"""Fingerprint rules for classes whose attributes hold too much (an address) or too little."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""What a program patches in libraries is in force while its run is, and part of its state.
+"""Monkeypatches of libraries, kept private to one run and included in its state.
 
-Their modules and classes are too large to be compared after each step, as the program's own are.
-So single attributes are followed: those that `mock.patch` and pytest's `monkeypatch` are about to
-replace, and those that its code assigns to, as in `httpx.get = fake`.
+Library modules and classes are too large to compare after each step. So single attributes are
+tracked: those that `mock.patch` or pytest's `monkeypatch` replaces, and those that the program's
+code assigns to, as in `httpx.get = fake`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Places that hold objects: what is in each can be read, and put back."""
+"""Mutable locations (attributes, slots, cells, items) that can be saved and restored."""
 
 from __future__ import annotations
 

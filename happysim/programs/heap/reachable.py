@@ -1,7 +1,7 @@
-"""What was there before a program began, and may be changed by it: each place, with a name.
+"""Heap walk: finds and names each mutable location that existed before a program started.
 
-The walk follows what code names: globals, closures, defaults, classes, and all that these hold. It
-does not enter the modules of Python, nor those of frameworks that keep only caches there.
+The walk follows the names in code through globals, closures, defaults and classes. It skips the
+standard library, and frameworks that keep only caches in their modules.
 """
 
 from __future__ import annotations

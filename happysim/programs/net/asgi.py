@@ -1,6 +1,6 @@
-"""A small server for an ASGI app: its lifespan, and HTTP/1.1 at every port of its program.
+"""A minimal ASGI server: the lifespan protocol, and HTTP/1.1 on every port of its program.
 
-What the app lets out ends the run, where a real server would answer 500 and write to its log.
+An exception from the app ends the run, whereas a real server would log it and answer 500.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""The connections of a program to itself have no identity but what holds them.
+"""Canonical numbering of a program's connections to itself, so that equivalent states merge.
 
-Their numbers say in which order they were opened, which no code can see. So after each step they
-are numbered anew, in order of content, and states that differ in nothing else are one. The port of
-a client can be seen: it is given out when the program first asks for one, and is content from then.
+The numbers only record the order of opening, which no code can observe, so they are reassigned by
+value after each step. A client's port is observable: it is allocated when the program first asks
+for it, and is part of the state from then on.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A connection that brings one request of a script or a node to a server, and takes its answer."""
+"""Bridges one request of a node or script to a program's server, and reads the reply."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Messages between a program and the nodes and scripts of its world.
+"""Message passing between a program and the nodes and scripts of its world.
 
-To a node each task is a client of its own, `shop`, `shop~2` and so on: the protocols keep a session
-for each client, which has one call open at a time. A message leaves and arrives as a packet of the
-kind `LETTER`; the port and number of its end are the client and number of its call.
+A node sees each task as a separate client (`shop`, `shop~2`, ...), because protocols keep one
+session with one open call per client. A message travels as a `LETTER` packet, whose port and number
+hold the client and the number of its call.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The part of an event loop that opens connections, servers and sockets."""
+"""The networking methods of the event loop: connections, servers, name lookup and raw sockets."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What an operating system does for the connections of one program, without a real socket."""
+"""Emulated TCP, UDP and Unix sockets, and the port table of one program."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""TLS without the cryptography: bytes pass as they are, and every handshake succeeds."""
+"""A TLS stub: bytes pass unencrypted, and every handshake succeeds."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The transports and servers of asyncio, on the sockets of a program."""
+"""asyncio transports and servers on emulated sockets."""
 
 from __future__ import annotations
 

@@ -1,0 +1,7 @@
+"""The three implementations of `Scheduler`, and the nodes that put programs into a world.
+
+- Exhaustive search: `search` lists the choices and `transition` applies one. `node` runs programs
+  alone, and `search_with_nodes` beside nodes and scripts.
+- Simulation in virtual time: `simulation`, over the reliable `channel`.
+- One random run, without states: `single_run`.
+"""

@@ -1,7 +1,7 @@
-"""Packets of streams between two programs in time, over links that lose, copy and reorder.
+"""A reliable, ordered channel between two simulated programs, over links that may fail.
 
-As TCP does, it numbers them and sends them again until they are acknowledged. `boots` are the lives
-of sender and receiver that a message is meant for: who hears of a later one has lost its peer.
+Like TCP, it numbers packets and retransmits them until they are acknowledged. `boots` holds the
+incarnations of the sender and the receiver; a newer one means that the peer has restarted.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""All programs of a world at one moment, as plain data, and what may happen to them next.
+"""The global state of all programs in a search, as plain data, and its enabled events.
 
-Callbacks take no time. So while a program has some that are ready, nothing happens but to that
-program, and only what may happen at this very moment: what happens to others then could as well
-happen after it. Timers of one moment mix freely; how much else overlaps is bounded.
+Callbacks take no time. While a program has ready callbacks, only events for that program at this
+instant are enabled; events for others could just as well come afterwards. Timers with the same
+deadline interleave freely, and other overlaps are bounded.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A program that is a node of its own: among nodes in a search (`joint`), or in time (`timed`)."""
+"""The base class for a program that is a node of its own, beside nodes or in a simulation."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Makes a node of each program: for a search beside nodes and scripts, or for a run in time."""
+"""Builds one node for each program, for a search with nodes or for a simulation."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""The node that runs the programs of a search. They share one time, so they are one node.
+"""The single node that runs all programs of a search, because they share one clock.
 
-Beside nodes or scripts, and in virtual time, each is a node of its own: see `members`.
+Beside nodes or scripts, and in a simulation, each program has its own node: see `members.py`.
 """
 
 from __future__ import annotations

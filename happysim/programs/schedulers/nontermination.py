@@ -1,4 +1,4 @@
-"""A program that can never end, though timers go on: it is not stuck, and asserts nothing more."""
+"""Nontermination check: finds states from which a program can never end, although timers fire."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The programs of one world: which moments they were met in, and the choices of each, by name."""
+"""The state space of a world's programs: the visited global states and their named choices."""
 
 from __future__ import annotations
 

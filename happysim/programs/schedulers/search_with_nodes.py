@@ -1,6 +1,6 @@
-"""Programs beside nodes and scripts, in a search: each is a node, and all are at one moment.
+"""A search of programs together with nodes and scripts. Each program is a node.
 
-Among themselves they keep time as they do alone. Nodes and scripts know none, so what they send
+The programs share one global state and one clock. Nodes and scripts are untimed, so their messages
 may arrive at any moment. `happysim.worlds.joint` is the other half of this.
 """
 

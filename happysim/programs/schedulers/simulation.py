@@ -1,7 +1,7 @@
-"""A program in virtual time: a node like any other, so that every fault and link applies to it.
+"""The scheduler of a simulation: a program runs as a node, so every fault and link applies to it.
 
-Its one timer rings for the first entry of its agenda. It begins at a random moment of its first
-millisecond, which seeds all that it draws: so a recorded run needs nothing but its times.
+The node's single timer fires for the first entry of its event queue. It starts at a random point of
+its first millisecond, which seeds all its draws, so a trace only needs to record times.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""One random run of some programs, for those too long to search: no state is named or kept.
+"""The scheduler of `run_programs`: one random run that neither hashes nor stores states.
 
-Each delay is drawn when it begins. The same seed makes the same run.
+Each delay is drawn when it starts, and the same seed gives the same run.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""From one moment to the next: the programs take steps, and are answered what they ask."""
+"""The scheduler of a search: applies one event or fault to the global state."""
 
 from __future__ import annotations
 

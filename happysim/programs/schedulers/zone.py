@@ -1,8 +1,8 @@
-"""When things may happen: all their possible times at once, as bounds on their differences.
+"""Clock zones as difference bound matrices: all possible times of the pending events at once.
 
-`zone[i][j]` is the most by which time i lies after time j. Time 0 is now. Every bound is tight, so
-equal sets of times are equal zones. These are difference bound matrices, used as the state classes
-of time Petri nets are: each order that some delays allow is met, and no other.
+`zone[i][j]` is the upper bound of time i minus time j, and time 0 is now. Every bound is tight, so
+equal sets of times are equal zones. As with the state classes of time Petri nets, the search visits
+exactly the orders that some choice of delays allows.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""What a program captures of its own log lines, output and warnings belongs to its run.
+"""Keeps captured logs, output and warnings private to one run.
 
-Else a test would find there what another run has written. Lines that only go to a screen or a file
-are no part of a state, and are written once.
+Otherwise a test would see what other runs wrote. Lines that only go to a terminal or a file are not
+part of the state, and are written once.
 """
 
 from __future__ import annotations

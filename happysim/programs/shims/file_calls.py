@@ -1,4 +1,4 @@
-"""The calls by which Python reaches files, led to the disk of the program that makes them."""
+"""Shims for `open` and the `os` file functions, which redirect them to the program's disk."""
 
 from __future__ import annotations
 

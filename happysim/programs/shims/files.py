@@ -1,8 +1,8 @@
-"""The disk of a program: its declared folder, kept in a temporary one, and what a crash leaves.
+"""The emulated disk of a program, and the file contents that can survive a crash.
 
-Paths below the folder are led there, so all that Python does with files works as ever. Of each file
-the contents since its last `fsync` are kept: a crash may fall back to any of them. Names are on the
-disk at once. Descriptors are numbered anew, for the real ones differ from run to run.
+Paths below the declared folder are redirected to a temporary one, so Python's file operations work
+as usual. A crash may revert a file to any of its contents since its last `fsync`. Directory entries
+are durable at once. Descriptors are renumbered, because the real ones differ between runs.
 """
 
 from __future__ import annotations

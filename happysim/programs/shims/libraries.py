@@ -1,4 +1,4 @@
-"""What libraries find in a program where they ask for sockets, TLS, threads and databases."""
+"""Shims for libraries that create sockets, TLS contexts, threads or database connections."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The functions of SQLite that read a clock or draw: in a program they ask the program's own."""
+"""Replacements for SQLite's time and random functions that use the program's virtual ones."""
 
 # ruff: noqa: TID251 - the surroundings of a program answer these calls
 

@@ -1,4 +1,4 @@
-"""SQLite in a program: the real library, with connections and cursors that have content."""
+"""The SQLite shim: the real library, with connections and cursors that can be fingerprinted."""
 
 from __future__ import annotations
 

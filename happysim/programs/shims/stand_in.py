@@ -1,4 +1,4 @@
-"""A function that is another one while a program runs, and itself everywhere else."""
+"""Installs a shim: a function that is replaced while a program runs, and is real elsewhere."""
 
 from __future__ import annotations
 

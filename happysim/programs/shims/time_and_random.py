@@ -1,4 +1,4 @@
-"""What a program finds outside: its own clocks, and chance whose outcomes are choices."""
+"""The sandbox of a program: virtual clocks, and randomness that the scheduler decides."""
 
 from __future__ import annotations
 

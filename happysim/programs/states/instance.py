@@ -1,4 +1,4 @@
-"""A program that is alive: its loop, its surroundings and its globals, for a step at a time."""
+"""A running instance of a program: its loop, sandbox and globals, advanced one step at a time."""
 
 from __future__ import annotations
 

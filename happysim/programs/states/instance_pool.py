@@ -1,7 +1,7 @@
-"""Runs that are alive and wait in some state, and the shortest way from one of them to another.
+"""A pool of paused program instances, and the shortest replay from one of them to a given state.
 
-Each step that is computed takes a run from its state, and leaves it in the next, also where that is
-known already. As many steps lead into states as out of them, so most find a run close by.
+Computing a step moves an instance to the next state, even if that state is known. As many steps
+enter states as leave them, so an instance is usually close by.
 """
 
 from __future__ import annotations

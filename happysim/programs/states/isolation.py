@@ -1,8 +1,8 @@
-"""Each run of a program has the globals of its modules, and all that they hold, for itself.
+"""Isolation of globals: each run of a program has its own copy of all module-level state.
 
-Nothing is imported twice. What a run has changed is taken out when it pauses, and put back when it
-goes on; in between everything is as it was. Objects in C whose state cannot be put back are copied
-for each run, where that is possible, and else must not change.
+Nothing is imported twice. A run's changes are swapped out when it pauses and swapped in when it
+resumes. Objects implemented in C that cannot be restored are copied for each run if possible, and
+otherwise must not change.
 """
 
 from __future__ import annotations

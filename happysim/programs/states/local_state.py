@@ -1,4 +1,4 @@
-"""One state of one program: what makes it that state, and all that the world has to know of it."""
+"""The local state of one program: its fingerprint, and the summary that schedulers need."""
 
 from __future__ import annotations
 

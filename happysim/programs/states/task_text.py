@@ -1,4 +1,4 @@
-"""What a reader sees of a program: where each task is, and what its names stand for."""
+"""Describes a program's tasks for counterexamples: the line of each, and its local variables."""
 
 from __future__ import annotations
 

@@ -1,9 +1,8 @@
-"""The states of one program, and the steps between them: each is computed once.
+"""The transition cache of one program: each step is computed once.
 
-A coroutine cannot be copied. So a state is made again by letting the same happen to the program
-anew, from its beginning or from where a run waits that is still alive (`spare_runs`).
-What a step does may hang on answers of the world, such as the time: the steps of one state and
-input are a tree of its questions.
+A coroutine cannot be copied, so a state is rebuilt by replaying its inputs, from the start or from
+a paused instance (`instance_pool.py`). A step may depend on the scheduler's answers, such as the
+time, so the steps for one state and input form a tree of questions.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What a property sees of a program: its objects, as they are in one state."""
+"""The read-only view that a property gets of a program's objects in one state."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""What is judged of whole runs, without time: that something happens in the end, and monitors.
+"""Liveness checking under fairness, and monitors, in untimed searches.
 
-`space.py` says what a run is to such a property, `labels.py` what is owed in it, `graph.py` where
-a fair one can stay for ever. `policies.py` is the way in.
+`policies.py` is the entry point. `space.py` defines the product of a world and a property,
+`labels.py` the fairness obligations, and `graph.py` finds fair cycles.
 """

@@ -1,11 +1,11 @@
-"""Faults of a live run: each begins at a time, and can be ended by itself.
+"""Fault injection for simulations: the `Fault` interface, and `network`, `node` and `disk` faults.
 
-A fault is a value that says what befalls whom. `begin` makes it happen and returns how to end it;
-the ends are independent of each other, so two partitions that overlap heal one by one. A name left
-out is drawn anew each time, where the fault is part of a random process.
+A fault is a value. `begin` injects it and returns a function that ends it. Faults end
+independently, so two overlapping partitions heal one by one. In a random schedule, an omitted node
+name is drawn each time.
 
-A fault knows the run by `FaultTarget` alone. To add one, write its class, in a file of its own if
-need be, and export it. `OfNode` here, and `OfRoute` and `Cut` in `net_faults`, have what is common.
+A fault sees the run only through `FaultTarget`. To add one, write its class and export it from
+`happysim.faults`. `OfNode` here, and `OfRoute` and `Cut` in `network.py`, are common base classes.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
-"""Faults of the disk of one node: it is full or slow, it forgets, or what it holds is damaged.
+"""Disk faults: full or slow disks, lost and torn writes, lost fsyncs, rollback and bit rot.
 
-What shows at once is a state of the disk; what shows at a restart takes its node down. The model of
-a disk is that of `happysim.model.disk`.
+A fault that only shows after a restart also crashes its node. `happysim.model.disk` has the model.
 """
 
 from __future__ import annotations

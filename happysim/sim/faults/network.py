@@ -1,7 +1,7 @@
-"""Faults of the network: partitions of all kinds, links that hold messages back, links gone bad.
+"""Network faults: partitions, clogged links, replayed messages and degraded links.
 
-A partition loses what is on its way across it, and what is sent across it later. Several may lie
-across one link; it works again when the last of them has healed.
+A partition drops the messages that are crossing it and those sent across it later. If several cut
+one link, it works again once the last has healed.
 """
 
 from __future__ import annotations

@@ -1,10 +1,9 @@
-"""Faults of one node: it goes down or stands still, its clock is wrong, it is slow.
+"""Node faults: crashes, pauses, slowness, clock skew and drift, and upgrades.
 
-Each is a value, as those of `faults`: it begins at a time or at random, and can be ended by itself.
-A node left out is drawn. An amount may be a range, `(low, high)`: it is drawn from it each time.
+An omitted node is drawn at random. An amount may be a range, `(low, high)`, drawn each time.
 
-A search knows no time, so it has no clocks and no slowness, and no budget for them: there, any set
-timer may fire at any moment, which is what the worst of clocks and the slowest of nodes can do.
+A search is untimed, so it has no clock faults or slowness. There any timer may fire at any moment,
+which covers the worst clock and the slowest node.
 """
 
 from __future__ import annotations

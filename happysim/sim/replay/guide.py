@@ -1,8 +1,7 @@
-"""What a schedule with times says of a run: how long messages took, when timers rang, and faults.
+"""The delays, timer firings and faults of a recorded run, as answers for a guided replay.
 
-A run that follows it closely need not be the same: code has changed since, or a fault is left out.
-So each answer is for what happens now, in the order of a live run: the very message that was sent
-at this moment, else the one most like it.
+The new run may differ, because code changed or a fault was removed. So each answer is for the same
+message sent at the same time if there is one, and otherwise for the most similar message.
 """
 
 from __future__ import annotations

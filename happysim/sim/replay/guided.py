@@ -1,10 +1,8 @@
-"""A live run that keeps as close to a recorded one as it can.
+"""Guided replay: a simulation that stays as close to a recorded run as it can.
 
-`replay_in_time` lets happen what a schedule says, and nothing else. Here everything happens by
-itself, as in any simulation: only what a simulation draws is taken from the schedule. A message
-takes as long as it took then, a timer rings when it rang if it may, and the same faults come at the
-same times. So whatever has changed, in the code or in what befalls it, this is a run that the
-simulation could make, and where nothing has changed it is the same run.
+Only the random draws come from the schedule: a message takes as long as it took then, a timer fires
+when it fired if that is allowed, and the same faults come at the same times. The result is always a
+run that the simulation could make, and the same run if nothing has changed.
 """
 
 from __future__ import annotations

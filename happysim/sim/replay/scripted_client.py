@@ -1,4 +1,4 @@
-"""Client scripts that ask, give up and wake when a schedule says so, as patient as they say."""
+"""Strict replay of clients: the schedule says when each sends, times out and wakes."""
 
 from __future__ import annotations
 

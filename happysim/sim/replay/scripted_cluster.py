@@ -1,4 +1,4 @@
-"""A cluster in which nothing happens by itself: a schedule says what does."""
+"""Strict replay: a cluster in which only the schedule's steps happen."""
 
 from __future__ import annotations
 

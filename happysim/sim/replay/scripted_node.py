@@ -1,7 +1,7 @@
-"""Live nodes that follow a schedule: it says when timers ring, and what handlers draw and read.
+"""Strict replay of nodes: the schedule fires their timers and supplies their draws and clock reads.
 
-What it says must be possible. A timer rings no earlier than it was set for by its node's clock, and
-no later while its node is free to run it.
+The schedule must be possible. A timer fires no earlier than its deadline on the node's clock, and
+no later while the node is free to run it.
 """
 
 from __future__ import annotations

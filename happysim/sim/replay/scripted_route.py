@@ -1,4 +1,4 @@
-"""Routes on which a message waits until a schedule says that it arrives, and draws no delay."""
+"""Strict replay of routes: a message waits until the schedule delivers it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a choice of a schedule does to a node, where that is possible: a function for each kind."""
+"""Strict replay: applies each kind of choice to a node, if it is possible."""
 
 from __future__ import annotations
 

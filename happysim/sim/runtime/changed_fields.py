@@ -1,4 +1,4 @@
-"""Which fields of a live node a step has changed: found by copies of what they held before.
+"""Change detection: finds the fields that a step changed, by comparing them with copies.
 
 How a field is copied follows from its annotation, and from what it holds. Data that nobody can
 change is kept as it is, a flat list, dict or set of such data as a copy, a mutable dataclass field

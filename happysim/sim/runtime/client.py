@@ -1,4 +1,4 @@
-"""Live client scripts: a generator that asks, waits for the answer, and asks again."""
+"""Simulated clients: each runs a script that sends a request and waits for the response."""
 
 from __future__ import annotations
 

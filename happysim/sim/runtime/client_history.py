@@ -1,4 +1,4 @@
-"""What clients of a live run invoked and got back, made into a History when one is asked for."""
+"""Records the operations of simulated clients, and builds a `History` on demand."""
 
 from __future__ import annotations
 

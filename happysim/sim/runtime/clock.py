@@ -1,7 +1,7 @@
-"""Clocks of nodes: each may be off, run fast or slow, jump, or stand still.
+"""Node clocks, with skew, drift, jumps and freezes.
 
-A node reads its own clock and sets its timers by it. True time is the agenda's. Both are whole
-nanoseconds, and rates are fractions, so that no rounding depends on how often a clock was read.
+A node reads its own clock and sets its timers by it; the event queue has the true time. Both are
+whole nanoseconds and rates are fractions, so rounding does not depend on how often a clock is read.
 """
 
 from __future__ import annotations

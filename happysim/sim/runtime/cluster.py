@@ -1,4 +1,4 @@
-"""The cluster of a run: live nodes and client scripts, and the routes between them."""
+"""The processes of a simulation: its nodes and clients, and the routes between them."""
 
 from __future__ import annotations
 

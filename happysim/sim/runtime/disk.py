@@ -1,11 +1,11 @@
-"""Disks of live nodes: what was written, what was synced, and how a disk fails.
+"""Simulated disks: writes, syncs and disk failures.
 
-The model is that of `happysim.model.disk`, which searches use as well: records with checksums,
-writes that are not safe before `host.sync()`, and what may befall them. Here is what takes time or
-chance: how long a sync takes, when a disk is full or lies, and what a crash takes, which is drawn.
+The model is that of `happysim.model.disk`, which searches use too: checksummed records, and writes
+that are not durable before `host.sync()`. This module adds time and randomness: how long a sync
+takes, when a disk is full or loses a sync, and which writes a crash loses.
 
-A node has a simulated disk where a run has a policy of disks or a fault of a disk. Elsewhere a sync
-costs nothing and nothing is remembered.
+A node has a simulated disk only if the run has a disk policy or a disk fault. Otherwise a sync is
+free and nothing is tracked.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""The agenda: what will happen, in order of virtual time.
+"""The event queue, ordered by virtual time.
 
-Time is a whole number of nanoseconds since the run began. Two events of one nanosecond happen in
-the order in which they were put here, so a run has one order whatever the machine.
+Time is a whole number of nanoseconds since the run started. Events with the same time run in the
+order in which they were queued, so a run is the same on every machine.
 """
 
 from __future__ import annotations

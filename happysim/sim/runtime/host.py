@@ -1,4 +1,4 @@
-"""The host of a live node: what a handler sends and sets goes on its way at once."""
+"""The `Host` of a simulated node: sends and timers take effect at once."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
-"""Live nodes: they stay alive from one handler to the next, in virtual time.
+"""A simulated node, which stays alive between its handlers.
 
-A live node runs the handlers of the same class as a search does, on its own fields, one at a time.
-What a handler does, it does by its host (`live_host`), to messages (`route`), timers (`timers`) and
-its disk (`live_disk`); none of these knows the node.
+It runs the same handlers as a search, one at a time. A handler acts through its host (`host.py`) on
+messages (`route.py`), timers (`timers.py`) and its disk (`disk.py`); none of these knows the node.
 """
 
 from __future__ import annotations

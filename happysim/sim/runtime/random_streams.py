@@ -1,4 +1,4 @@
-"""Streams of chance: one for each use, so that a draw for one thing never moves another's.
+"""Independent random streams, one for each use, so that one draw never shifts another.
 
 Latencies and timer delays are drawn millions of times, so they come from the interpreter's own
 Mersenne Twister. Its `random()` is promised to give the same numbers for the same integer seed in

@@ -1,8 +1,8 @@
-"""What happened in a live run, step by step, as choices with their times.
+"""Records a simulated run as a schedule of choices with their times.
 
-A step is kept as it happened and becomes a choice, with its text, when someone asks. The choices
-are those of a search: a schedule found in time replays without it. What a network in time does by
-itself and a search does not need (a message that is never delivered is lost already) is left out.
+A step becomes a choice, with its text, only on demand. The choices are those of a search, so the
+schedule also replays without time. Losses are omitted if a search does not need them, because there
+an undelivered message is already a lost one.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
-"""Routes: how what one process sends travels to another, in virtual time.
+"""Message delivery in virtual time, with one route for each sender and receiver.
 
-There is one route for each sender and receiver. It draws a delay for each message from a stream of
-its own, and puts the arrival on the agenda. What was on its way when a partition began is lost with
-it, as is what was on its way to or from a node whose connections broke.
+A route draws each message's delay from its own random stream and queues the arrival. A message in
+flight is lost if a partition starts or if its sender's or receiver's connections break.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Stable fields: after a handler, no built-in set is left in the fields of a live node.
+"""Deterministic set order: replaces built-in sets in a node's fields after each handler.
 
 It runs after every handler, so what has not changed has to cost next to nothing. How that is seen
 depends on what a field holds:

@@ -1,7 +1,7 @@
-"""The timers of one live node: when each is due, by the node's own clock, and that clock.
+"""The timers of a simulated node, with deadlines on the node's own clock.
 
-A timer is a deadline on that clock, and an entry on the agenda that sees to it in true time. One
-that is set again and again costs one entry: when the entry comes up, it moves on to the deadline.
+Each timer has one entry in the event queue, in true time. Resetting a timer adds no entry: when the
+old one comes up, it moves to the new deadline.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What live nodes hold: the same as a handler finds in a search, without copying it each time.
+"""Value semantics for simulated nodes: what a search guarantees, without copying at every step.
 
 A search freezes a node after each handler and thaws it before the next. So its sets iterate in
 order of content, its messages are no one else's, and what has no content is refused. A simulation

@@ -1,8 +1,7 @@
-"""A world in virtual time, to read: what a property or a predicate is given during a simulation.
+"""The read-only view of a running simulation that properties and predicates get.
 
-It reads as `happysim.World` does, but what it shows is alive: the same object shows the next moment
-once time has moved on. What is read of it can be noted, so that a property need not be judged again
-before any of it has changed.
+It has the interface of `happysim.World`, but shows the current state as time advances. Reads can be
+logged, so that a property is evaluated again only if something that it read has changed.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""Local states: what each process can do by itself, and what a property says of it."""
+"""The local state graph of each process, and the evaluation of properties on local states."""

@@ -1,1 +1,1 @@
-"""Runs: all interleavings of a closure asked about at once, by a solver."""
+"""Encodes all interleavings of the local state graphs as one formula, and replays its models."""

@@ -1,1 +1,1 @@
-"""Time: when the steps of a schedule, or of any run, can happen within bounds."""
+"""Timing constraints: at which times the steps of a schedule, or of any run, can happen."""

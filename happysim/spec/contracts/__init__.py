@@ -1,0 +1,1 @@
+"""Consistency models weaker than linearizability: sequential consistency and session guarantees."""

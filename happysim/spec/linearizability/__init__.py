@@ -1,4 +1,4 @@
-"""Is there one order of all calls, true to real time, in which one correct copy answers the same?
+"""The linearizability checker: `linearize` here, the parts of its search, and `frontier`.
 
 **Source**: Herlihy and Wing, "Linearizability: a correctness condition for concurrent objects",
 1990. The search is that of Wing and Gong, "Testing and verifying concurrent objects", 1993, with
@@ -24,8 +24,9 @@ Seven facts prune it:
 The last two shorten the orders that are found, so they are used in long searches alone.
 
 Where each value of a register is written once, a long search gives way to what needs none, in
-`unique_values.py`. `orders/search.py` is the search, and `kernel/native/src/order_search.rs`
-the same in Rust; what registers and maps do, both know without asking them.
+`unique_values.py`. `search.py` is the search, and `kernel/native/src/order_search.rs`
+the same in Rust; what registers and maps do, both know without asking them. `patterns.py`
+refutes histories of queues and locks without a search.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What the search for an order is given, as numbers, and whom it asks for the rest."""
+"""The numeric input of the linearizability search, and its interface to the specification."""
 
 from __future__ import annotations
 

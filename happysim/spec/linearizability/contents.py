@@ -1,4 +1,4 @@
-"""Numbers for values: equal ones for equal contents, types included."""
+"""Interns values as numbers. Two values share a number only if their types are equal too."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Why a history is not linearizable: the longest order that was found, and why no call follows."""
+"""Explains a violation: the longest valid order that was found, and why no call can follow it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Judging the many histories of a search by an automaton that is built on the way.
+"""Incremental linearizability for the histories of a search, by a lazily built automaton.
 
 A *frontier* is every way in which the completed calls of a history can have taken effect: the state
 that they leave, and which open calls took effect too, with what result. A history is linearizable

@@ -1,7 +1,7 @@
-"""Who knows what an operation does: the object, asked once for each state and operation that meet.
+"""Evaluates operations for the search, calling the specification once per state and operation.
 
-Registers and maps need not be asked. A register, and a key of a map, is one value, and it is known
-which step (see `calls`) each operation takes; only appending is left to Python.
+Registers and map keys hold a single value, so their operations are built-in steps (`calls.py`).
+Only appending calls Python.
 """
 
 from __future__ import annotations

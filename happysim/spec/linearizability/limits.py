@@ -1,4 +1,4 @@
-"""How much work, time and memory may go into a search for an order."""
+"""The limits on configurations, time and memory of a linearizability search."""
 
 from __future__ import annotations
 

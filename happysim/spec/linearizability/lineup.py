@@ -1,4 +1,4 @@
-"""Which calls may come next, and which are left over: what the search looks up all the time."""
+"""Indexes for the search: which calls are enabled next, and which remain."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
-"""What a sequential object answers, whatever it does with the state that it is given.
+"""Calls a sequential specification safely, and checks that it is a pure function.
 
-`apply` is to be a function of a state and an operation. One that changes the state in place is one
-all the same, for each call is given a copy of its own. One that keeps something elsewhere, in
-itself or in a global, is none: it is found out by asking again what it was asked before.
+`apply` may change its state in place, because each call gets its own copy. State kept in the object
+or in a global is detected by repeating earlier calls.
 """
 
 from __future__ import annotations

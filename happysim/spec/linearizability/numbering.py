@@ -1,6 +1,6 @@
-"""From the events of a history to numbers: the parts of the object, and the calls on each.
+"""Splits a history by key and encodes each partition's calls as numbers.
 
-`kernel/native/src/order_search/numbering.rs` does the same loops, for they take longer than most
+`kernel/native/src/order_search/numbering.rs` has the same loops, because they take longer than most
 searches.
 """
 

@@ -1,4 +1,4 @@
-"""The calls on one part of an object, and the search for an order of them."""
+"""One partition of a history (P-compositionality), with the state of its search."""
 
 from __future__ import annotations
 

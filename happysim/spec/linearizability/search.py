@@ -1,6 +1,6 @@
-"""The search for an order of calls, on numbers: what `kernel/native/src/order_search.rs` does too.
+"""The Wing and Gong search for a linearization, with Lowe's memoization, on numbered calls.
 
-Both find the same order, the same dead end and the same count.
+`kernel/native/src/order_search.rs` finds the same order, the same dead end and the same count.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""When a call that its client gave up must have taken effect, if it may not do so late.
+"""Deadlines for timed-out operations under `late_effects=False`.
 
-It then does before the next call of the same client, or never. A history does not order two
-invocations between which no call returned. So a call of another client counts as later than that
-next one only where a call had returned in between, and no history is refused that could be right.
+Such an operation takes effect before its client's next call, or never. A history does not order two
+invocations without a return between them, so another client's call counts as later only if a call
+returned in between. No correct history is rejected because of that.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Reads and writes of a register in which no value is written twice: judged without a search.
+"""Checks a register history with unique writes by sorting, without a search.
 
 **Source**: Gibbons and Korach, "Testing shared memories", 1997, section 4. Whoever reads a value
 tells which write it comes after, so a value has a *cluster*: its write and its reads. They take

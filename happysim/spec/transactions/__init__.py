@@ -1,0 +1,1 @@
+"""Transaction isolation: finds anomalies as cycles in the dependency graph, as Adya and Elle do."""

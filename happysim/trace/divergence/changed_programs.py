@@ -1,8 +1,7 @@
-"""Schedules of programs whose code has changed: what was chosen is chosen again, once it can be.
+"""Replays the trace of a program whose code has changed.
 
-A program that has got another task goes through other states, and in between things happen that no
-saved run knows. So its choices are taken for wishes, and a short search looks for runs in which
-they come true in their order, with nothing but new things in between.
+A program with a new task goes through states and steps that the trace does not have. A short search
+looks for runs that take the recorded choices in order, with only new steps in between.
 """
 
 from __future__ import annotations

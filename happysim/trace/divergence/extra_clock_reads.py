@@ -1,7 +1,6 @@
-"""Schedules whose handlers look at a clock more often than they did.
+"""Replays handlers that now read the clock more often than the trace recorded.
 
-A choice says what its handler read from its clock. Where the code has changed, that may not be
-enough. Then the clock goes on to show what was read last: hardly any time has passed since.
+Each extra read returns the last recorded value, as if no time had passed.
 """
 
 from __future__ import annotations

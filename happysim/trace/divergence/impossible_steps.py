@@ -1,4 +1,4 @@
-"""Choices of a trace that no run can have taken, whatever the code did then.
+"""Detects hand-edited traces: steps that no run can have taken, whatever the code did.
 
 A choice that is missing is a good sign where a mistake was mended. It is none where the file was
 changed: where a line is spelt otherwise, came twice, is gone, or has changed places with another.

@@ -1,4 +1,4 @@
-"""Fields that the code has got since a trace was saved: a replay passes over them.
+"""Lets a replay skip node fields that were added after the trace was saved.
 
 A protocol may get a field more at any time, and the traces of the variants that people made of it
 go on. What a trace says of the other fields, of messages and of faults has to be so all the same.

@@ -1,7 +1,7 @@
-"""What is the same in another order: often that of a set, which differs from process to process.
+"""Detects a divergence that only comes from set iteration order.
 
-A scenario that makes a list, a dict or its nodes by going through a built-in set of texts makes
-another world in each process. No trace of it matches for long, though no code has changed.
+A scenario that iterates over a built-in set of strings builds a different state in each process, so
+its traces stop matching although no code has changed.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
-"""What a choice of a trace names, and the code has no more.
+"""Detects steps that name a node, message, field, timer or action that no longer exists.
 
-A choice may be missing because a mistake was mended. But one that names a node, a message, a field
-of it, a timer or an action that there is not can never come again: its trace would pass for ever,
-whatever the code does.
+Such a step can never be enabled again, so its trace would pass whatever the code does.
 """
 
 from __future__ import annotations

@@ -1,0 +1,1 @@
+"""The trace file: its format, writer and parser, and how the names in it are resolved safely."""

@@ -1,8 +1,8 @@
-"""Classes as arguments of a scenario. A trace names them: `kind = properties.broken.raft:Mistaken`.
+"""Classes as scenario arguments in a trace: `kind = properties.broken.raft:Mistaken`.
 
-Such a name leads to a node, or to a part of one of our protocols or a variant of it. The property's
-own module has mostly imported it. What else may be imported for it are our protocols, and files of
-properties: those below a folder `properties`, in the folder in which the trace is replayed.
+The name must lead to a node class, or to a part of a shipped protocol or a variant of one. The
+property's module has usually imported it. Otherwise only shipped protocols are imported, and files
+below a `properties` folder in the folder where the trace is replayed.
 """
 
 from __future__ import annotations

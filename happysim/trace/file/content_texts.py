@@ -1,6 +1,6 @@
-"""Texts of content, as a trace has them: told from texts that `describe` never writes.
+"""Validates the text of values in a trace against the canonical form that `describe` writes.
 
-`Get( )` or `Value(number=007)` reads like a message, and is the text of none.
+`Get( )` and `Value(number=007)` look like messages, but no message has that text.
 """
 
 from __future__ import annotations

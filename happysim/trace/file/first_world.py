@@ -1,7 +1,8 @@
-"""What a trace says of the first world, and how that world differs now.
+"""The initial state as a trace records it, and how the current one differs.
 
-A trace names only the fields that differ from their defaults. Of the others it holds two sums, from
-which a replay finds the one that has changed though its former value is not known: see `checksum`.
+A trace lists only the fields that differ from their defaults. For the others it holds two
+checksums, from which a replay finds the changed field without knowing its old value: see
+`checksum`.
 """
 
 from __future__ import annotations

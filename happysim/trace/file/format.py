@@ -1,4 +1,4 @@
-"""Traces: a run as a text file that a person can read, edit, and replay after the code has changed.
+"""The trace format and its writer: a run as text that can be edited, and replayed on changed code.
 
     happysim trace 2
     property: properties.broken.lock:tokens_reach_the_store_in_order

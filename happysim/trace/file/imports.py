@@ -1,4 +1,4 @@
-"""Importing a module that a trace names: a file below a given folder, and no other."""
+"""Imports a module that a trace names, only if it lies below a given folder."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""From the text of a trace to the trace: `format.py` says what it looks like."""
+"""The parser of trace files. `format.py` describes the format."""
 
 from __future__ import annotations
 

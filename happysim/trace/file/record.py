@@ -1,4 +1,4 @@
-"""Recording: the trace of a run, or of a verdict."""
+"""Builds the trace of a run or of a verdict."""
 
 from __future__ import annotations
 

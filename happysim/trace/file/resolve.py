@@ -1,8 +1,8 @@
-"""Resolving: the property and the first world that a trace names.
+"""Finds the property and the initial state that a trace names.
 
-A trace is data from a stranger. Of what it names only the module of its property is imported, from
-below a given folder and if its text states properties (`stated_in.py`), and files of properties
-that define a class among its arguments. Nothing runs but the scenario of that property.
+A trace is untrusted. Only the property's module is imported, if it lies below a given folder and
+its source defines properties (`stated_in.py`), along with property files that define a class among
+its arguments. Only that property's scenario is run.
 """
 
 from __future__ import annotations

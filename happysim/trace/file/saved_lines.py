@@ -1,6 +1,6 @@
-"""Lines of a trace, as editors leave them: with comments, other ends of lines, tabs, a mark.
+"""Normalizes the lines of an edited trace: comments, line endings, tabs and a byte order mark.
 
-None of these changes what a line says, since no line that we write holds any of them.
+This never changes a line's meaning, because the writer produces none of these.
 """
 
 from __future__ import annotations

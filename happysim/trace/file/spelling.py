@@ -1,8 +1,7 @@
-"""How a choice is spelt, and what was meant by one that is spelt otherwise.
+"""The syntax of choices, and suggestions for misspelled ones.
 
-Editors, mails and web pages change a text: an arrow for `->`, a blank that does not break, round
-quotes. What they leave is the text of no choice, and must not pass for a choice that cannot be
-taken any more because a mistake was mended.
+Editors, mail and web pages turn `->` into an arrow, or insert non-breaking spaces and curly quotes.
+Such a line must be an error, or it would look like a step that a fix has made impossible.
 """
 
 from __future__ import annotations

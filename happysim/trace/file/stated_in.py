@@ -1,4 +1,4 @@
-"""Whether a file states properties, by its text: a trace may name any file, and importing runs it.
+"""Static check that a file defines properties, because importing a file that a trace names runs it.
 
 A file that states one imports happysim, or a module of the project that does, and has a name for
 what makes properties: `always`, `must_break`, `.over` and so on. Or it has the property from such a

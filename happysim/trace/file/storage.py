@@ -1,4 +1,4 @@
-"""Files of traces: `<folder>/<protocol>/<property>--<8 digits>.trace`."""
+"""Saves and loads trace files, named `<folder>/<protocol>/<property>--<8 digits>.trace`."""
 
 from __future__ import annotations
 

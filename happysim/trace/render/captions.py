@@ -1,7 +1,4 @@
-"""Captions: what a picture of a run says of each choice, what it changed, and how the nodes were.
-
-How that is drawn is the business of `diagram.py`.
-"""
+"""The caption of each step in a diagram: the choice, the changed fields and the nodes' status."""
 
 from __future__ import annotations
 

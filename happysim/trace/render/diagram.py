@@ -1,4 +1,4 @@
-"""Diagram: a run as a space-time diagram in text, time downwards, a column for each process.
+"""A run as a space-time (Lamport) diagram in text: one column per process, time downwards.
 
 Lamport 1978 ("Time, Clocks, and the Ordering of Events in a Distributed System") draws processes as
 lines and messages as arrows between them. Here every choice is one row: the arrow of its message,

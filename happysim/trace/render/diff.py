@@ -1,4 +1,4 @@
-"""Where two runs part: at a choice that only one takes, or that does something else in each."""
+"""Finds the first step at which two runs differ, in its choice or in its effect."""
 
 from __future__ import annotations
 

@@ -1,10 +1,9 @@
-"""Picture: a timeline as a file. Needs matplotlib.
+"""Plots a timeline to an image file. Needs matplotlib.
 
-A lane a process, time to the right (`time_axis.py` says how far). A message is a line from where it
-was sent to where it arrived, with a dot there. A node that is down is grey, one that stands still
-purple; one that leads, where the class has a field `role` or a property `is_leader`, is golden.
-What befell the network stands above. A ring marks the step that broke the property, or reached it,
-and the reason stands below the title. Texts are left out where they would lie on others.
+Each process has a lane, with time to the right. A message is a line that ends in a dot. A crashed
+node is grey and a paused one purple; a leader is gold, if its class has a `role` field or an
+`is_leader` property. Network faults are drawn above. A ring marks the step that violated or reached
+the property, and the reason is below the title. Overlapping labels are omitted.
 """
 
 from __future__ import annotations

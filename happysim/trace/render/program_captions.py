@@ -1,4 +1,4 @@
-"""The steps of programs in a picture: each program has a column, though all are one node."""
+"""Captions for the steps of programs. Each program gets a column, although all are one node."""
 
 from __future__ import annotations
 

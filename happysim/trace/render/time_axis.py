@@ -1,8 +1,7 @@
-"""Time axis: where each moment of a run stands in a picture, from 0 to 1.
+"""The nonlinear time axis of a plot: maps each instant of a run to a position from 0 to 1.
 
-Much happens within a millisecond, then nothing for a second. On an even axis the first would be one
-blot. So most of the width is shared out by moments and the rest by time: order and rough lengths
-can be seen, and the ticks say the times.
+Events come in bursts, which a linear axis would merge into blots. So most of the width is divided
+by events and the rest by time, and the ticks show the real times.
 """
 
 from __future__ import annotations

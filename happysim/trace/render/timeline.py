@@ -1,6 +1,6 @@
-"""Timeline: a run on its time axis: what each process did when, and what befell the network.
+"""The data of a timeline plot: each process's events and the network faults, by time.
 
-`picture` draws it. A run without times is one by its steps.
+`plot.py` draws it. An untimed run uses its step numbers as times.
 """
 
 from __future__ import annotations

@@ -1,0 +1,1 @@
+"""Traces of simulated runs: strict and guided replay in virtual time, and shrinking."""

@@ -1,4 +1,4 @@
-"""A recorded run again, live: with the code as it is now, or without a part of what befell it."""
+"""Guided replay of a recorded run, on the current code or with some faults removed."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Whether a saved mistake is still there in time, where a replay by choices alone cannot tell.
+"""Decides whether a timing bug is still there, if an untimed replay cannot tell.
 
-Without a clock any timer may ring at any moment. So a mistake that lies in how long something takes
-stays for ever in such a replay, however it was mended; and one that is still there is gone from it
-as soon as some step has another text. In time the code runs by itself, among the same faults.
+Without a clock any timer may fire at any moment, so an untimed replay still shows a timing bug
+after it is fixed, and misses one if a step's text has changed. Here the code runs in virtual time
+under the same faults.
 """
 
 from __future__ import annotations

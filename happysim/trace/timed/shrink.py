@@ -1,12 +1,11 @@
-"""Shrinking a run in time: what befell it is left out, as long as it still breaks its property.
+"""Shrinks a simulated run by removing faults while the property still fails.
 
-A search's shrinker leaves out any choice, and so makes runs that no clock allows: a timer that
-rings before it is due, a node that does nothing though nothing holds it up. Here a candidate is a
-live run (`happysim.sim.replay.guided`), made without some faults, losses or copies. What is kept
-is what then happened, so the result is a run that can happen, with its times.
+The untimed shrinker may remove any choice, which can give runs that no clock allows. Here each
+candidate is a guided replay (`happysim.sim.replay.guided`) without some faults, losses or
+duplicates, so the result is a possible run with its times.
 
-Candidates are tried in a fixed order, and one is kept only if fewer faults and losses are left. So
-it ends, and always in the same place.
+Candidates are tried in a fixed order and kept only if they have fewer faults and losses, so
+shrinking terminates and is deterministic.
 """
 
 from __future__ import annotations

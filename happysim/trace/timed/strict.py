@@ -1,4 +1,4 @@
-"""Replaying a timed trace in time: its choices happen in a simulation, each at its own time."""
+"""Strict replay of a timed trace: each choice happens in a simulation at its recorded time."""
 
 from __future__ import annotations
 

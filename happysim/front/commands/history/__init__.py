@@ -1,0 +1,1 @@
+"""`happysim history check`: linearizability, weaker consistency and transaction isolation."""

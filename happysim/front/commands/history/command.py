@@ -1,4 +1,4 @@
-"""The command `happysim history`: judges what clients of a real system asked and got back."""
+"""The options and main flow of `happysim history check`, and its linearizability check."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`happysim history check --contract` on calls: sequential consistency and session guarantees."""
+"""`happysim history check --contract`: sequential consistency and session guarantees."""
 
 from __future__ import annotations
 

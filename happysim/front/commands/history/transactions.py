@@ -1,4 +1,4 @@
-"""`happysim history check` on a file of transactions: were they isolated?"""
+"""`happysim history check` for transactions: checks an isolation level."""
 
 from __future__ import annotations
 

@@ -1,0 +1,1 @@
+"""`happysim mutate`: mutation testing, which finds changes that no property detects."""

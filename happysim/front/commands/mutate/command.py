@@ -1,4 +1,4 @@
-"""The command `happysim mutate`: which changes of a protocol does no property notice?"""
+"""The options, main flow and output of `happysim mutate`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Work in forked processes, each with a limit on its processor time."""
+"""Runs jobs in forked processes, each with a CPU time limit."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Mutants of a source file: the file with one operator, constant or statement changed.
+"""Generates mutants: copies of a source file with one operator, constant or statement changed.
 
 What is changed (DeMillo, Lipton and Sayward 1978; the operators are those of most tools since):
 

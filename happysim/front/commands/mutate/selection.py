@@ -1,4 +1,4 @@
-"""Which mutants of a file are tried: those of its protocol, not of the properties beside it."""
+"""Selects the mutants to run: those in a file's protocol, not in the properties beside it."""
 
 from __future__ import annotations
 

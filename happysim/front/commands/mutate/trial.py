@@ -1,7 +1,7 @@
-"""Trials: do the properties notice that a source file was changed?
+"""Runs the properties against one mutant, to see whether they kill it.
 
-Each function here is for a forked process of its own, which imports the project anew. The file
-itself is never written, and no bytecode of a change is kept.
+Each function here runs in a forked process that imports the project again. The source file is never
+written, and no bytecode of a mutant is kept.
 """
 
 from __future__ import annotations

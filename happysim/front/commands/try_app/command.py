@@ -1,4 +1,4 @@
-"""`happysim try shop:app`: the routes of an ASGI app at once, cancelled, and with a crash."""
+"""The main flow and the output of `happysim try`."""
 
 from __future__ import annotations
 

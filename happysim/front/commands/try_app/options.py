@@ -1,4 +1,4 @@
-"""The options of `happysim try`. The command is loaded when it runs: no other needs asyncio."""
+"""The options of `happysim try`. The command is imported late, because it needs asyncio."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Requests for the routes of an ASGI app: made up from its OpenAPI schema, or read from a line."""
+"""Builds HTTP requests for an ASGI app, from its OpenAPI schema or from the command line."""
 
 from __future__ import annotations
 

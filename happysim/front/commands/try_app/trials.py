@@ -1,7 +1,7 @@
-"""What `happysim try` asks of an app, without a property of its author's.
+"""The checks of `happysim try`, which use the app as its own oracle.
 
-The app itself says what is right: requests at once have to be answered as in some order one after
-another, and a request that is cut short has to take effect wholly or not at all.
+Concurrent requests must get the responses of some sequential order, and an interrupted request must
+take effect completely or not at all.
 """
 
 from __future__ import annotations
