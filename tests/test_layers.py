@@ -15,24 +15,33 @@ ROOT = Path(__file__).resolve().parents[1]
 PACKAGE = "happysim"
 
 # What a world is made of, each of which may import those after it.
-WORLDS = ("worlds", "step", "model", "content")
+BASE = ("content", "sandbox", "errors")
+WORLDS = ("worlds", "step", "model", *BASE)
 # Layer -> the layers that it may import, itself included. `kernel` is a leaf.
 ARROWS = {
     "kernel": {"kernel"},
-    "content": {"content", "kernel"},
-    "model": {"model", "content"},
-    "step": {"step", "model", "content"},
-    "worlds": {"worlds", "step", "model", "content"},
+    "errors": set(),
+    "_moved": set(),
+    "_lazy": {"sandbox"},
+    "sandbox": {"sandbox", "errors", "kernel"},
+    "content": {*BASE, "kernel"},
+    "model": {"model", *BASE},
+    "step": {"step", "model", *BASE},
+    "worlds": {*WORLDS},
     "spec": {"spec", *WORLDS, "kernel"},
-    "cluster": {"cluster", "content", "kernel"},
+    "cluster": {"cluster", *BASE, "kernel"},
     "search": {"search", "cluster", "spec", *WORLDS, "kernel"},
     "sim": {"sim", "cluster", "spec", *WORLDS},
     "trace": {"trace", "search", "sim", "spec", *WORLDS},
     "histories": {"histories", "spec", *WORLDS},
     "smt": {"smt", "search", "spec", *WORLDS},
     "real": {"real", "sim", *WORLDS},
-    "protocols": {"protocols", "model", "content"},
-    "programs": {"programs", "model", "content"},
+    "protocols": {"protocols", "model", "content", "errors"},
+    "programs": {"programs", "model", *BASE},
+    # The topic namespaces only re-export.
+    "faults": {"sim", "model"},
+    "networks": {"model"},
+    "objects": {"spec"},
     "front": {
         "front",
         "histories",
@@ -45,6 +54,43 @@ ARROWS = {
         *WORLDS,
         "kernel",
     },
+}
+# Inside these layers, each module or sub-package imports only those in earlier rows.
+ORDERS = {
+    "sandbox": [
+        "cpython determinism intercept ownership",
+        "current_handler early_bindings hidden_state refusal virtual",
+        "watchdog",
+    ],
+    "programs": [
+        "config errors frames packets",
+        "heap scheduler",
+        "loop",
+        "net",
+        "http_clients shims",
+        "states",
+        "schedulers",
+        "program",
+    ],
+    "sim": [
+        "losses runtime slow_links workers",
+        "faults step_checker summary",
+        "nemesis timed_text",
+        "controls",
+        "simulation",
+        "ending_error liveness replay",
+        "policy",
+        "scripted simulate swarm",
+        "declared_swarm",
+    ],
+    "trace": ["changes", "file render", "divergence timed", "replay"],
+    "histories": ["recording", "fields", "formats", "calls", "files", "check", "render"],
+    "front": [
+        "hypothesis_strategies options reporting turns",
+        "discovery policies web",
+        "commands pytest_plugin",
+        "cli plugin",
+    ],
 }
 # What a class offers though a layer above does it: that is imported once it is asked for.
 OFFERED = {
@@ -70,7 +116,7 @@ OPTIONAL = {
     "matplotlib",
     "python_calamine",
     "z3",
-    f"{PACKAGE}.front.explorer_server",
+    f"{PACKAGE}.front.web.explorer_server",
     f"{PACKAGE}.kernel._native",
 }
 REMEDY = (
@@ -174,6 +220,22 @@ def broken_rules(name: str, imports: list[Import]) -> list[str]:
     return broken
 
 
+def against_the_order(name: str, imports: list[Import]) -> list[str]:
+    """Return the imports of module `name` that go the wrong way inside its own layer."""
+    _, layer, part, *_ = *name.split("."), "", ""
+    if layer not in ORDERS or not part:
+        return []
+    rank = {each: row for row, parts in enumerate(ORDERS[layer]) for each in parts.split()}
+    if part not in rank:
+        return [f"1: {name} has no place in its layer; add {part} to ORDERS[{layer!r}]"]
+    inside = [each for each in imports if each.module.startswith(f"{PACKAGE}.{layer}.")]
+    return [
+        f"{each.line}: {part} -> {target}; rule: {part} may import only earlier rows of ORDERS"
+        for each in inside
+        if (target := each.module.split(".")[2]) != part and rank.get(target, -1) >= rank[part]
+    ]
+
+
 def is_optional(module: str) -> bool:
     return any(module == name or module.startswith(f"{name}.") for name in OPTIONAL)
 
@@ -213,14 +275,35 @@ _imports_once = cache(imports_of)
 MODULES = modules_of(ROOT)
 
 
-def test_imports_follow_the_arrows() -> None:
+@pytest.mark.parametrize("rule", [broken_rules, against_the_order])
+def test_imports_follow_the_arrows(rule) -> None:
     broken = [
         f"{path.relative_to(ROOT).as_posix()}:{line}"
         for name, path in MODULES.items()
-        for line in broken_rules(name, imports_of_file(name, path, MODULES))
+        for line in rule(name, imports_of_file(name, path, MODULES))
     ]
     assert MODULES
     assert not broken, "\n".join([*broken, REMEDY])
+
+
+def test_every_package_says_what_it_holds() -> None:
+    packages = [path for path in MODULES.values() if path.name == "__init__.py"]
+    assert not [path for path in packages if not ast.get_docstring(ast.parse(path.read_bytes()))]
+
+
+@pytest.mark.parametrize(
+    ("name", "imported", "is_allowed"),
+    [
+        ("programs.shims.files", "programs.net.sockets", True),
+        ("programs.net.sockets", "programs.net.tls", True),
+        ("programs.net.sockets", "programs.shims.files", False),
+        ("trace.render.diagram", "trace.file.format", False),
+        ("sim.new_module", "sim.runtime.clock", False),
+    ],
+)
+def test_the_order_inside_a_layer_is_enforced(name: str, imported: str, is_allowed: bool) -> None:
+    imports = imports_of(f"import happysim.{imported}", f"happysim.{name}", (), is_package=False)
+    assert (not against_the_order(f"happysim.{name}", imports)) == is_allowed
 
 
 def test_no_modules_import_each_other_in_a_ring() -> None:
@@ -249,12 +332,12 @@ KNOWN = {
     "happysim.content",
     "happysim.content.freeze",
     "happysim.sim",
-    "happysim.sim.runtime.clock",
+    "happysim.sim.clock",
 }
 
 FREEZE = "happysim.content.freeze"
 SIM = "content -> sim (happysim.sim"
-CONTENT_RULE = "rule: content may import content, kernel"
+CONTENT_RULE = "rule: content may import content, errors, kernel, sandbox"
 TOP_RULE = "rule: imports stand at the top of the file, not in a function"
 
 
@@ -283,7 +366,7 @@ TOP_RULE = "rule: imports stand at the top of the file, not in a function"
         ),
         pytest.param(
             FREEZE,
-            "if typing.TYPE_CHECKING:\n    from happysim.sim.runtime.clock import Clock",
+            "if typing.TYPE_CHECKING:\n    from happysim.sim.clock import Clock",
             [f"2: {SIM}.clock); {CONTENT_RULE}"],
             id="for the type checker",
         ),
