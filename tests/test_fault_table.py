@@ -13,7 +13,18 @@ from typing import Any
 import pytest
 
 import happysim
-from happysim import Faults, Host, Node, Simulation, World, at, durable, lossy_network, randomly
+from happysim import (
+    Faults,
+    Host,
+    Node,
+    Simulation,
+    World,
+    at,
+    durable,
+    faults,
+    lossy_network,
+    randomly,
+)
 
 PAGE = Path(__file__).resolve().parents[1] / "docs" / "simulation.md"
 ROWS = [
@@ -23,8 +34,8 @@ ROWS = [
 ]
 FAULTS = {
     name: kind
-    for name, kind in ((name, getattr(happysim, name)) for name in happysim.__all__)
-    if hasattr(kind, "begin") and not issubclass(kind, Node)
+    for name, kind in ((name, getattr(faults, name)) for name in faults.__all__)
+    if hasattr(kind, "begin") and kind is not faults.Fault
 }
 
 

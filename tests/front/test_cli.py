@@ -373,7 +373,7 @@ def test_a_demand_is_searched_beside_the_others(project: Project) -> None:
 
 
 def test_the_version_is_told(project: Project) -> None:
-    assert re.fullmatch(r"happysim \d+\.\d+\.\d+\n", project.run("--version").out)
+    assert re.fullmatch(r"happysim \d+\.\d+\.\d+(\.dev\d+)?\n", project.run("--version").out)
 
 
 # -- details of a check --------------------------------------------------------------------------

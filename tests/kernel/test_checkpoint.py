@@ -506,7 +506,7 @@ def test_a_full_disk_is_told_before_the_search_and_the_older_checkpoint_stays(
     def full(_: int) -> None:
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr("happysim.search.checkpoint.os.fsync", full)
+    monkeypatch.setattr("happysim.search.checkpoint_file.os.fsync", full)
     with pytest.raises(CheckpointError, match="written there: No space left on device; name a"):
         first_worlds(file)
     assert {path.name: path.read_bytes() for path in tmp_path.iterdir()} == {file.name: before}
