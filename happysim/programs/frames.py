@@ -22,9 +22,9 @@ def package_of(frame: FrameType) -> str:
 
 
 def _nearest(inner_first: Iterable[FrameType], ownership: Ownership) -> FrameType | None:
-    found = None
+    found, known = None, ownership.by_file
     for frame in inner_first:
-        owner = ownership.of_frame(frame)
+        owner = known.get(frame.f_code.co_filename) or ownership.of_frame(frame)
         if owner is _USER:
             return frame
         if owner is _LIBRARY:

@@ -52,7 +52,11 @@ def _rebind_in(value: Any) -> Iterable[Any]:
     if issubclass(kind, type):
         if is_exempt(value.__module__) or is_in_c(value):
             return ()
-        held = dict(vars(value))
+        held = {
+            name: each
+            for name, each in vars(value).items()
+            if type(each) is FunctionType or not name.startswith(("__", "happysim_"))
+        }
         for name, interceptor in _replacements(held.items()):
             type.__setattr__(value, name, interceptor)
         return [*value.__bases__, *held.values()]
@@ -71,11 +75,11 @@ def _rebind_in_function(function: FunctionType) -> Iterator[Any]:
         for held in gc.get_referents(cell):
             cell.cell_contents = gated(held)
             yield held
-    yield vars(function)
+    yield from vars(function).values()
     if is_exempt(function.__globals__.get("__name__")):
         return
     gate_defaults(function)
-    yield function.__defaults__, function.__kwdefaults__
+    yield from (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
     names = sorted(names_in(function.__code__))
     spaces = [function.__globals__]
     for space in spaces:

@@ -15,13 +15,17 @@ import os
 import sys
 import sysconfig
 from dataclasses import dataclass
-from functools import lru_cache, partial
+from functools import cached_property, lru_cache, partial
+from operator import itemgetter
 from pathlib import Path
 from types import FrameType, FunctionType
 
 _PACKAGE = f"{Path(__file__).parents[1]}{os.sep}"
 _PROTOCOLS = f"{_PACKAGE}protocols{os.sep}"
 _SITE_FOLDERS = frozenset({"site-packages", "dist-packages"})
+_STDLIB, _PURELIB, _PLATLIB = (
+    f"{path}{os.sep}" for path in itemgetter("stdlib", "purelib", "platlib")(sysconfig.get_paths())
+)
 
 
 class Owner(enum.Enum):
@@ -45,18 +49,9 @@ def owner_of_file(file: str) -> Owner:
     if file == "<string>":
         return Owner.GENERATED
     # Before the standard library, because without a virtual environment that holds site-packages.
-    if not _SITE_FOLDERS.isdisjoint(Path(file).parts) or _is_below(file, "purelib", "platlib"):
+    if not _SITE_FOLDERS.isdisjoint(Path(file).parts) or file.startswith((_PURELIB, _PLATLIB)):
         return Owner.LIBRARY
-    return Owner.PYTHON if _is_below(file, "stdlib") else Owner.USER
-
-
-def _is_below(file: str, *locations: str) -> bool:
-    return file.startswith(tuple(map(_folder, locations)))
-
-
-@lru_cache
-def _folder(location: str) -> str:
-    return f"{sysconfig.get_path(location)}{os.sep}"
+    return Owner.PYTHON if file.startswith(_STDLIB) else Owner.USER
 
 
 def is_installed(file: str) -> bool:
@@ -94,7 +89,18 @@ class Ownership:
 
     def of_frame(self, frame: FrameType) -> Owner:
         """Return the owner of the code that `frame` runs."""
-        return _owner(self.packages, frame.f_globals.get("__name__"), frame.f_code.co_filename)
+        file = frame.f_code.co_filename
+        owner = self.by_file.get(file)
+        if owner is None:
+            owner = self.by_file[file] = _owner(
+                self.packages, frame.f_globals.get("__name__"), file
+            )
+        return owner
+
+    @cached_property
+    def by_file(self) -> dict[str, Owner]:
+        """The results of `of_frame` so far. A program's frames are walked for each of its timers."""
+        return {}
 
     def of_function(self, function: FunctionType) -> Owner:
         """Return the owner of the code of `function`, even if a decorator copied `__module__`."""
