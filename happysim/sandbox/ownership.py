@@ -99,7 +99,7 @@ class Ownership:
 
     @cached_property
     def by_file(self) -> dict[str, Owner]:
-        """The results of `of_frame` so far. A program's frames are walked for each of its timers."""
+        """The results of `of_frame`, kept because each timer of a program walks its frames."""
         return {}
 
     def of_function(self, function: FunctionType) -> Owner:
