@@ -15,6 +15,7 @@ from happysim.content.freeze import Frozen, freeze, freeze_plain
 from happysim.content.stable_set import in_order
 from happysim.errors import DiskFull, NoClock, ProtocolError
 from happysim.model.disk import DAMAGED, TORN, BadRecord
+from happysim.model.latency import NS_PER_S
 from happysim.model.message import freeze_message
 from happysim.model.script import Operation, Response
 from happysim.model.site import Site
@@ -278,19 +279,26 @@ class Host:
             self._delays.pop(timer, None)
 
     @property
-    def now(self) -> int:
-        """The node's clock, in nanoseconds. Raises `ProtocolError` in a search: it has no time.
+    def now_seconds(self) -> float:
+        """The node's monotonic clock in seconds, the unit of timers. Use it to measure durations.
 
-        Timers run by this clock: measure durations with it.
+        Raises `NoClock` in a search, which is untimed.
         """
+        return self._reading("now") / NS_PER_S
+
+    @property
+    def wall_seconds(self) -> float:
+        """The node's time of day in seconds. It may jump while `now_seconds` and timers go on."""
+        return self._reading("wall_time") / NS_PER_S
+
+    @property
+    def now(self) -> int:
+        """`now_seconds` in whole **nanoseconds**. Do not add a timer's seconds to it."""
         return self._reading("now")
 
     @property
     def wall_time(self) -> int:
-        """What the node takes for the time of day, in nanoseconds; in a search as `now`.
-
-        This clock may be set, ahead or back, while `now` and the timers go on.
-        """
+        """`wall_seconds` in whole **nanoseconds**."""
         return self._reading("wall_time")
 
     def _reading(self, clock: str) -> int:

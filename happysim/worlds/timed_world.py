@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from happysim.model.latency import NS_PER_S
 from happysim.worlds.world import World
 
 
@@ -13,6 +14,11 @@ class TimedWorld(World):
     def __init__(self, world: World, now: int) -> None:
         super().__init__(world.tables, world.cells, world.ledger, world.history_number)
         self.now = now
+
+    @property
+    def now_seconds(self) -> float:
+        """Seconds since the run began."""
+        return self.now / NS_PER_S
 
     @property
     def names(self) -> tuple[str, ...]:

@@ -11,6 +11,7 @@ from typing import Any, NoReturn
 from happysim.content.describe import describe
 from happysim.content.freeze import freeze
 from happysim.errors import ScenarioError
+from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node
 from happysim.sim.runtime.changed_fields import STATUS, TIMERS
 from happysim.sim.runtime.cluster import Cluster
@@ -228,6 +229,11 @@ class LiveWorld:
         """Nanoseconds since the run began."""
         self._note(WIDE)
         return self._cluster.agenda.now
+
+    @property
+    def now_seconds(self) -> float:
+        """Seconds since the run began."""
+        return self.now / NS_PER_S
 
     @property
     def history(self) -> History:
