@@ -1,25 +1,36 @@
-"""How to search, as the command line says it: --by a policy, with options that are of some only."""
+"""Search options of the command line and of pytest. Each changes one field of a policy."""
 
 from __future__ import annotations
 
 import argparse
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, fields, is_dataclass, replace
 from functools import cache
 from inspect import signature
 from typing import Any, get_args
 
 from happysim.front.options import UsageError, count, positive
 from happysim.search.bfs import bfs  # noqa: F401 - a policy registers itself; so do those below
+from happysim.search.check import group_by_scenario
 from happysim.search.delays import delays  # noqa: F401
 from happysim.search.dfs import dfs  # noqa: F401
 from happysim.search.exhaustive import Memory
 from happysim.search.pct import pct  # noqa: F401
 from happysim.search.portfolio import portfolio  # noqa: F401
 from happysim.search.uniform import uniform  # noqa: F401
-from happysim.sim.policy import simulated  # noqa: F401
-from happysim.sim.swarm import swarm  # noqa: F401
+from happysim.sim.nemesis import At, Randomly
+from happysim.sim.policy import (
+    Simulated,
+    simulated,  # noqa: F401
+)
+from happysim.sim.swarm import (
+    Swarm,
+    swarm,  # noqa: F401
+)
 from happysim.smt.prove import smt  # noqa: F401
 from happysim.spec.policy import POLICIES, Policy
+from happysim.spec.property import Property
+from happysim.spec.scenario import Scenario
 
 # Options that are parameters of policies. Each goes with the policies that have a parameter of its
 # name, so a new policy needs a line here only for a parameter that none had before.
@@ -41,11 +52,18 @@ _PARAMETERS: dict[str, dict[str, Any]] = {
 }
 
 
+# Of those, what only an exhaustive search has. They make the default policy a plain `bfs`.
+_OF_BFS = frozenset({"executor", "memory", "reduce", "disk", "checkpoint", "every", "resume"})
+# Policies whose parameters mean the same, and so carry over if --by names another of them.
+_FAMILIES = ({"simulated", "swarm"}, {"uniform", "pct", "delays"}, {"portfolio", "bfs", "dfs"})
+
+
 def add_search(command: argparse.ArgumentParser) -> None:
     """The options that say how to search, and within which bounds."""
-    command.add_argument("--by", choices=sorted(POLICIES), help="how to search")
+    names = "{" + ",".join(sorted(POLICIES)) + "}"
+    command.add_argument("--by", metavar=names, help="search strategy (default: the scenario's)")
     for name, how in _PARAMETERS.items():
-        text = f"{how['help']}; --by {_fitting(name)}"
+        text = f"{how['help']}; for {_fitting(name)}"
         command.add_argument(f"--{name}", **{**how, "help": text})
     command.add_argument("--max-depth", type=count, metavar="N", help="the first world is 1")
     command.add_argument("--max-worlds", type=count, metavar="N")
@@ -53,15 +71,154 @@ def add_search(command: argparse.ArgumentParser) -> None:
     command.add_argument("--memory-mib", type=positive, metavar="M", help="of this process")
 
 
-def search_of(options: argparse.Namespace) -> dict[str, Any]:
-    """The keywords for `explore`. Raises `UsageError` for options that do not go together."""
-    return {
-        "by": _policy(options),
-        "max_depth": options.max_depth,
-        "max_worlds": options.max_worlds,
-        "seconds": options.seconds,
-        "memory_mib": options.memory_mib,
-    }
+def budgets_of(options: argparse.Namespace) -> dict[str, Any]:
+    """Return the keywords of `explore` that bound a search."""
+    names = ("max_depth", "max_worlds", "seconds", "memory_mib")
+    return {name: getattr(options, name) for name in names}
+
+
+@dataclass(frozen=True)
+class PolicyOptions:
+    """The value of `--by`, and the parameters of policies that options have `given`."""
+
+    by: str | None
+    given: Mapping[str, Any]
+
+    @classmethod
+    def of(cls, options: argparse.Namespace) -> PolicyOptions:
+        """Read the options, after the files that may register policies were imported.
+
+        Raises `UsageError` for options that do not go together.
+        """
+        by, values = options.by, vars(options)
+        given = {name: values[name] for name in _PARAMETERS if values[name] is not None}
+        if by is not None and by not in POLICIES:
+            raise UsageError(
+                f"--by {by}: no such policy; choose from {', '.join(sorted(POLICIES))}"
+            )
+        for name in given:
+            if by is not None and name not in (taken := _taken_by(POLICIES[by])):
+                own = ", ".join(f"--{each}" for each in taken) or "none of these"
+                raise UsageError(f"--{name} goes with --by {_fitting(name)}; --by {by} takes {own}")
+        if "every" in given and not given.keys() & {"checkpoint", "resume"}:
+            raise UsageError("--every goes with --checkpoint FILE or --resume FILE")
+        return cls(by, given)
+
+    def applied(self, own: Policy | None) -> Policy | None:
+        """Return the policy of a scenario that declares `own`; `own` itself if nothing changes.
+
+        An option that the policy has no parameter for is left out.
+        """
+        name = self._name_for(own)
+        if name not in POLICIES:
+            changes = {key: self.given[key] for key in self._taken(own)}
+            return replace(own, **changes) if changes else own  # type: ignore[type-var]
+        make = POLICIES[name]
+        given = {key: value for key, value in self.given.items() if key in _taken_by(make)}
+        if not given and name == _name_of(own):
+            return own
+        is_related = own is not None and any({name, _name_of(own)} <= each for each in _FAMILIES)
+        if name == _name_of(own) and own is not None:
+            kept = _arguments(own)
+        else:
+            kept = {"seed": 1, **(_arguments(own, unless_default=True) if is_related else {})}
+        parameters = signature(make).parameters
+        made = make(**{**{key: kept[key] for key in kept if key in parameters}, **given})
+        return own if made == own and not given.keys() & {"workers", "executor"} else made
+
+    def for_default(self, own: Policy | None) -> Policy | None:
+        """Like `applied`, but `by` names only the policy of scenarios that declare none."""
+        is_other = own is not None and self.by not in (None, _name_of(own))
+        return own if is_other else self.applied(own)
+
+    def check_used(self, declared: Sequence[Policy | None]) -> None:
+        """Raise `UsageError` for an option that changes the policy of none of the scenarios."""
+        taken = {name for own in declared for name in self._taken(own)}
+        # A seed is harmless: an exhaustive search has the same result for all of them.
+        for name in self.given if declared else ():
+            if name not in taken and name != "seed":
+                names = " or ".join(sorted({_name_of(own) for own in declared}))
+                raise UsageError(
+                    f"--{name} goes with --by {_fitting(name)}, but the policy here is {names}; "
+                    "add --by, or leave the option out"
+                )
+
+    def _name_for(self, own: Policy | None) -> str:
+        """Return the name of the policy that results."""
+        name = _name_of(own)
+        if self.by is None and name in ("portfolio", "dfs"):
+            lacking = (self.given.keys() & _OF_BFS).difference(_taken_by(POLICIES[name]))
+            return "bfs" if lacking else name
+        return self.by or name
+
+    def _taken(self, own: Policy | None) -> list[str]:
+        """Return the given options that apply to a scenario that declares `own`."""
+        if (name := self._name_for(own)) in POLICIES:
+            names = _taken_by(POLICIES[name])
+        else:
+            names = [each.name for each in fields(own)] if is_dataclass(own) else []
+        return [each for each in self.given if each in names]
+
+
+def group_by_policy(
+    properties: Sequence[Property], policy_for: Callable[[Policy | None], Policy | None]
+) -> list[tuple[Scenario, list[Property], Policy | None]]:
+    """Group properties into searches. `policy_for` maps a scenario's policy to the one to use."""
+    by_declared: dict[int, list[Property]] = {}
+    for prop in properties:
+        by_declared.setdefault(id(prop.scenario.bounds.by), []).append(prop)
+    groups = []
+    for alike in by_declared.values():
+        policy = policy_for(alike[0].scenario.bounds.by)
+        groups += [(*group, policy) for group in group_by_scenario(alike, policy)]
+    place = {prop: at for at, prop in enumerate(properties)}
+    return sorted(groups, key=lambda group: place[group[1][0]])
+
+
+def loses_faults(own: Policy | None, instead: Policy | None) -> bool:
+    """Return whether the policy `own` injects faults that the policy `instead` cannot."""
+    if isinstance(own, Swarm) and not isinstance(instead, Swarm):
+        return True
+    return isinstance(own, Simulated) and bool(own.faults) and not isinstance(instead, Simulated)
+
+
+def policy_text(policy: Policy) -> str:
+    """Return the call that makes `policy`, without the arguments that have their default."""
+    if _name_of(policy) not in POLICIES:
+        return repr(policy)
+    arguments = _arguments(policy, unless_default=True).items()
+    texts = [f"{name}={_argument_text(value)}" for name, value in arguments]
+    return f"{_name_of(policy)}({', '.join(texts)})"
+
+
+def _argument_text(value: object) -> str:
+    if isinstance(value, tuple):
+        return f"[{', '.join(map(_argument_text, value))}]"
+    if is_dataclass(value):
+        name = type(value).__name__
+        shown = [each for each in fields(value) if getattr(value, each.name) != each.default]
+        texts = [f"{each.name}={_argument_text(getattr(value, each.name))}" for each in shown]
+        return f"{name.lower() if isinstance(value, At | Randomly) else name}({', '.join(texts)})"
+    return repr(value)
+
+
+def _name_of(policy: Policy | None) -> str:
+    """Return the name of the function that makes `policy`: that of its class, in lower case."""
+    return "portfolio" if policy is None else type(policy).__name__.lower()
+
+
+def _arguments(policy: Any, unless_default: bool = False) -> dict[str, Any]:
+    """Return the arguments with which its function makes `policy`."""
+    if _name_of(policy) not in POLICIES:
+        return {}
+    make = POLICIES[_name_of(policy)]
+    parameters = signature(make).parameters
+    found = {name: getattr(policy, name) for name in parameters if hasattr(policy, name)}
+    if not unless_default:
+        return found
+    required = {name for name, each in parameters.items() if each.default is each.empty}
+    plain = make(**{name: found[name] for name in required if name in found})
+    return {n: each for n, each in found.items() if n in required or each != getattr(plain, n)}
 
 
 def check_shared(options: argparse.Namespace, searches: int) -> None:
@@ -83,22 +240,3 @@ def _taken_by(policy: Callable[..., Policy]) -> list[str]:
 def _fitting(name: str) -> str:
     """The policies that an option goes with, in words."""
     return " or ".join(policy for policy in sorted(POLICIES) if name in _taken_by(POLICIES[policy]))
-
-
-def _policy(options: argparse.Namespace) -> Policy | None:
-    given = {
-        name: getattr(options, name) for name in _PARAMETERS if getattr(options, name) is not None
-    }
-    if options.by is None and not given:
-        return None
-    by = options.by or ("portfolio" if given.keys() == {"seed"} else "bfs")
-    taken = _taken_by(POLICIES[by])
-    for name in given:
-        if name not in taken:
-            if options.by is None:
-                raise UsageError(f"--{name} goes with --by {_fitting(name)}; add it")
-            own = ", ".join(f"--{each}" for each in taken) or "none of these"
-            raise UsageError(f"--{name} goes with --by {_fitting(name)}; --by {by} takes {own}")
-    if "every" in given and not given.keys() & {"checkpoint", "resume"}:
-        raise UsageError("--every goes with --checkpoint FILE or --resume FILE")
-    return POLICIES[by](**{**({"seed": 1} if "seed" in taken else {}), **given})

@@ -4,6 +4,7 @@
   `properties/lock.py::tokens_reach_the_store_in_order`. So is one in any other file that is named
   on the command line. All properties of one scenario that are selected share one search. A folder
   of that name in which no file mentions happysim is left alone.
+- So is a property that a test module defines, unless the module's own code uses it.
 - Every `*.trace` file of ours is a test item that replays it. A property that `must_break` has to
   be broken exactly as recorded, a `reachable` one has to be reached; any other has to hold now.
 - An `async def` test with the mark `every_order` is judged over every order of what may happen.
@@ -19,6 +20,7 @@ import sys
 from collections.abc import Generator
 from importlib import import_module
 from pathlib import Path
+from types import FunctionType, ModuleType
 from typing import Any
 
 import pytest
@@ -76,7 +78,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         option = f"--{name.replace('_', '-')}"
         parser.addini(
             f"happysim_{name}",
-            f"as `happysim check {option}`, for scenarios that say nothing else",
+            f"as `happysim check {option}`; `by` and budgets yield to the scenario's own",
             default=None,
         )
     parser.addini(
@@ -145,6 +147,38 @@ def pytest_pycollect_makemodule(
     return _property_file(module_path, parent, has_tests=True) if ours else None
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_pycollect_makeitem(
+    collector: pytest.Module | pytest.Class, name: str, obj: object
+) -> list[pytest.Item] | None:
+    """Collect the properties of a test module."""
+    defining = sys.modules.get("happysim.spec.property")
+    if defining is None or not _may_hold(obj, defining):
+        return None
+    found: list[pytest.Item] | None = _loaded("plugin.among_tests").items_in(collector, name, obj)
+    return found
+
+
+def _may_hold(value: Any, defining: ModuleType) -> bool:
+    """Return whether `value` is or contains a property, or is what a bare `@always` leaves."""
+    kind = type(value)
+    if kind is FunctionType:
+        return bool(value.__module__ == defining.__name__)
+    members = value.values() if kind is dict else value if kind in (list, tuple) else [value]
+    return any(issubclass(type(each), defining.Property) for each in members)
+
+
+def pytest_report_collectionfinish(config: pytest.Config) -> list[str]:
+    """Say which properties were not collected because tests use them."""
+    plugin = sys.modules.get("happysim.front.plugin.among_tests")
+    left: list[str] = plugin.left_to_tests(config) if plugin else []
+    if not left or config.getoption("collectonly"):
+        return []
+    if config.getoption("verbose") >= 1:
+        return [f"happysim: {each} is left to the tests that use it" for each in left]
+    return [f"happysim: properties left to the tests that use them: {len(left)}; -v lists them"]
+
+
 def _property_file(path: Path, parent: pytest.Collector, has_tests: bool) -> pytest.Collector:
     kind = _loaded("plugin.property_items").PropertyFile
     made: pytest.Collector = kind.from_parent(parent, path=path, has_tests=has_tests)
@@ -157,7 +191,11 @@ def _loaded(module: str) -> Any:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Name the plugin's mark."""
+    """Register the plugin's marks."""
+    config.addinivalue_line(
+        "markers",
+        "happysim(collect): whether a property is collected as a test, whatever its module does",
+    )
     config.addinivalue_line(
         "markers",
         "every_order(latency=(0, 0.1), ...): judge an `async def` test over every order of what "
@@ -211,14 +249,17 @@ def _has_properties(config: pytest.Config) -> bool:
 
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
-    """With -v, say what each verdict rests on. Say so where searches could be faster."""
-    lines, seconds = [], 0.0
+    """Print policies that settings changed, advice on speed, and with -v each verdict."""
+    lines, seconds, policies = [], 0.0, set()
     for reports in terminalreporter.stats.values():
         for report in reports:
             said = dict(getattr(report, "user_properties", ()))
+            policies.add(said.get("policy", ""))
             if "verdict" in said and getattr(report, "when", "") == "call":
                 lines.append(f"{report.nodeid}: {said['verdict']}; {said['worlds']:,} worlds")
                 seconds += report.duration
+    for policy in sorted(filter(None, policies)):
+        terminalreporter.line(f"happysim: {policy}")
     if lines and seconds >= _LONG and (slower := _loaded("commands.doctor").slower_kernel()):
         terminalreporter.line(f"happysim: {slower}")
     if lines and config.getoption("verbose") >= 1:

@@ -10,6 +10,12 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
+from happysim.search.bfs import Bfs
+from happysim.search.dfs import Dfs
+from happysim.search.portfolio import Portfolio
+from happysim.search.random_runs import RandomRuns
+from happysim.sim.policy import Simulated
+from happysim.spec.policy import Policy
 from happysim.spec.report import Report
 
 _T = TypeVar("_T")
@@ -39,7 +45,7 @@ def in_turns(
                 yield each, report
                 for other in [*aside, *waiting[at + 1 :]]:
                     if id(other) in last:
-                        yield other, replace(last[id(other)], stopped="interrupt")
+                        yield other, last[id(other)].stopped_by("interrupt")
                 return
             if report.stopped == "turn":
                 aside.append(each)
@@ -49,12 +55,24 @@ def in_turns(
         waiting, seconds = aside, _TIMES * seconds
 
 
-def within(own: float | None, turn: float | None) -> float | None:
-    """The seconds that a search may take in a turn, of those that it may take in all."""
-    return min((each for each in (own, turn) if each is not None), default=None)
+def in_turn(
+    search: Callable[[float | None], Report],
+    policy: Policy | None,
+    own: float | None,
+    turn: float | None,
+) -> Report:
+    """Call `search` with the seconds it may take: those of the `turn`, at most its `own` budget.
+
+    The report is stopped by "turn" if the budget leaves more time. A policy that does not report
+    a timeout in `Report.stopped`, such as a solver, is never set aside.
+    """
+    whole = _least(own, policy.seconds if isinstance(policy, Portfolio) else None)
+    takes_turns = policy is None or isinstance(policy, Bfs | Dfs | RandomRuns | Simulated)
+    if turn is None or not takes_turns or (whole is not None and whole <= turn):
+        return search(own)
+    report = search(turn)
+    return replace(report, stopped="turn") if report.stopped == "seconds" else report
 
 
-def after_turn(report: Report, own: float | None, turn: float | None) -> Report:
-    """The report, with "turn" for what stopped it where its own budget leaves more time."""
-    is_over = report.stopped == "seconds" and turn is not None and (own is None or turn < own)
-    return replace(report, stopped="turn") if is_over else report
+def _least(*seconds: float | None) -> float | None:
+    return min((each for each in seconds if each is not None), default=None)

@@ -162,7 +162,7 @@ class _Turns:
             try:
                 self.take_turns(search, search.explored)
             except KeyboardInterrupt:
-                report = replace(report, stopped="interrupt")
+                report = report.stopped_by("interrupt")
         verdicts = {prop: self.verdict(search, report, prop) for prop in report.verdicts}
         if self.mixed is not None:
             if self.is_decided:

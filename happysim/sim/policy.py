@@ -42,7 +42,6 @@ Plans = tuple[At | Randomly, ...]
 _WARNED = (Sort.MONITOR, Sort.ALWAYS, Sort.QUIESCENT)
 # Seconds that a process which makes runs is given to end by itself and say why.
 _PATIENCE = 2.0
-# Why a search stops before its last run, in words.
 
 
 @dataclass(frozen=True)
@@ -348,6 +347,8 @@ class _Runs:
             worlds=self.handled,
             steps=self.handled,
             depth=self.made,
+            runs=self.made,
+            is_simulated=True,
             seconds=time.perf_counter() - self.began,
             complete=False,
             stopped=self.stopped or "runs",

@@ -273,7 +273,7 @@ def swarm(  # noqa: PLR0913 - each is a keyword that a user sets alone
         check_time("calm", calm)
     if not isinstance(loss_max, int | float) or not 0 <= loss_max <= 1:
         raise ScenarioError(f"loss_max={loss_max!r}: give a probability between 0 and 1")
-    given = tuple((name, tuple(options)) for name, options in sorted((arguments or {}).items()))
+    given = tuple((name, tuple(options)) for name, options in sorted(dict(arguments or {}).items()))
     for name, options in given:
         if not options:
             raise ScenarioError(f"arguments={{{name!r}: ()}}: give at least one value to draw")

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from happysim.spec.assumed import assumption
 from happysim.spec.coverage import Coverage
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
-from happysim.spec.verdict import Verdict
+from happysim.spec.stopped import stop_in
+from happysim.spec.verdict import Unknown, Verdict
 
 
 @dataclass(frozen=True)
@@ -26,7 +27,7 @@ class Report:
     `starts_outside` is how many of the first worlds an exhaustive search left out by `within`.
     `allows` names what handlers were allowed to reach; nothing depends on it, says the scenario.
     `links` says what links do to messages in time, and did not do here: "loses", "duplicates".
-    `runs` counts the random runs of `uniform`, `pct`, `delays` or `portfolio`.
+    `runs` counts random and simulated runs. A simulation has no depth, and repeats `runs` there.
     `handlers` says of each of your own whether it ever ran, `coverage` what else never happened,
     where that was asked for; both of searches and random runs only.
     """
@@ -53,9 +54,21 @@ class Report:
     coverage: Coverage | None = None
     # Of programs: what was not varied. It is said with a verdict, and warns of nothing.
     held_fixed: tuple[str, ...] = ()
+    is_simulated: bool = False
 
     def __getitem__(self, prop: Property) -> Verdict:
         return self.verdicts[prop]
+
+    def stopped_by(self, cause: str) -> Report:
+        """Return the report with `cause` as what stopped the search, in its verdicts too."""
+
+        def reworded(verdict: Verdict) -> Verdict:
+            if isinstance(verdict, Unknown) and (stop := stop_in(verdict.reason)):
+                return replace(verdict, reason=replace(stop, cause=cause, advice="").reason)
+            return verdict
+
+        verdicts = {prop: reworded(each) for prop, each in self.verdicts.items()}
+        return replace(self, verdicts=verdicts, stopped=cause)
 
     @property
     def assumption(self) -> str:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from happysim import Report, World
+from happysim import Report, Unknown, World, always, portfolio, smt
 from happysim.front import turns
-from happysim.front.turns import after_turn, in_turns, within
+from happysim.front.turns import in_turn, in_turns
 from happysim.spec.scenario import scenario_of
+from happysim.spec.stopped import Stop
 
 
 def report(stopped: str | None) -> Report:
@@ -54,15 +55,35 @@ def test_what_is_known_at_ctrl_c_is_told() -> None:
     assert ended == ["c None", "b interrupt", "a interrupt", "d interrupt"]
 
 
-def test_a_budget_of_its_own_ends_a_search_in_any_turn() -> None:
-    assert (within(None, None), within(2.0, None), within(None, 4.0), within(2.0, 4.0)) == (
-        None,
-        2.0,
-        4.0,
-        2.0,
-    )
-    out_of_time = report("seconds")
-    assert after_turn(out_of_time, 2.0, 4.0).stopped == "seconds"
-    assert after_turn(out_of_time, 2.0, 1.0).stopped == "turn"
-    assert after_turn(out_of_time, None, None).stopped == "seconds"
-    assert after_turn(report(None), None, 1.0).stopped is None
+def test_a_search_that_waited_for_its_turn_at_ctrl_c_was_interrupted() -> None:
+    prop = always(World.of)(lambda world: True)
+    late = Unknown(prop, reason=Stop("seconds", after=" after 9", advice="; give it longer").reason)
+
+    def search(name, seconds):
+        stopped = "turn" if name == "a" else "interrupt"
+        return Report(prop.scenario, {prop: late}, 9, 0, 0, 0.0, False, stopped)
+
+    assert dict(in_turns(["a", "b"], search))["a"][prop].reason == "interrupted after 9"
+
+
+@pytest.mark.parametrize(
+    ("policy", "own", "turn", "given", "stopped"),
+    [
+        (None, 2.0, 4.0, 2.0, "seconds"),
+        (None, 2.0, 1.0, 1.0, "turn"),
+        (None, None, 4.0, 4.0, "turn"),
+        (None, None, None, None, "seconds"),
+        (portfolio(seconds=2), None, 4.0, None, "seconds"),
+        (smt(), 100.0, 1.0, 100.0, "seconds"),
+        (smt(), None, 1.0, None, "seconds"),
+    ],
+)
+def test_a_turn_shortens_only_a_search_that_will_have_another(policy, own, turn, given, stopped):
+    limits = []
+
+    def search(seconds):
+        limits.append(seconds)
+        return report("seconds")
+
+    assert in_turn(search, policy, own, turn).stopped == stopped
+    assert limits == [given]

@@ -4,7 +4,19 @@ from __future__ import annotations
 
 import pytest
 
-from happysim import NoClock, Node, World, always, check, on, replay, simulate, simulated
+from happysim import (
+    NoClock,
+    Node,
+    World,
+    always,
+    check,
+    on,
+    replay_in_time,
+    show,
+    shrink_in_time,
+    simulate,
+    simulated,
+)
 from happysim.faults import Jump, at
 
 
@@ -39,7 +51,10 @@ def test_a_property_reads_seconds_live_and_in_the_replay_of_its_counterexample()
         return not world["n"].readings or world.now_seconds < world["n"].expires
 
     verdict = check(used_within_the_lease, by=simulated(runs=1, until=5))
-    assert check(verdict.of, by=replay(verdict.schedule)).broken
+    assert verdict.broken
+    run = replay_in_time(holding, verdict.schedule, used_within_the_lease)
+    assert run.broken is not None
+    assert "used_within_the_lease" in show(shrink_in_time(verdict))
 
 
 def test_a_search_has_no_clock_in_seconds_either() -> None:

@@ -20,7 +20,15 @@ from happysim.front.discovery.marks import Expectation
 from happysim.front.discovery.property_files import collect_properties, expectations, parse_target
 from happysim.front.discovery.source_files import FOLDER
 from happysim.front.options import BAD_INPUT
-from happysim.front.policies import add_search, check_shared, search_of
+from happysim.front.policies import (
+    PolicyOptions,
+    add_search,
+    budgets_of,
+    check_shared,
+    group_by_policy,
+    loses_faults,
+    policy_text,
+)
 from happysim.front.reporting.coverage_text import coverage_text, never_ran
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.growth import growth_in
@@ -33,10 +41,11 @@ from happysim.front.reporting.results import (
     result_of,
 )
 from happysim.front.reporting.terminal import print_counterexample
-from happysim.front.turns import after_turn, in_turns, within
+from happysim.front.turns import in_turn, in_turns
 from happysim.kernel.contract import Exploration
 from happysim.kernel.switch import kernel
-from happysim.search.check import explore, group_by_scenario
+from happysim.search.check import explore
+from happysim.spec.policy import Policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
@@ -63,7 +72,7 @@ def add_check(commands: Any) -> None:
 
 
 def _check(options: argparse.Namespace, console: Console) -> int:
-    budgets = {**search_of(options), "coverage": options.coverage}
+    budgets = {**budgets_of(options), "coverage": options.coverage}
     errors: list[str] = []
     found = collect_properties(
         [parse_target(text) for text in options.targets],
@@ -72,13 +81,18 @@ def _check(options: argparse.Namespace, console: Console) -> int:
     )
     expected = expectations(found, Path.cwd())
     skipped = [prop for prop, each in expected.items() if each.is_skipped]
-    groups = group_by_scenario([prop for _, prop in found if prop not in skipped], budgets["by"])
+    wanted = [prop for _, prop in found if prop not in skipped]
+    chosen = PolicyOptions.of(options)
+    chosen.check_used([prop.scenario.bounds.by for prop in wanted])
+    groups = group_by_policy(wanted, chosen.applied)
     check_shared(options, len(groups))
     homes = {id(prop): path for path, prop in found}
     searches = [
-        _Search(number, scenario, properties, homes[id(properties[0])], budgets)
-        for number, (scenario, properties) in enumerate(groups)
+        _Search(number, scenario, properties, homes[id(properties[0])], budgets, policy)
+        for number, (scenario, properties, policy) in enumerate(groups)
     ]
+    for line in dict.fromkeys(filter(None, (each.policy_note for each in searches))):
+        console.out(plain(line), highlight=False)
     check = _Check(options, console, errors, expected)
     for search, report in in_turns(searches, check.turn):
         search.report = report
@@ -101,6 +115,7 @@ class _Search:
     properties: list[Property]
     path: Path
     budgets: dict[str, Any]
+    policy: Policy | None
     report: Report | None = None
 
     @property
@@ -111,13 +126,43 @@ class _Search:
     def is_interrupted(self) -> bool:
         return self.report is not None and self.report.stopped == "interrupt"
 
+    @property
+    def policy_note(self) -> str:
+        """The effective policy, if an option has changed it."""
+        own = self.scenario.bounds.by
+        if self.policy is None or self.policy is own:
+            return ""
+        text = f"{self.scenario}: by={policy_text(self.policy)}"
+        if loses_faults(own, self.policy):
+            text += f", then {policy_text(own)}, whose faults the first cannot inject"
+        return text
+
     def turn(self, seconds: float | None, progress: Progress, noting: Scenario) -> Report:
         """Search for so many seconds, or as long as the options allow."""
-        own = self.budgets["seconds"]
-        own = self.scenario.bounds.seconds if own is None else own
-        budgets = {**self.budgets, "seconds": within(own, seconds)}
-        report = explore(noting, *self.properties, progress=progress, **budgets)
-        return after_turn(report, own, seconds)
+
+        def search(policy: Policy | None, properties: list[Property]) -> Report:
+            def limited(limit: float | None) -> Report:
+                budgets = {**self.budgets, "seconds": limit}
+                return explore(noting, *properties, by=policy, progress=progress, **budgets)
+
+            own = self.budgets["seconds"] or self.scenario.bounds.seconds
+            return in_turn(limited, policy, own, seconds)
+
+        report, declared = search(self.policy, self.properties), self.scenario.bounds.by
+        if report.stopped in ("turn", "interrupt") or not loses_faults(declared, self.policy):
+            return report
+        rest = [p for p in self.properties if p.liveness.in_time and not _has_run(report[p])]
+        if not rest:
+            return report
+        more = search(declared, rest)
+        found = {prop: each for prop, each in more.verdicts.items() if _has_run(each)}
+        stopped = more.stopped if more.stopped in ("turn", "interrupt") else report.stopped
+        return replace(report, verdicts={**report.verdicts, **found}, stopped=stopped)
+
+
+def _has_run(verdict: Verdict) -> bool:
+    """Return whether a verdict comes with a run: a counterexample, or a witness."""
+    return getattr(verdict, "schedule", None) is not None
 
 
 class _Listener(Progress):
@@ -267,7 +312,8 @@ class _Check:
             if error_behind(result.verdict) is None:
                 self.codes.add(result.status.value)
                 unmarked = result_of(prop, report, strict=self.options.strict)
-                table.add(homes[id(prop)], result, report, result.status is not unmarked.status)
+                by_mark = result.status is not unmarked.status
+                table.add(homes[id(prop)], result, report, by_mark)
 
     def conclude(self, table: _VerdictTable, interrupted: bool) -> int:
         """Print what was not shown yet; returns the exit code."""
@@ -282,7 +328,9 @@ class _Check:
             print(f"\nhappysim: {text}", file=sys.stderr)
         if self.errors or ours:
             self.codes.add(BAD_INPUT)
-        if interrupted:
+        if not self.reports and not self.errors and not interrupted:
+            print("\nhappysim: nothing was checked: every property is skipped", file=sys.stderr)
+        if interrupted or (self.options.strict and not self.reports):
             self.codes.add(ResultStatus.UNDECIDED.value)
         return next((code for code in (1, BAD_INPUT, 3) if code in self.codes), 0)
 
@@ -333,7 +381,7 @@ class _VerdictTable:
             cell(text, color),
             f"{report.worlds:,}",
             f"{report.steps:,}",
-            str(report.depth),
+            "" if report.is_simulated else str(report.depth),
             f"{report.seconds:.1f}",
         )
 

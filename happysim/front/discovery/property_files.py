@@ -7,10 +7,11 @@ import importlib.util
 import inspect
 import sys
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
 from types import FunctionType, ModuleType
+from typing import Any
 
 from happysim.errors import HappysimError, ScenarioError
 from happysim.front.discovery.marks import Expectation, expectation_of
@@ -113,18 +114,31 @@ def properties_in(module: ModuleType) -> Iterator[Property]:
     """
     seen: set[int] = set()
     for name, value in vars(module).items():
-        if _lacks_scenario(name, value):
-            raise CollectError(
-                f"{module.__name__}.{name}: a property is stated over a scenario; "
-                "write @always(scenario) with the function that makes the world"
-            )
+        check_has_scenario(name, value, module)
         if not isinstance(value, Property) or id(value) in seen or name.startswith("_"):
             continue
-        if _is_imported(value, module):
+        if is_imported(value, module):
             continue
         seen.add(id(value))
         value.name = name
         yield value
+    for name, value in vars(module).items():
+        for case in () if name.startswith("_") else members_of(name, value, module):
+            if id(case.case_of) not in seen:
+                seen.add(id(case.case_of))
+                yield case
+
+
+def members_of(name: str, value: object, module: ModuleType) -> Iterator[Property]:
+    """Yield as `name[key]` the properties in a list, tuple or dict that have no variable."""
+    if type(value) not in (list, tuple, dict):
+        return
+    members: Any = value
+    for key, each in members.items() if isinstance(value, dict) else enumerate(members):
+        if not isinstance(each, Property) or is_imported(each, module):
+            continue
+        if not any(each is other for other in vars(module).values()):
+            yield replace(each, name=f"{name}[{key}]", case_of=each)
 
 
 def cases_in(module: ModuleType) -> list[Property]:
@@ -135,15 +149,19 @@ def cases_in(module: ModuleType) -> list[Property]:
         raise CollectError(f"{module.__name__}.{error}") from None
 
 
-def _lacks_scenario(name: str, value: object) -> bool:
-    """True for what a bare `@always` leaves: a decorator that took the property for a scenario."""
+def check_has_scenario(name: str, value: object, module: ModuleType) -> None:
+    """Raise `CollectError` for a bare `@always`, which takes the property for a scenario."""
     if not isinstance(value, FunctionType) or value.__module__ != always.__module__:
-        return False
+        return
     held = inspect.getclosurevars(value).nonlocals.values()
-    return any(isinstance(each, Scenario) and each.function.__name__ == name for each in held)
+    if any(isinstance(each, Scenario) and each.function.__name__ == name for each in held):
+        raise CollectError(
+            f"{module.__name__}.{name}: a property is stated over a scenario; "
+            "write @always(scenario) with the function that makes the world"
+        )
 
 
-def _is_imported(prop: Property, module: ModuleType) -> bool:
+def is_imported(prop: Property, module: ModuleType) -> bool:
     """True for a property that is at home where its function, or its scenario, is written.
 
     One made here by `.over(...)` is not, though both may have been written elsewhere.

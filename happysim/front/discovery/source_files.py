@@ -10,7 +10,8 @@ FOLDER = "properties"
 # What a text calls to state a property.
 _STATES = re.compile(
     rb"\b(always|step_always|reachable|quiescent|eventually|monitor|linearizable|together"
-    rb"|leads_to|every_call_is_answered|recovers|assuming|must_break|over)\s*\("
+    rb"|consistent|isolated|no_deadlock|leads_to|every_call_is_answered|recovers|assuming"
+    rb"|must_break|over)\s*\("
 )
 
 # So much is read of a file to know it for a trace.

@@ -9,6 +9,7 @@ import pytest
 
 from happysim.front.plugin.async_fixtures import with_fixtures
 from happysim.front.plugin.settings import search_settings
+from happysim.front.policies import policy_text
 from happysim.front.reporting.counterexamples import show, shrink_and_prove
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.programs.program import program
@@ -43,7 +44,11 @@ def judge(item: pytest.Function, mark: pytest.Mark) -> None:
         return World.of(program(item.originalname, main, **own), **world)
 
     try:
-        verdict, _ = until_raised(scenario, **{**search_settings(item.config), **options})
+        chosen, budgets = search_settings(item.config)
+        policy = chosen.for_default(options.get("by"))
+        if policy is not None and policy is not options.get("by"):
+            item.user_properties.append(("policy", f"{item.name}: by={policy_text(policy)}"))
+        verdict, _ = until_raised(scenario, **{**budgets, **options, "by": policy})
     except Exception as error:
         refused = error_as_text(error)
     else:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
+from types import ModuleType
 from typing import Any
 
 import pytest
@@ -25,6 +27,8 @@ from happysim.front.reporting.results import (
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken
+
+MARK = "happysim"
 
 
 class PropertyFailure(AssertionError):
@@ -54,7 +58,8 @@ class PropertyFile(pytest.Module):
         # Also finds the fixtures of the module.
         tests = list(super().collect())
         for prop in properties:
-            yield from self._items(prop)
+            if wish_of(prop, self) is not False:
+                yield from items_of(prop, self)
         if self.has_tests:
             yield from tests
 
@@ -62,28 +67,64 @@ class PropertyFile(pytest.Module):
         """See `pytest.Module`."""
         if isinstance(obj, Property):
             return False
-        return _is_stand_in(obj) or (self.has_tests and super().istestfunction(obj, name))
+        return self.has_tests and super().istestfunction(obj, name)
 
     def istestclass(self, obj: object, name: str) -> bool:
         """See `pytest.Module`."""
         return self.has_tests and super().istestclass(obj, name)
 
-    def _items(self, prop: Property) -> Iterator[PropertyItem]:
-        """What pytest makes of a test function with the marks of the property."""
-        stand_in = _stand_in(prop, [*self.iter_markers("parametrize")])
-        made = self.ihook.pytest_pycollect_makeitem(collector=self, name=prop.name, obj=stand_in)
-        for function in made:
-            callspec = getattr(function, "callspec", None)
-            yield PropertyItem.from_parent(
-                self,
-                name=function.name,
-                prop=prop,
-                callspec=callspec,
-                callobj=stand_in,
-                keywords={} if callspec is None else {callspec.id: True},
-                fixtureinfo=function._fixtureinfo,
-                originalname=prop.name,
+
+def items_of(prop: Property, parent: pytest.Module | pytest.Class) -> Iterator[PropertyItem]:
+    """Yield the items that pytest would make of a test function with the marks of `prop`."""
+    stand_in = _stand_in(prop, [*parent.iter_markers("parametrize")])
+    of_scenario = set(inspect.signature(stand_in).parameters)
+    if not isinstance(parent, PropertyFile):
+        # The marks of a test module may be meant for its tests alone.
+        own = inspect.signature(_stand_in(prop, [])).parameters
+        of_scenario &= {*own, *inspect.signature(prop.scenario.function).parameters}
+    # pytest looks a test up by its name, and leaves out the first argument of a method.
+    with _replaced(parent.obj, prop.name, stand_in):
+        made = [*parent._genfunctions(prop.name, stand_in)]
+    for function in made:
+        callspec = getattr(function, "callspec", None)
+        yield PropertyItem.from_parent(
+            parent,
+            name=function.name,
+            prop=prop,
+            of_scenario=of_scenario,
+            callspec=callspec,
+            callobj=stand_in,
+            keywords={} if callspec is None else {callspec.id: True},
+            fixtureinfo=function._fixtureinfo,
+            originalname=prop.name,
+        )
+
+
+@contextmanager
+def _replaced(holder: ModuleType | type, name: str, function: Any) -> Iterator[None]:
+    """Let `function` be the attribute `name` of a module or class for the time being."""
+    before = vars(holder).get(name)
+    setattr(holder, name, staticmethod(function) if isinstance(holder, type) else function)
+    try:
+        yield
+    finally:
+        if before is None:
+            delattr(holder, name)
+        else:
+            setattr(holder, name, before)
+
+
+def wish_of(prop: Property, parent: pytest.Collector) -> bool | None:
+    """Return `collect` of the closest mark `happysim` on `prop`, or None if it has no such mark."""
+    own = (getattr(each, "mark", each) for each in prop.pytestmark)
+    for mark in (*(each for each in own if each.name == MARK), *parent.iter_markers(MARK)):
+        wish = mark.kwargs.get("collect")
+        if mark.args or len(mark.kwargs) != 1 or not isinstance(wish, bool):
+            raise parent.CollectError(
+                f"{prop.name}: write @pytest.mark.{MARK}(collect=True) or (collect=False)"
             )
+        return wish
+    return None
 
 
 def _stand_in(prop: Property, of_module: list[pytest.Mark]) -> Any:
@@ -101,15 +142,7 @@ def _stand_in(prop: Property, of_module: list[pytest.Mark]) -> Any:
     )
     judged.__name__, judged.__doc__, judged.__module__ = prop.name, prop.__doc__, prop.module
     judged.pytestmark = marks  # type: ignore[attr-defined]
-    judged.__test__ = _STAND_IN  # type: ignore[attr-defined]
     return judged
-
-
-_STAND_IN = object()
-
-
-def _is_stand_in(value: object) -> bool:
-    return inspect.isfunction(value) and vars(value).get("__test__") is _STAND_IN
 
 
 def _names(parametrize: pytest.Mark) -> list[str]:
@@ -120,11 +153,18 @@ def _names(parametrize: pytest.Mark) -> list[str]:
 class PropertyItem(pytest.Function):
     """One property, over its scenario with the arguments that `parametrize` gives it."""
 
-    def __init__(self, *, prop: Property, **rest: Any) -> None:
+    def __init__(self, *, prop: Property, of_scenario: Container[str], **rest: Any) -> None:
         super().__init__(**rest)
         callspec = getattr(self, "callspec", None)
-        self.arguments: dict[str, Any] = {} if callspec is None else dict(callspec.params)
-        self.prop = with_arguments(prop, self.arguments) if self.arguments else prop
+        params: dict[str, Any] = {} if callspec is None else callspec.params
+        self.arguments = {name: params[name] for name in params if name in of_scenario}
+        # Which case of each other parameter this is. Such cases do not share a search.
+        self.variant = frozenset(
+            f"{name}[{callspec.indices[name]}]"
+            for name in params
+            if callspec and name not in of_scenario
+        )
+        self.prop = with_arguments(prop, self.arguments) if params else prop
 
     def runtest(self) -> None:
         """Judge the property, in one search with the others of its scenario."""
@@ -141,6 +181,8 @@ class PropertyItem(pytest.Function):
             ("worlds", report.worlds),
             ("steps", report.steps),
         ]
+        if note := self._searches.policy_note(self.prop.scenario):
+            self.user_properties.append(("policy", note))
         for warning in report.warnings:
             self.add_report_section("call", "vacuous", warning)
         if result.status is not ResultStatus.PASSED:

@@ -10,7 +10,7 @@ import pytest
 
 from happysim.errors import HappysimError
 from happysim.front.options import UsageError
-from happysim.front.policies import add_search, search_of
+from happysim.front.policies import PolicyOptions, add_search, budgets_of
 from happysim.front.pytest_plugin import SETTINGS
 
 # Of a setting that is a mark on the command line: anything else puts it there.
@@ -24,8 +24,8 @@ class _Parser(argparse.ArgumentParser):
         raise UsageError(message)
 
 
-def search_settings(config: pytest.Config) -> dict[str, Any]:
-    """The keywords for `explore` that settings give. Raises `pytest.UsageError` for bad ones."""
+def search_settings(config: pytest.Config) -> tuple[PolicyOptions, dict[str, Any]]:
+    """Return the settings for policies, and the budgets. Raises `pytest.UsageError`."""
     given = {name: config.getini(f"happysim_{name}") for name in SETTINGS}
     if os.environ.get("CI"):
         given.update(map(_name_and_value, config.getini("happysim_ci")))
@@ -41,7 +41,8 @@ def search_settings(config: pytest.Config) -> dict[str, Any]:
         elif str(value).lower() not in _OFF:
             words += [option]
     try:
-        return search_of(parser.parse_args(words))
+        options = parser.parse_args(words)
+        return PolicyOptions.of(options), budgets_of(options)
     except HappysimError as error:
         raise pytest.UsageError(f"settings of happysim: {error}") from error
 

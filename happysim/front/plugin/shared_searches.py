@@ -16,12 +16,13 @@ from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
 from happysim.front.commands.traces import verdict_of
 from happysim.front.plugin.settings import search_settings
+from happysim.front.policies import group_by_policy, policy_text
 from happysim.front.reporting.counterexamples import show
 from happysim.front.reporting.growth import growth_in
 from happysim.front.reporting.progress import ProgressLog
-from happysim.front.turns import after_turn, in_turns, within
+from happysim.front.turns import in_turn, in_turns
 from happysim.kernel.contract import Exploration
-from happysim.search.check import explore, group_by_scenario
+from happysim.search.check import explore
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
@@ -42,6 +43,7 @@ class Judged(Protocol):
 
     prop: Property
     arguments: dict[str, Any]
+    variant: frozenset[str]
     fixturenames: list[str]
 
     def iter_markers(self, name: str) -> Iterator[pytest.Mark]:
@@ -89,7 +91,7 @@ class SharedSearches:
         self.session = session
         self.folder: Path = session.config.rootpath / session.config.getoption("happysim_save")
         self.strict: bool = session.config.getoption("happysim_strict")
-        self.settings = search_settings(session.config)
+        self.chosen, self.budgets = search_settings(session.config)
         self.reports: dict[int, Report | Exception] = {}
         self.tracebacks: dict[int, TracebackType | None] = {}
         self.shown: list[Broken] = []
@@ -140,11 +142,15 @@ class SharedSearches:
         return [(item.prop.scenario, [item.prop]), *groups]  # It runs in spite of its marks.
 
     def _groups(self, properties: list[Property]) -> Iterator[tuple[Scenario, list[Property]]]:
-        """Properties by scenario. One that has a policy of its own keeps it."""
-        own = [prop for prop in properties if prop.scenario.bounds.by is not None]
-        yield from group_by_scenario(own)
-        rest = [prop for prop in properties if prop.scenario.bounds.by is None]
-        yield from group_by_scenario(rest, self.settings["by"])
+        """Properties by scenario. One that has a policy of its own keeps its kind."""
+        for scenario, alike, _ in group_by_policy(properties, self.chosen.for_default):
+            yield scenario, alike
+
+    def policy_note(self, scenario: Scenario) -> str:
+        """Return the effective policy of `scenario` if a setting has changed it, else nothing."""
+        own = scenario.bounds.by
+        policy = self.chosen.for_default(own)
+        return "" if policy is None or policy is own else f"{scenario}: by={policy_text(policy)}"
 
     def _turn(self, group: _Group, seconds: float | None) -> Report | None:
         """Search for so many seconds; an error takes the place of a report."""
@@ -175,17 +181,19 @@ class SharedSearches:
         declared, noting = scenario.bounds, replace(scenario, errors={})
         given = {
             name: value
-            for name, value in self.settings.items()
+            for name, value in self.budgets.items()
             if value is not None and getattr(declared, name) is None
         }
         own = given.pop("seconds", declared.seconds)
-        limit = within(own, seconds)
-        if limit is not None:
-            given["seconds"] = limit
+        policy = self.chosen.for_default(declared.by)
         log = _Log(self, noting, properties, self._write_line)
-        report = explore(noting, *properties, progress=log, **given)
+
+        def search(limit: float | None) -> Report:
+            return explore(noting, *properties, by=policy, seconds=limit, progress=log, **given)
+
+        report = in_turn(search, policy, own, seconds)
         noting.renew()  # The report is kept to the end of the session; its steps need not be.
-        return after_turn(report, own, seconds)
+        return report
 
     @property
     def has_terminal(self) -> bool:
@@ -266,7 +274,7 @@ def _is_judged(item: object) -> TypeGuard[Judged]:
 
 def _fixtures(item: Judged) -> frozenset[str]:
     """What surrounds an item when it runs, and so the search that judges it."""
-    return frozenset(item.fixturenames) - {*item.arguments}
+    return frozenset(item.fixturenames) - {*item.arguments} | item.variant
 
 
 def _is_left_out(item: Judged) -> bool:

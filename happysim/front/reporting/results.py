@@ -66,7 +66,8 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
         return PropertyResult(prop, verdict, ResultStatus.FAILED, str(verdict))
     if isinstance(verdict, Unknown):
         passes = prop.scenario.bounds.unknown_passes and prop.sort is not Sort.REACHABLE
-        if not passes or report.stopped == "interrupt":
+        # A scenario can allow a partial search, but not one that has checked nothing.
+        if not passes or report.stopped == "interrupt" or not (report.worlds or report.runs):
             return PropertyResult(prop, verdict, ResultStatus.UNDECIDED, str(verdict))
     said = f"{verdict}, {report.assumption}" if report.assumption else str(verdict)
     said = "; ".join((said, *report.held_fixed))

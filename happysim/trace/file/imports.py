@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import importlib
 import importlib.util
+import os
 import sys
 from pathlib import Path
 from types import ModuleType
@@ -18,11 +19,29 @@ def import_below(root: Path, module_name: str, where: str, name: str = "") -> Mo
     Raises `TraceError` for others. `name` is the property that it is to have.
     """
     if module_name not in sys.modules:
-        _check_location(module_name, root, where, name)
+        _check_location(module_name, _import_root(root, module_name), where, name)
     try:
         return importlib.import_module(module_name)
     except (Exception, SystemExit) as error:
         raise TraceError(f"{where}: {module_name} cannot be imported: {error}") from error
+
+
+def _import_root(root: Path, module_name: str) -> Path:
+    """Return the folder at or below `root` that a module is imported from.
+
+    pytest names a test module after the nearest folder that is not a package.
+    """
+    last = module_name.rpartition(".")[2]
+    if not (last.startswith("test") or last.endswith("_test")) or file_of(root, module_name):
+        return root
+    found = []
+    for here, folders, files in os.walk(root):
+        if "__init__.py" in files or "pyvenv.cfg" in files:
+            folders.clear()
+            continue
+        folders[:] = [each for each in folders if not each.startswith((".", "__"))]
+        found += [Path(here)] if file_of(Path(here), module_name) else []
+    return found[0] if len(found) == 1 else root
 
 
 def _check_location(module_name: str, root: Path, where: str, name: str) -> None:

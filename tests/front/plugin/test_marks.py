@@ -215,6 +215,5 @@ def test_a_file_that_is_named_shows_its_properties(project: Project, run: Runner
     project.write("script.py", "import happysim\nraise SystemExit('run')\n")
     run("lock.py").assert_outcomes(passed=1, failed=2)
     run("lock.py::two").assert_outcomes(failed=1)
-    # Properties in a file of tests are what these look at, and no tests themselves.
-    run("test_lock.py").assert_outcomes(passed=1)
-    run().assert_outcomes(passed=1)
+    run("test_lock.py").assert_outcomes(passed=2, failed=2)
+    run().assert_outcomes(passed=2, failed=2)

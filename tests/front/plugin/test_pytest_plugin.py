@@ -261,9 +261,9 @@ def test_a_search_that_takes_long_says_how_far_it_is(
 ) -> None:
     explore = shared_searches.explore
 
-    def long(*asked: Any, progress: Any) -> Any:
+    def long(*asked: Any, progress: Any, **options: Any) -> Any:
         progress(Exploration(worlds=7))
-        return explore(*asked)
+        return explore(*asked, **options)
 
     monkeypatch.setattr("happysim.front.reporting.progress._FIRST_SECONDS", 0.0)
     monkeypatch.setattr(shared_searches, "explore", long)

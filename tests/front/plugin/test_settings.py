@@ -8,6 +8,7 @@ from happysim.front.cli import _parser
 from happysim.front.policies import _PARAMETERS
 from happysim.front.pytest_plugin import SETTINGS
 from tests.front.plugin.conftest import Runner
+from tests.front.test_policy_options import EFFECTIVE, MODEL
 from tests.support.project import Project
 
 PROPERTIES = """
@@ -66,7 +67,7 @@ def test_ci_has_settings_of_its_own(
     ("setting", "said"),
     [
         ("happysim_seconds=soon", "argument --seconds: 'soon' is not a positive number"),
-        ("happysim_runs=7", "--runs goes with --by *; add it"),
+        ("happysim_by=guess", "--by guess: no such policy; choose from bfs, *"),
         ("happysim_ci=pace = 7", "happysim_ci: 'pace = 7': write NAME = VALUE, with one of by, *"),
     ],
 )
@@ -78,3 +79,11 @@ def test_a_setting_that_means_nothing_is_refused(
     result = run("-o", setting)
     result.assert_outcomes(failed=2)
     result.stdout.fnmatch_lines([f"*{said}"])
+
+
+@pytest.mark.parametrize("more", [(), ("-o", "happysim_by=simulated")])
+def test_a_setting_changes_one_field_of_a_scenarios_policy(project, run, more):
+    project.count("properties/p.py", MODEL)
+    result = run("-o", "happysim_runs=5", "-k", "once", *more)
+    result.assert_outcomes(failed=1)
+    assert f"happysim: {EFFECTIVE}" in result.stdout.str()

@@ -1,0 +1,124 @@
+"""Finds out from its source which global names a test module imports, and which its code uses."""
+
+from __future__ import annotations
+
+import ast
+import dis
+import re
+import warnings
+from collections.abc import Container, Iterator
+from dataclasses import dataclass
+from types import CodeType
+
+# The end of a string that names a global: "lock.py::safe" or "tests.lock:safe".
+_NAMED = re.compile(r":(\w+)(?:\[.*\])?$")
+_AS_SCRIPT = "__name__ == '__main__'"
+# What is put before a name that an instruction reads, to tell attributes from globals.
+_LOADS = {"LOAD_GLOBAL": "", "LOAD_NAME": "", "LOAD_ATTR": ".", "LOAD_METHOD": "."}
+
+
+@dataclass(frozen=True)
+class ModuleNames:
+    """The names that a module binds by `import`, and those that its own code uses."""
+
+    imported: frozenset[str]
+    used: frozenset[str]
+
+    def uses(self, name: str, in_class: bool = False) -> bool:
+        """Return whether the module uses `name`. One that looks into its globals may use any."""
+        if "globals" in self.used or {".modules", "__name__"} <= self.used:
+            return True
+        return name in self.used or (in_class and f".{name}" in self.used)
+
+
+def names_of(source: str, properties: Container[str]) -> ModuleNames:
+    """Analyse the `source` of a module, in which the names in `properties` are properties.
+
+    Functions, classes and statements that bind nothing use the names that they read. A property or
+    a variable uses them only if it is used itself: `big = small.over(...)` alone does not make a
+    use of `small`. `must_break(small)` does, because it says that `small` is broken on purpose.
+    """
+    imported: set[str] = set()
+    reads: dict[str, set[str]] = {}
+    waiting = ["pytestmark"]
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore")  # Importing the module has given them once.
+        for statement in _statements(ast.parse(source).body):
+            if isinstance(statement, ast.Import | ast.ImportFrom):
+                imported.update(each.asname or each.name for each in statement.names)
+                continue
+            bound, read = _bound_by(statement, properties), _read_by(statement)
+            imported -= bound
+            for name in bound:
+                reads.setdefault(name, set()).update(read)
+            waiting += _expected_to_break(statement) if bound else read
+    used: set[str] = set()
+    while waiting:
+        if (name := waiting.pop()) not in used:
+            used.add(name)
+            waiting += reads.get(name, ())
+    return ModuleNames(frozenset(imported), frozenset(used))
+
+
+def _statements(body: list[ast.stmt]) -> Iterator[ast.stmt]:
+    """Yield the simple statements and the functions of a block, at any depth outside functions."""
+    for statement in body:
+        if isinstance(statement, ast.If) and ast.unparse(statement.test) == _AS_SCRIPT:
+            continue  # pytest does not run it.
+        if isinstance(statement, ast.ClassDef | ast.If | ast.Try):
+            if isinstance(statement, ast.ClassDef) and _is_monitor(statement):
+                yield statement
+                continue
+            rest = [each for each in ast.iter_child_nodes(statement) if isinstance(each, ast.expr)]
+            yield from (ast.copy_location(ast.Expr(each), each) for each in rest)
+            for holder in (statement, *getattr(statement, "handlers", ())):
+                for block in ("body", "orelse", "finalbody"):
+                    yield from _statements(getattr(holder, block, []))
+        else:
+            yield statement
+
+
+def _is_monitor(statement: ast.ClassDef) -> bool:
+    called = (each.func for each in statement.decorator_list if isinstance(each, ast.Call))
+    return any(_last_name(each) == "monitor" for each in called)
+
+
+def _last_name(node: ast.expr) -> str:
+    return node.attr if isinstance(node, ast.Attribute) else getattr(node, "id", "")
+
+
+def _bound_by(statement: ast.stmt, properties: Container[str]) -> set[str]:
+    """Return the variables and properties that a statement defines."""
+    if isinstance(statement, ast.FunctionDef | ast.ClassDef):
+        return {statement.name} if statement.name in properties else set()
+    if isinstance(statement, ast.Assign | ast.AnnAssign):
+        targets = statement.targets if isinstance(statement, ast.Assign) else [statement.target]
+        nodes = (node for target in targets for node in ast.walk(target))
+        return {node.id for node in nodes if isinstance(node, ast.Name)}
+    return set()
+
+
+def _expected_to_break(statement: ast.stmt) -> list[str]:
+    calls = (each for each in ast.walk(statement) if isinstance(each, ast.Call))
+    given = (each for call in calls if _last_name(call.func) == "must_break" for each in call.args)
+    return [each.id for each in given if isinstance(each, ast.Name)]
+
+
+def _read_by(statement: ast.stmt) -> set[str]:
+    """Return the globals and attributes that a statement reads, or names in a string.
+
+    The compiler tells globals from local variables of the same name.
+    """
+    code = compile(ast.Module([statement], []), "<module>", "exec", dont_inherit=True, optimize=0)
+    texts = (each.value for each in ast.walk(statement) if isinstance(each, ast.Constant))
+    named = (_NAMED.search(each) for each in texts if isinstance(each, str))
+    return {*_loaded(code), *(match[1] for match in named if match)}
+
+
+def _loaded(code: CodeType) -> Iterator[str]:
+    for step in dis.get_instructions(code):
+        if step.opname in _LOADS:
+            yield _LOADS[step.opname] + step.argval
+    for each in code.co_consts:
+        if isinstance(each, CodeType):
+            yield from _loaded(each)

@@ -1,0 +1,120 @@
+"""An option changes only its own field of a scenario's policy."""
+
+from __future__ import annotations
+
+import pytest
+
+from happysim import at, bfs, dfs, pct, portfolio, simulated, smt, swarm, uniform
+from happysim.faults import Crash
+from happysim.front.policies import PolicyOptions, policy_text
+from happysim.spec.policy import POLICIES
+
+FAULTS = [at(1, Crash("a"), lasting=1)]
+TIMED = {"seed": 7, "runs": 3, "until": 9, "faults": FAULTS, "core": "all", "keep_going": True}
+DRAWN = {**TIMED, "menu": (), "arguments": {"name": ["a"]}, "loss_max": 0.1, "calm": None}
+
+CHANGES = [
+    (simulated(**TIMED), None, {"runs": 5}, simulated(**{**TIMED, "runs": 5})),
+    (simulated(**TIMED), None, {"seed": 2}, simulated(**{**TIMED, "seed": 2})),
+    (simulated(**TIMED), "simulated", {"runs": 5}, simulated(**{**TIMED, "runs": 5})),
+    (simulated(**TIMED), "swarm", {}, swarm(**TIMED)),
+    (simulated(**TIMED), None, {"reduce": True}, simulated(**TIMED)),
+    (swarm(**DRAWN), None, {"until": 4.0}, swarm(**{**DRAWN, "until": 4.0})),
+    (pct(3, depth=5, steps=9), None, {"runs": 2}, pct(3, 2, 5, 9)),
+    (pct(3, depth=5, steps=9), "uniform", {}, uniform(3, steps=9)),
+    (bfs(reduce=True), None, {"memory": "fingerprint"}, bfs("fingerprint", reduce=True)),
+    (dfs(deepening=True), "dfs", {"reduce": True}, dfs(deepening=True, reduce=True)),
+    (portfolio(seconds=3), None, {"seed": 2}, portfolio(3, 2)),
+    (smt(layers_max=2), "smt", {}, smt(layers_max=2)),
+    (bfs(), None, {"seed": 2}, bfs()),
+    (None, None, {}, None),
+    (None, None, {"seed": 2}, portfolio(seed=2)),
+    (None, None, {"reduce": True}, bfs(reduce=True)),
+    (None, "swarm", {"runs": 2}, swarm(1, 2)),
+]
+
+# The count is lost only in a crash, and only the policy has one.
+MODEL = """
+from happysim import at, durable, simulated, swarm
+from happysim.faults import Crash
+
+class Forgetful(Node):
+    starts: int = durable(0)
+
+    def on_start(self, host):
+        self.starts += 1
+
+@bounded(by=simulated(runs=2, until=9, faults=[at(1, Crash("a"), lasting=1)]), unknown_passes=True)
+def timed():
+    return World.of(Forgetful("a"))
+
+@always(timed)
+def once(world):
+    return world["a"].starts < 2
+
+@always(timed)
+def twice(world):
+    return world["a"].starts < 3
+
+@always(counting)
+def small(world):
+    return world["a"].n < 4
+"""
+EFFECTIVE = "timed(): by=simulated(runs=5, until=9, faults=[at(seconds=1, fault=Crash(node='a'), "
+
+
+@pytest.mark.parametrize(("own", "by", "given", "wanted"), CHANGES)
+def test_the_other_fields_stay(own, by, given, wanted):
+    assert PolicyOptions(by, given).applied(own) == wanted
+
+
+def test_a_policy_is_printed_as_the_call_that_makes_it():
+    assert policy_text(swarm(seed=2, calm=None)) == "swarm(seed=2, calm=None)"
+    assert policy_text(uniform(1)) == "uniform(seed=1)"
+
+
+def test_the_command_prints_only_a_policy_that_has_changed(project):
+    project.count("p.py", MODEL)
+    assert "by=" not in project.run("check", "p.py").out
+    said = project.run("check", "p.py::twice", "p.py::small", "--runs", "5")
+    assert said.code == 0
+    assert said.out.startswith(EFFECTIVE)
+    assert said.out.count("by=") == 1
+
+
+@pytest.mark.parametrize("by", ["bfs", "uniform", "smt"])
+def test_faults_that_another_policy_cannot_inject_are_still_checked(project, by):
+    project.count("p.py", MODEL)
+    said = project.run("check", "p.py::once", "--by", by)
+    assert said.code == 1
+    assert "whose faults the first cannot inject" in said.out
+    assert project.run("check", "p.py::twice", "--by", by).code == 0
+
+
+def test_a_file_registers_a_policy_for_the_command(project):
+    text = "from happysim import register_policy\n@register_policy\ndef few(runs=2):\n"
+    project.count("p.py", f"{MODEL}{text}    return uniform(1, runs)\n")
+    try:
+        said = project.run("check", "p.py::small", "--by", "few", "--runs", "3")
+    finally:
+        POLICIES.pop("few", None)
+    assert "in 3 random runs" in said.out
+
+
+def test_an_allowed_partial_search_that_checks_nothing_does_not_pass(project):
+    text = "@bounded(unknown_passes=True)\ndef some():\n    return counting()\n"
+    project.count("p.py", text + "done = quiescent(some)(lambda world: False)")
+    assert project.run("check", "p.py", "--by", "smt").code == 3
+
+
+def test_a_check_of_skipped_properties_says_that_it_checked_nothing(project):
+    project.count("p.py", f"import pytest\npytestmark = pytest.mark.skip\n{MODEL}")
+    assert "nothing was checked" in project.run("check", "p.py").err
+    assert project.run("check", "p.py", "--strict").code == 3
+
+
+def test_the_table_gives_no_depth_for_a_simulation(project):
+    project.count("p.py", MODEL)
+    said = project.run("check", "p.py::twice", "--runs", "77")
+    (row,) = [each for each in said.out.splitlines() if each.startswith("  twice")]
+    assert row.split().count("77") == 1
