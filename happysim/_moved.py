@@ -18,7 +18,7 @@ _MOVES = {
     ("content", "sandbox"): (
         "outside>intercept refusal determinism hidden_state running>current_handler watch>watchdog"
     ),
-    ("content", "search"): ("branches"),
+    ("content", "spec"): ("branches"),
     ("programs", "programs"): ("start>config"),
     ("programs", "programs.net"): (
         "sockets wires>transports tls connections network_loop asgi exchange mail"
@@ -99,6 +99,8 @@ _MOVES = {
         "pytest_settings>settings xdist_scheduler"
     ),
     ("spec", "spec"): "orders>linearizability",
+    ("histories", "spec.linearizability"): "locks queues",
+    ("search", "content.snapshots"): "monitor_copy>snapshot",
 }
 
 

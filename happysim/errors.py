@@ -30,6 +30,19 @@ class NoClock(ProtocolError):
     """A handler reads its clock where no time passes."""
 
 
+class NotReproduced(HappysimError, ValueError):
+    """The schedule of a counterexample does not break its property when it is taken again."""
+
+    @classmethod
+    def of(cls, name: str) -> NotReproduced:
+        """Return the error for the property called `name`."""
+        return cls(
+            f"the schedule does not break {name} when it is taken again. Either the protocol has "
+            "changed, or a handler depends on state outside its fields, such as a global counter "
+            "in a library that makes ids: keep that generator in a field"
+        )
+
+
 class ScenarioError(HappysimError):
     """A scenario does not describe a world."""
 

@@ -73,7 +73,7 @@ ORDERS = {
         "program",
     ],
     "sim": [
-        "losses runtime slow_links workers",
+        "covered losses runtime slow_links workers",
         "faults step_checker summary",
         "nemesis timed_text",
         "controls",

@@ -9,6 +9,7 @@ from __future__ import annotations
 import dataclasses
 import gc
 import reprlib
+import sys
 from collections import deque
 from collections.abc import Callable, Collection
 from contextlib import suppress
@@ -169,6 +170,8 @@ def _named(function: FunctionType, found: _Places, ownership: Ownership) -> list
             for each in names & inside.keys():
                 values.append(inside[each])
                 found[f"the global `{each}` of {known[name].__name__}"] = partial(inside.get, each)
+    if "decimal" in sys.modules and not names.isdisjoint(("getcontext", "setcontext")):
+        found["the context of `decimal`"] = _decimal_context
     for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
         look = partial(getattr, cell, "cell_contents", None)
         values.append(look())
@@ -180,6 +183,13 @@ def _named(function: FunctionType, found: _Places, ownership: Ownership) -> list
         found[f"a default of {where}"] = partial(list, defaults)
         values += defaults
     return values
+
+
+def _decimal_context() -> list[Any]:
+    """Return the settings of the current context. Its flags change no result."""
+    context = sys.modules["decimal"].getcontext()
+    names = ("prec", "rounding", "Emin", "Emax", "capitals", "clamp")
+    return [*(getattr(context, name) for name in names), *context.traps.values()]
 
 
 def _spoilt(cached: Any, ownership: Ownership) -> list[Any]:

@@ -25,6 +25,8 @@ WALL_START_NS = WALL_START * _NS_PER_S
 # A draw with at most this many outcomes is enumerated.
 OUTCOMES_MAX = 64
 FIRST_PID = 1000
+# Units of 100 ns from 1582-10-15, where the time of a UUID starts, to 1970.
+_UUID_EPOCH_TICKS = 0x01B21DD213814000
 
 
 class VirtualSystem(ABC):
@@ -57,6 +59,10 @@ class VirtualSystem(ABC):
     @abstractmethod
     def pid(self) -> int:
         """Return the process id."""
+
+    def serial(self) -> int | None:
+        """Return a number that grows with each call of `entropy`, or None if none is kept."""
+        return None
 
     def seed(self, *given: Any, **named: Any) -> None:
         """Emulate `random.seed`."""
@@ -158,9 +164,35 @@ def _entropy(system: VirtualSystem, caller: FrameType, size: int, flags: int = 0
     return system.entropy(size)
 
 
-def _uuid(system: VirtualSystem, caller: FrameType, /, *given: Any, **named: Any) -> Any:
-    """Every kind of UUID is a random one. Whoever calls for one has imported `uuid`."""
+def _uuid4(system: VirtualSystem, caller: FrameType) -> Any:
+    """Whoever calls for a UUID has imported `uuid`."""
     return sys.modules["uuid"].UUID(bytes=system.entropy(16), version=4)
+
+
+def _timed_uuid(version: int) -> _Call:
+    """Return the emulation of a time-based UUID of RFC 9562. Later ones have later times."""
+
+    def made(
+        system: VirtualSystem,
+        caller: FrameType,
+        node: int | None = None,
+        clock_seq: int | None = None,
+    ) -> Any:
+        if (serial := system.serial()) is None:
+            return NotImplemented
+        now, drawn = _wall_ns(system, caller), int.from_bytes(system.entropy(8))
+        ticks = now // 100 + _UUID_EPOCH_TICKS + serial
+        sequence = (drawn >> 48 if clock_seq is None else clock_seq) & 0x3FFF
+        low = sequence << 48 | (drawn % (1 << 48) if node is None else node)
+        if version == 1:
+            high = (ticks & 0xFFFFFFFF) << 32 | (ticks >> 32 & 0xFFFF) << 16 | ticks >> 48
+        elif version == 6:
+            high = (ticks >> 12) << 16 | ticks & 0xFFF
+        else:
+            high, low = (now // 1_000_000) << 16, serial << 32 | drawn & 0xFFFFFFFF
+        return sys.modules["uuid"].UUID(int=(high | version << 12) << 64 | 1 << 63 | low)
+
+    return made
 
 
 _CALLS: dict[str, _Call] = {
@@ -179,6 +211,7 @@ _CALLS: dict[str, _Call] = {
     "random.setstate": _set_state,
     "os.urandom": _entropy,
     "os.getrandom": _entropy,
-    **{f"uuid.uuid{version}": _uuid for version in (1, 4, 6, 7)},
+    "uuid.uuid4": _uuid4,
+    **{f"uuid.uuid{version}": _timed_uuid(version) for version in (1, 6, 7)},
     "os.getpid": lambda system, caller: system.pid(),
 }

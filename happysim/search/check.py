@@ -13,7 +13,6 @@ from happysim.errors import FreezeError, ScenarioError
 from happysim.kernel.memory import machine_mib
 from happysim.sandbox.watchdog import OutOfBudget, Watch
 from happysim.search.bfs import Bfs
-from happysim.search.branches import Arcs
 from happysim.search.covered import coverage_of, handlers_run, tracing_handlers
 from happysim.search.dfs import Dfs
 from happysim.search.exhaustive import SHARE_OF_MEMORY
@@ -21,6 +20,7 @@ from happysim.search.judged_search import Progress
 from happysim.search.liveness.policies import searches_runs, with_runs
 from happysim.search.portfolio import Portfolio
 from happysim.search.random_runs import RandomRuns
+from happysim.spec.branches import Arcs
 from happysim.spec.kept_outside import ownership_of
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, PropertyError, Sort, check_property
@@ -116,6 +116,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         policy,
         history=history,
         symmetry=symmetry,
+        coverage=coverage,
     )
     _check_bounds(bounds)
     if isinstance(policy, Portfolio):

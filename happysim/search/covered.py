@@ -7,40 +7,41 @@ while a node runs: what properties call does not count.
 
 from __future__ import annotations
 
-import inspect
-import linecache
-import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from functools import cache, partial
+from functools import partial
 from itertools import product
-from pathlib import Path
 from typing import Any
 
 from happysim.errors import ProtocolError
 from happysim.model.choice import BUDGETS, Kind
 from happysim.model.timer import is_named
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
-from happysim.search.branches import Arcs, branches, tracing
+from happysim.spec.branches import Arcs, tracing
 from happysim.spec.coverage import Coverage, Goal
+from happysim.spec.coverage_goals import (
+    Lacks,
+    branch_goals,
+    handler_goal,
+    home_of_handler,
+    node_classes,
+    traced_files,
+)
 from happysim.step.local_step import Event
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables import Tables
 
-_PACKAGE = f"{Path(__file__).parents[1]}{os.sep}"
 # The methods of a process that run code of its node.
 _RUNNING = ("run", "events")
-
-_Lacks = Iterator[tuple[Goal, tuple[str, ...]]]
 
 
 def handlers_run(tables: Tables) -> dict[str, bool]:
     """Whether each handler ever ran, as "Server.grant"; but for those that ship with happysim."""
     found: dict[str, bool] = {}
-    for _, process in _nodes(tables):
+    for _, process in node_classes(tables):
         declared = process.kind.happysim_handlers
         for name in (*declared.messages.values(), *declared.timers.values(), *declared.actions):
-            title, file, _ = _home(process.kind, name)
+            title, file, _ = home_of_handler(process.kind, name)
             if owner_of_file(file) not in (Owner.ENGINE, Owner.PROTOCOL):
                 found[title] = found.get(title, False) or process.has_run(name)
     return found
@@ -49,44 +50,19 @@ def handlers_run(tables: Tables) -> dict[str, bool]:
 def coverage_of(tables: Tables, traced: dict[str, Arcs]) -> Coverage:
     """The coverage of the search that has filled these tables, while `tracing_handlers`."""
     made = Coverage(dict(_faults(tables)))
-    for slot, process in _nodes(tables):
+    for slot, process in node_classes(tables):
         made |= Coverage(dict(_declared(tables, slot, process)))
-    return made | Coverage(dict(_branches(traced)))
+    return made | Coverage(dict(branch_goals(traced)))
 
 
-def _nodes(tables: Tables) -> Iterator[tuple[int, NodeProcess]]:
-    """Each class that a node may run."""
-    for slot, process in enumerate(tables.processes):
-        if isinstance(process, NodeProcess):
-            yield from ((slot, each) for each in (process, *process.upgrades))
-
-
-def _home(kind: type, name: str) -> tuple[str, str, int]:
-    """Title, file and line of a handler, in the class that wrote it: not in one that wraps it."""
-    for base in kind.__mro__:
-        method: Any = vars(base).get(name)
-        code = getattr(inspect.unwrap(method), "__code__", None)
-        if code is not None and not _is_engine(code.co_filename):
-            return f"{base.__name__}.{name}", code.co_filename, code.co_firstlineno
-    return name, _PACKAGE, 0
-
-
-def _is_engine(file: str) -> bool:
-    return owner_of_file(file) is Owner.ENGINE
-
-
-def _shown(file: str) -> str:
-    return file.removeprefix(f"{Path.cwd()}{os.sep}").replace(_PACKAGE, f"happysim{os.sep}")
-
-
-def _faults(tables: Tables) -> _Lacks:
+def _faults(tables: Tables) -> Lacks:
     for at, name in enumerate(BUDGETS):
         if tables.budgets[at]:
             lacks = () if tables.fault_budgets.was_paid(at) else ("never happen",)
             yield Goal("faults", "", 0, name), lacks
 
 
-def _declared(tables: Tables, slot: int, process: NodeProcess) -> _Lacks:
+def _declared(tables: Tables, slot: int, process: NodeProcess) -> Lacks:
     """The messages, timers and actions of one class of one node."""
     node: Any = tables.processes[slot]
     states, envelopes = tables.states[slot].values, tables.envelopes.values
@@ -103,12 +79,7 @@ def _declared(tables: Tables, slot: int, process: NodeProcess) -> _Lacks:
         elif effect.choice.kind is Kind.FIRE:
             fired.add(effect.choice.what)
 
-    def goal(kind: str, handler: str, what: str, stages: dict[str, bool]) -> _Lacks:
-        title, file, line = _home(process.kind, handler)
-        if not _is_engine(file):
-            lacks = tuple(never for never, happened in stages.items() if not happened)
-            yield Goal(kind, _shown(file), line, f"{title}: {what}"), lacks
-
+    goal = partial(handler_goal, process.kind)
     declared = process.kind.happysim_handlers
     for message, name in declared.messages.items():
         stages = {
@@ -130,10 +101,7 @@ def tracing_handlers(
 ) -> Iterator[None]:
     """Record in `traced` which lines of the user's code and of shipped protocols handlers run."""
 
-    @cache
-    def is_wanted(file: str) -> bool:
-        has_source = not file.startswith("<")
-        return has_source and ownership.of_file(file) in (Owner.USER, Owner.PROTOCOL)
+    is_wanted = traced_files(ownership)
 
     def traced_call(method: Callable[..., Any], *arguments: Any) -> Any:
         with tracing(is_wanted, traced):
@@ -153,14 +121,3 @@ def tracing_handlers(
     finally:
         for node, name in product(nodes, _RUNNING):
             vars(node).pop(name, None)
-
-
-def _branches(traced: dict[str, Arcs]) -> _Lacks:
-    for file, arcs in traced.items():
-        linecache.checkcache(file)
-        for branch in branches("".join(linecache.getlines(file)), arcs):
-            lacks = ("",) * (not branch.is_reached) + (branch.never,) * (not branch.is_taken)
-            yield (
-                Goal("branches", _shown(file), branch.line, f"`{branch.text}`", branch.never),
-                lacks,
-            )

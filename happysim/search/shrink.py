@@ -21,7 +21,7 @@ from dataclasses import replace
 from itertools import accumulate, chain, pairwise
 from typing import Any
 
-from happysim.errors import NoClock
+from happysim.errors import NoClock, NotReproduced
 from happysim.model.choice import BUDGETS, Choice
 from happysim.model.disk import LIES_KEPT
 from happysim.model.raised import site_of
@@ -145,9 +145,7 @@ class _Shrinker:
         # A schedule that raises must go on raising in the same handler.
         self.site = site_of(broken.reason) or site_of(self.best.wrong)
         if not self.breaks(self.best):
-            raise ValueError(
-                f"the schedule does not break {self.prop.name}; has the protocol changed?"
-            )
+            raise NotReproduced.of(self.prop.name)
 
     def follow(
         self, world: World, schedule: Sequence[Choice], judge: ResumableMonitor | None

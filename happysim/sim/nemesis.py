@@ -107,6 +107,8 @@ def _check_fault(fault: object, what: str) -> None:
         raise ScenarioError(f"{what}: {fault.__name__} is a class; write {fault.__name__}(...)")
     if not hasattr(fault, "begin"):
         raise ScenarioError(f'{what}: {fault!r} is no fault; write one such as Crash("n1")')
+    if not (hasattr(fault, "check") and hasattr(fault, "drawn")):
+        raise ScenarioError(f"{what}: derive {type(fault).__name__} from happysim.Fault")
 
 
 def _check_seconds(seconds: object, what: str) -> None:

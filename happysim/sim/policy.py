@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, suppress
+from contextlib import AbstractContextManager, ExitStack, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
@@ -19,6 +19,7 @@ from happysim.model.link import Link
 from happysim.model.raised import is_deadlock
 from happysim.sandbox.hidden_state import HiddenState
 from happysim.sandbox.watchdog import OutOfBudget, Watch, end_with, ended_by_the_watch
+from happysim.sim.covered import RunCoverage
 from happysim.sim.ending_error import broken_by, noted_errors
 from happysim.sim.liveness import check_core, draw_core, heal_core, unmet_after
 from happysim.sim.losses import losses
@@ -28,7 +29,7 @@ from happysim.sim.runtime.disk import Disk
 from happysim.sim.runtime.event_queue import NS, ns_of, seconds_text
 from happysim.sim.simulation import FullyRecorded, Simulation
 from happysim.sim.workers import results
-from happysim.spec.kept_outside import check_outside, note_outside
+from happysim.spec.kept_outside import check_outside, note_outside, ownership_of
 from happysim.spec.policy import register_policy
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
@@ -75,6 +76,7 @@ class RunResult:
     allows: tuple[str, ...] = ()
     # Which budget ended it before its time, and during what; see `Watch`.
     ended: tuple[str, str] | None = None
+    covered: RunCoverage | None = None
 
     def agrees_with(self, other: RunResult) -> bool:
         """True where both can be of one run."""
@@ -273,6 +275,7 @@ class _Runs:
         # By property: the first run that broke it, and what it said then.
         self.broken: dict[int, tuple[int, str]] = {}
         self.stopped: str | None = None
+        self.covered = RunCoverage()
         self.began = time.perf_counter()
         self.memory_mib = bounds.memory_mib
 
@@ -289,15 +292,23 @@ class _Runs:
         _, world = start_of(scenario, knobs.seed)
         note_outside(scenario, world.tables, self.properties, self.hidden_state)
         self.hidden_state = world.tables.hidden_state
+        covered = RunCoverage() if self.bounds.coverage else None
         # Where this is a process of its own; else that of the search is in force.
-        with Watch(self.seconds_left, self.memory_mib) as watch:
+        with Watch(self.seconds_left, self.memory_mib) as watch, ExitStack() as stack:
+            if covered is not None:
+                ownership = ownership_of(scenario, world.tables, self.properties)
+                stack.enter_context(covered.tracing(world.tables, ownership))
             try:
-                simulation, broken = run_once(world, self.properties, knobs, is_limited=True)
+                simulation, broken = run_once(
+                    world, self.properties, knobs, trace=covered is not None, is_limited=True
+                )
             except OutOfBudget:
                 if watch.ended is None:
                     raise
                 return RunResult((), 0, 0, (), (), ended=(watch.ended, watch.during))
         check_outside(scenario, world.tables)
+        if covered is not None:
+            covered.note(world.tables, simulation.schedule)
         return RunResult(
             tuple((self.properties.index(prop), said) for prop, said in broken),
             simulation.handled,
@@ -305,6 +316,7 @@ class _Runs:
             tuple(sorted(self.properties.index(each) for each in simulation.reached)),
             tuple(simulation.judged.get(each, 0) for each in self.properties),
             world.tables.allows,
+            covered=covered,
         )
 
     def _scenario(self, knobs: Knobs) -> Scenario:
@@ -349,6 +361,7 @@ class _Runs:
             depth=self.made,
             runs=self.made,
             is_simulated=True,
+            coverage=self.covered.whole if self.bounds.coverage and self.made else None,
             seconds=time.perf_counter() - self.began,
             complete=False,
             stopped=self.stopped or "runs",
@@ -364,6 +377,8 @@ class _Runs:
         self.handled += result.handled
         self.faults += result.faults
         self.allows.update(result.allows)
+        if result.covered is not None:
+            self.covered.add(result.covered)
         for at in result.reached:
             self.reached.setdefault(at, number)
         self.judged = [one + other for one, other in zip(self.judged, result.judged, strict=True)]

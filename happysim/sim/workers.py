@@ -7,7 +7,8 @@ on who is faster. A worker waits while its pipe is full, and is ended when no mo
 Workers are forked. One that starts anew would import modules as they are written, and not as they
 are: with a global that a test has replaced, it would judge another program. But a fork takes along
 the locks that other threads hold, and nobody who could release them. So where there are other
-threads, this process makes all runs.
+threads, this process makes all runs. It does so under a debugger or coverage.py too, which would
+not see what a worker runs.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ import gc
 import multiprocessing
 import os
 import signal
+import sys
 import threading
 import warnings
 from collections.abc import Callable, Iterator
@@ -53,7 +55,7 @@ def results(
     crew = []
     if workers > 1 and count >= _WORTHWHILE and can_fork and not multiprocessing.parent_process():
         with without_thread():
-            if threading.active_count() == 1:
+            if threading.active_count() == 1 and not _is_traced():
                 crew = [_hire(job, range(first, count, workers)) for first in range(workers)]
     if not crew:
         yield map(job, range(count))
@@ -66,6 +68,13 @@ def results(
             pipe.close()
         for process, _ in crew:
             process.join()
+
+
+def _is_traced() -> bool:
+    """Return whether a debugger or a coverage tool observes this process."""
+    monitoring = getattr(sys, "monitoring", None)  # Python 3.12 and later.
+    tools = (monitoring.DEBUGGER_ID, monitoring.COVERAGE_ID) if monitoring else ()
+    return sys.gettrace() is not None or any(monitoring and monitoring.get_tool(t) for t in tools)
 
 
 def _hire(job: Callable[[int], _T], numbers: range) -> tuple[BaseProcess, Connection]:

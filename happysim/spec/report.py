@@ -28,8 +28,8 @@ class Report:
     `allows` names what handlers were allowed to reach; nothing depends on it, says the scenario.
     `links` says what links do to messages in time, and did not do here: "loses", "duplicates".
     `runs` counts random and simulated runs. A simulation has no depth, and repeats `runs` there.
-    `handlers` says of each of your own whether it ever ran, `coverage` what else never happened,
-    where that was asked for; both of searches and random runs only.
+    `handlers` says of each of your own whether it ever ran in a search or a random run.
+    `coverage` says what never happened, if that was asked for.
     """
 
     scenario: Scenario

@@ -24,8 +24,8 @@ _F = TypeVar("_F", bound=Callable[..., Any])
 class Bounds:
     """How a scenario asks to be searched; see `bounded`. None is no bound.
 
-    `history` and `symmetry` are those of one call of `explore`. `uses_up` says whether a message
-    that is ignored is used up, by default only where a property is judged at rest.
+    `history`, `symmetry` and `coverage` are those of one call of `explore`. `uses_up` says whether
+    a message that is ignored is used up, by default only if a property is checked at rest.
     """
 
     max_depth: int | None = None
@@ -38,6 +38,7 @@ class Bounds:
     history: bool | None = None
     symmetry: bool = True
     uses_up: bool | None = None
+    coverage: bool = False
 
 
 def bounded(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import collections
 import contextvars
+import decimal
 import functools
 import importlib
 import itertools
@@ -329,3 +330,13 @@ def test_each_verdict_says_what_it_assumes_of_handlers(by: Policy | None) -> Non
     assumed = "assuming that no handler depends on state or time"
     assert assumed in check(prop, by=by).notes
     assert assumed in prove(prop).notes
+
+
+def test_the_context_of_decimal_is_hidden_state() -> None:
+    class Till(Node):
+        @action
+        def configure(self, host):
+            decimal.getcontext().rounding = decimal.ROUND_HALF_UP
+
+    with decimal.localcontext(), pytest.raises(DeterminismError, match="context of `decimal`"):
+        check(always(World.of(Till("t")))(lambda world: True))

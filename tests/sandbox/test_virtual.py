@@ -190,3 +190,19 @@ def test_a_clock_bound_before_happysim_was_imported_is_not_the_real_one(
     command = [sys.executable, "early.py"]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert done.stdout.splitlines() == [expected] * 9, done.stderr
+
+
+def test_time_based_uuids_of_a_program_have_its_time_and_grow() -> None:
+    made = []
+
+    async def main():
+        made[:] = uuid.uuid1(), uuid.uuid1()
+        await asyncio.sleep(1)
+        made.append(uuid.uuid1(node=7, clock_seq=9))
+        times = [each.time - 0x01B21DD213814000 for each in made]
+        assert [each // 10**7 for each in times] == [START, START, START + 1]
+        assert times[0] < times[1]
+        assert {(each.version, each.variant) for each in made} == {(1, uuid.RFC_4122)}
+        assert (made[2].node, made[2].clock_seq) == (7, 9)
+
+    assert check(always(World.of(program("p", main)))(lambda world: True)).holds

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
+import pytest
+
 from happysim import (
     Faults,
     Host,
@@ -18,6 +20,7 @@ from happysim import (
     on,
     program,
     simulated,
+    smt,
 )
 from happysim.front.reporting.coverage_text import coverage_text, never_ran
 
@@ -136,8 +139,32 @@ def test_a_handler_is_named_that_no_whole_search_ran() -> None:
 
 def test_what_coverage_does_not_speak_of_is_said() -> None:
     short = explore(visit(2), max_worlds=1, coverage=True)
-    in_time = explore(visit(2), by=simulated(until=1), coverage=True)
-    assert coverage_text([short, in_time]).splitlines()[-2:] == [
+    proved = explore(visit(2), by=smt(), coverage=True)
+    assert coverage_text([short, proved]).splitlines()[-2:] == [
         "more may happen in what was not searched to its end: world()",
-        "coverage is of searches and random runs, so it leaves out world()",
+        "coverage is of searches and runs, so it leaves out world()",
     ]
+
+
+@pytest.mark.parametrize("workers", [1, 2])
+def test_a_simulation_has_coverage(workers) -> None:
+    by = simulated(runs=4, until=5, workers=workers)
+    prop = always(visit, times=1)(lambda world: world["door"].is_loud(2))
+    assert never(covered(prop.scenario, prop, by=by)) == [
+        "`if self.is_loud(knock.times)` is never true",
+        "`if times > 1` is never true",
+        "Door.overlook: Kick never arrives",
+        "Door.close: the timer close never fires",
+        "Door.creak: the action is never taken",
+    ]
+    assert never(covered(visit(2), by=by)) == [
+        "`if self.is_loud(knock.times)` is never false",
+        "`if times > 1` is never false",
+        "`for ... in range(times - 2)` is always empty",
+        "Door.overlook: Kick never arrives",
+    ]
+
+
+def test_the_branches_of_a_simulated_program_are_counted() -> None:
+    coverage = covered(World.of(program("p", wait)), by=simulated(until=5))
+    assert never(coverage) == ["`if await asyncio.sleep(1, result=True)` is never false"]

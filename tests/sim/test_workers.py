@@ -158,3 +158,18 @@ def test_a_worker_that_was_killed_is_an_error_of_ours() -> None:
 
     with pytest.raises(HappysimError, match="run 4 was killed"), results(job, 9, 2) as found:
         list(found)
+
+
+def test_a_tracer_such_as_coverage_py_sees_every_run() -> None:
+    seen, before = [], sys.gettrace()
+
+    def job(number):
+        return number
+
+    sys.settrace(lambda frame, event, argument: seen.append(frame.f_code))
+    try:
+        with results(job, 8, workers=2) as found:
+            assert list(found) == list(range(8))
+    finally:
+        sys.settrace(before)
+    assert seen.count(job.__code__) == 8

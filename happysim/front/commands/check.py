@@ -40,7 +40,7 @@ from happysim.front.reporting.results import (
     error_behind,
     result_of,
 )
-from happysim.front.reporting.terminal import print_counterexample
+from happysim.front.reporting.terminal import print_counterexample, shrink_on_terminal
 from happysim.front.turns import in_turn, in_turns
 from happysim.kernel.contract import Exploration
 from happysim.kernel.switch import kernel
@@ -204,6 +204,7 @@ class _Check:
     # comes last. With the text of the error, if they lead to one of ours.
     broken: dict[tuple[int, int], tuple[Broken, str]] = field(default_factory=dict)
     shown: set[tuple[int, int]] = field(default_factory=set)
+    lassos: dict[tuple[int, int], Broken] = field(default_factory=dict)
     grown: set[int] = field(default_factory=set)
     codes: set[int] = field(default_factory=set)
     reports: list[Report] = field(default_factory=list)
@@ -259,6 +260,7 @@ class _Check:
                 # A random run came first. What is drawn and saved is what the table says.
                 self.broken[key] = verdict, text
                 self.shown.discard(key)
+                self.lassos.pop(key, None)
 
     @property
     def is_late(self) -> bool:
@@ -277,9 +279,16 @@ class _Check:
         for key, (verdict, text) in sorted(self.broken.items(), key=lambda each: each[0]):
             if key not in self.shown:
                 self.shown.add(key)
-                print_counterexample(self.console, verdict, self.options.save)
+                print_counterexample(self.console, verdict, self.options.save, self.shrunk(key))
                 if text:
                     print(f"\nhappysim: {text}", file=sys.stderr)
+
+    def shrunk(self, key: tuple[int, int]) -> Broken | None:
+        """Return the shrunk form of a counterexample that is a lasso, else None."""
+        verdict, _ = self.broken.get(key, (None, ""))
+        if verdict is not None and verdict.cycle is not None and key not in self.lassos:
+            self.lassos[key] = shrink_on_terminal(verdict, self.console)
+        return self.lassos.get(key)
 
     def say_growth(
         self, search: _Search, noting: Scenario, progress: Progress | None = None
@@ -307,6 +316,10 @@ class _Check:
     ) -> None:
         """Show the verdicts of a search in the table, but for what is an error."""
         self.reports.append(report)
+        for place, prop in enumerate(search.properties):
+            # The row gives the numbers of steps, which have to be those of the diagram.
+            if (lasso := self.shrunk((search.number, place))) is not None:
+                report = replace(report, verdicts={**report.verdicts, prop: lasso})
         for prop in search.properties:
             result = self.result(prop, report)
             if error_behind(result.verdict) is None:

@@ -35,7 +35,7 @@ def coverage_text(reports: Sequence[Report]) -> str:
     if early and together.never:
         lines.append(f"more may happen in what was not searched to its end: {_some(early)}")
     if others:
-        lines.append(f"coverage is of searches and random runs, so it leaves out {_some(others)}")
+        lines.append(f"coverage is of searches and runs, so it leaves out {_some(others)}")
     return "\n".join(lines)
 
 

@@ -35,9 +35,11 @@ def diagram_options(console: Console) -> dict[str, Any]:
     }
 
 
-def print_counterexample(console: Console, verdict: Broken, folder: Path | None) -> None:
-    """Shrink a counterexample and print it; keep it."""
-    best = shrink_on_terminal(verdict, console)
+def print_counterexample(
+    console: Console, verdict: Broken, folder: Path | None, shrunk: Broken | None = None
+) -> None:
+    """Print a counterexample and save it. It is shrunk first, unless `shrunk` is that already."""
+    best = shrink_on_terminal(verdict, console) if shrunk is None else shrunk
     before, after = len(verdict.schedule or ()), len(best.schedule or ())
     if after < before:
         console.out(f"\n{best.of.name}: found in {before} choices, shrunk to {after}")

@@ -109,6 +109,10 @@ class ProgramSurroundings(VirtualSystem, Surroundings):
             return int.from_bytes(self.entropy(outcomes.bit_length() // 8 + 8)) % outcomes
         return loop.scheduler.sample(outcomes)
 
+    def serial(self) -> int:
+        """See `VirtualSystem`."""
+        return self.uniques
+
     def entropy(self, length: int) -> bytes:
         """Bytes that no program has drawn before: keys and tokens, whose value does not matter."""
         self.loop.note("uuids and tokens had one value each, and all differed")

@@ -7,7 +7,7 @@ from dataclasses import replace
 from itertools import accumulate, combinations
 from typing import TypeVar
 
-from happysim.errors import NoClock
+from happysim.errors import NoClock, NotReproduced
 from happysim.model.choice import Choice
 from happysim.search.liveness.space import Space
 from happysim.search.liveness.walk import HOT_STEPS, Lasso, Walk
@@ -93,9 +93,7 @@ class _Shrinker:
         if all(map(walk.choose, broken.schedule or ())):
             found = walk.go_on_fairly(broken.hot) if broken.hot else walk.lasso(broken.cycle or 0)
         if found is None:
-            raise ValueError(
-                f"the schedule does not break {broken.of.name}; has the protocol changed?"
-            )
+            raise NotReproduced.of(broken.of.name)
         self.best = found
 
     def run(self, steps_max: int) -> bool:

@@ -69,7 +69,7 @@ class FaultTarget(Protocol):
 
 
 class Fault(Protocol):
-    """What can befall a run.
+    """A fault for simulations. A subclass needs only `begin`.
 
     A fault may have more: `aimed(simulation, random, name)` draws one that befalls this node, for
     `randomly(..., at_work=True)`; `outlast(simulation, core)` lets one that was ended for the sake
@@ -81,12 +81,15 @@ class Fault(Protocol):
 
     def drawn(self, simulation: FaultTarget, random: Random) -> Fault | None:
         """The fault with every name left out filled in; None where it can befall nobody now."""
+        return self
 
     def begin(self, simulation: FaultTarget) -> End:
         """Let it happen now; returns what ends it."""
+        raise NotImplementedError
 
     def spares(self, simulation: FaultTarget, names: Container[str]) -> bool:
         """True where it leaves these processes, and what they send each other, alone."""
+        return False
 
 
 def aimed(fault: Fault, simulation: FaultTarget, random: Random, name: str) -> Fault | None:

@@ -22,9 +22,9 @@ from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.results import ResultStatus, result_of
 from happysim.model.node import Node
-from happysim.search.branches import tracing
 from happysim.search.check import explore, group_by_scenario
 from happysim.sim.policy import Simulated
+from happysim.spec.branches import tracing
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario

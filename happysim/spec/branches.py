@@ -32,9 +32,14 @@ class Branch(NamedTuple):
 
 @contextmanager
 def tracing(
-    is_wanted: Callable[[str], bool], earlier: dict[str, Arcs] | None = None
+    is_wanted: Callable[[str], bool],
+    earlier: dict[str, Arcs] | None = None,
+    counts: Callable[[FrameType], bool] | None = None,
 ) -> Iterator[dict[str, Arcs]]:
-    """What runs meanwhile in this thread, for each file that is wanted; added to `earlier`."""
+    """What runs meanwhile in this thread, for each file that is wanted; added to `earlier`.
+
+    With `counts`, only the calls for whose frame it returns True are traced.
+    """
     found = {} if earlier is None else earlier
     unwanted: set[str] = set()
 
@@ -42,6 +47,8 @@ def tracing(
         file = frame.f_code.co_filename
         if file not in found and (file in unwanted or not is_wanted(file)):
             unwanted.add(file)
+            return None
+        if counts is not None and not counts(frame):
             return None
         arcs = found.setdefault(file, {})
         # A lambda or a comprehension that ends does not leave the statement in which it stands.

@@ -1,0 +1,94 @@
+"""Coverage of simulated runs: which handlers ran, and which branches they took."""
+
+from __future__ import annotations
+
+import inspect
+import sys
+from collections.abc import Iterable, Iterator
+from contextlib import AbstractContextManager
+from dataclasses import dataclass, field
+from functools import partial
+from types import CodeType, FrameType
+
+from happysim.model.choice import Choice, Kind
+from happysim.model.timer import is_named
+from happysim.sandbox.ownership import Ownership
+from happysim.spec.branches import Arcs, tracing
+from happysim.spec.coverage import Coverage
+from happysim.spec.coverage_goals import (
+    Lacks,
+    branch_goals,
+    handler_goal,
+    node_classes,
+    traced_files,
+)
+from happysim.step.process import NodeProcess
+from happysim.worlds.tables import Tables
+
+
+@dataclass
+class RunCoverage:
+    """What one or more runs covered. It is picklable, so that workers can send it."""
+
+    declared: Coverage = field(default_factory=Coverage)
+    traced: dict[str, Arcs] = field(default_factory=dict)
+
+    def tracing(self, tables: Tables, ownership: Ownership) -> AbstractContextManager[object]:
+        """Record the lines that handlers run meanwhile. What properties call does not count."""
+        entries = {code for _, process in node_classes(tables) for code in _entries(process)}
+        if tables.has_programs:
+            entries.add(sys.modules["asyncio"].Handle._run.__code__)
+
+        def is_in_handler(frame: FrameType | None) -> bool:
+            while frame is not None and frame.f_code not in entries:
+                frame = frame.f_back
+            return frame is not None
+
+        return tracing(traced_files(ownership), self.traced, is_in_handler)
+
+    def note(self, tables: Tables, schedule: Iterable[Choice]) -> None:
+        """Record the messages, timers and actions in the `schedule` of a run."""
+        happened: dict[tuple[str, Kind], set[str]] = {}
+        for choice in schedule:
+            happened.setdefault((choice.node, choice.kind), set()).add(choice.what)
+        for _, process in node_classes(tables):
+            self.declared |= Coverage(dict(_declared(process, happened)))
+
+    def add(self, other: RunCoverage) -> None:
+        """Add what `other` covered."""
+        self.declared |= other.declared
+        for file, arcs in other.traced.items():
+            for line, following in arcs.items():
+                self.traced.setdefault(file, {}).setdefault(line, set()).update(following)
+
+    @property
+    def whole(self) -> Coverage:
+        """The coverage report."""
+        return self.declared | Coverage(dict(branch_goals(self.traced)))
+
+
+def _entries(process: NodeProcess) -> Iterator[CodeType]:
+    """Yield the code of the functions of a node that a simulation calls."""
+    declared = process.kind.happysim_handlers
+    names = ("on_start", *declared.messages.values(), *declared.timers.values(), *declared.actions)
+    for function in (*(getattr(process.kind, name) for name in names), *declared.actions.values()):
+        for each in (function, inspect.unwrap(function)) if function else ():
+            if isinstance(code := getattr(each, "__code__", None), CodeType):
+                yield code
+
+
+def _declared(process: NodeProcess, happened: dict[tuple[str, Kind], set[str]]) -> Lacks:
+    def texts(*kinds: Kind) -> set[str]:
+        return {text for kind in kinds for text in happened.get((process.name, kind), ())}
+
+    declared, goal = process.kind.happysim_handlers, partial(handler_goal, process.kind)
+    arrived = {text.partition("(")[0] for text in texts(Kind.DELIVER, Kind.DUPLICATE)}
+    for message, name in declared.messages.items():
+        # Two stages, because a search that found it idle on arrival has come further.
+        stages = dict.fromkeys(("never arrives", "is never handled"), message.__name__ in arrived)
+        yield from goal("messages", name, message.__name__, stages)
+    for timer, name in declared.timers.items():
+        has_fired = any(is_named(text, [timer]) for text in texts(Kind.FIRE))
+        yield from goal("timers", name, f"the timer {timer}", {"never fires": has_fired})
+    for name in declared.actions:
+        yield from goal("actions", name, "the action", {"is never taken": name in texts(Kind.ACT)})

@@ -1,0 +1,78 @@
+"""Makes the goals of a coverage report from node classes and traced lines."""
+
+from __future__ import annotations
+
+import inspect
+import linecache
+import os
+from collections.abc import Callable, Iterator
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
+from happysim.spec.branches import Arcs, branches
+from happysim.spec.coverage import Goal
+from happysim.step.process import NodeProcess
+from happysim.worlds.tables import Tables
+
+_PACKAGE = f"{Path(__file__).parents[1]}{os.sep}"
+
+# Goals, each with what did not happen to it.
+Lacks = Iterator[tuple[Goal, tuple[str, ...]]]
+
+
+def node_classes(tables: Tables) -> Iterator[tuple[int, NodeProcess]]:
+    """Each class that a node may run."""
+    for slot, process in enumerate(tables.processes):
+        if isinstance(process, NodeProcess):
+            yield from ((slot, each) for each in (process, *process.upgrades))
+
+
+def home_of_handler(kind: type, name: str) -> tuple[str, str, int]:
+    """Title, file and line of a handler, in the class that wrote it: not in one that wraps it."""
+    for base in kind.__mro__:
+        method: Any = vars(base).get(name)
+        code = getattr(inspect.unwrap(method), "__code__", None)
+        if code is not None and not _is_engine(code.co_filename):
+            return f"{base.__name__}.{name}", code.co_filename, code.co_firstlineno
+    return name, _PACKAGE, 0
+
+
+def _is_engine(file: str) -> bool:
+    return owner_of_file(file) is Owner.ENGINE
+
+
+def _shown(file: str) -> str:
+    return file.removeprefix(f"{Path.cwd()}{os.sep}").replace(_PACKAGE, f"happysim{os.sep}")
+
+
+def handler_goal(owner: type, kind: str, handler: str, what: str, stages: dict[str, bool]) -> Lacks:
+    """Yield the goal of a handler of `owner`. `stages` maps a complaint to whether it is untrue."""
+    title, file, line = home_of_handler(owner, handler)
+    if not _is_engine(file):
+        lacks = tuple(never for never, happened in stages.items() if not happened)
+        yield Goal(kind, _shown(file), line, f"{title}: {what}"), lacks
+
+
+def traced_files(ownership: Ownership) -> Callable[[str], bool]:
+    """Return a test for the files whose branches count: the user's, and shipped protocols."""
+
+    @cache
+    def is_wanted(file: str) -> bool:
+        has_source = not file.startswith("<")
+        return has_source and ownership.of_file(file) in (Owner.USER, Owner.PROTOCOL)
+
+    return is_wanted
+
+
+def branch_goals(traced: dict[str, Arcs]) -> Lacks:
+    """Yield a goal for each branch of the functions that ran."""
+    for file, arcs in traced.items():
+        linecache.checkcache(file)
+        for branch in branches("".join(linecache.getlines(file)), arcs):
+            lacks = ("",) * (not branch.is_reached) + (branch.never,) * (not branch.is_taken)
+            yield (
+                Goal("branches", _shown(file), branch.line, f"`{branch.text}`", branch.never),
+                lacks,
+            )
