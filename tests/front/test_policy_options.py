@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from happysim import at, bfs, dfs, pct, portfolio, simulated, smt, swarm, uniform
@@ -118,3 +120,29 @@ def test_the_table_gives_no_depth_for_a_simulation(project):
     said = project.run("check", "p.py::twice", "--runs", "77")
     (row,) = [each for each in said.out.splitlines() if each.startswith("  twice")]
     assert row.split().count("77") == 1
+
+
+def test_a_lasso_has_one_length_in_the_table_and_in_its_diagram(project, monkeypatch):
+    monkeypatch.setenv("COLUMNS", "200")
+    text = """
+from happysim import eventually
+
+class Wheel(Node):
+    at: int = 0
+
+    @action
+    def turn(self, host):
+        self.at = (self.at + 1) % 2
+
+def wheels():
+    return World.of(Counter("a"), Wheel("b"), Wheel("c"))
+
+@eventually(wheels)
+def far(world):
+    return world["a"].n > 3
+"""
+    project.count("p.py", text)
+    out = project.run("check", "p.py", "--by", "uniform", "--seed", "3").out
+    assert "shrunk to" in out
+    in_table, in_diagram = re.findall(r"Broken \((in \d+ choices, with a cycle of \d+)", out)
+    assert in_table == in_diagram
