@@ -59,8 +59,8 @@ ARROWS = {
 ORDERS = {
     "sandbox": [
         "cpython determinism intercept ownership",
-        "current_handler early_bindings hidden_state refusal virtual",
-        "watchdog",
+        "current_handler early_bindings hidden_state reachable_code refusal virtual",
+        "type_calls watchdog",
     ],
     "programs": [
         "config errors frames packets",

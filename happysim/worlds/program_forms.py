@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from happysim.errors import NoClock, ScenarioError
-from happysim.model.choice import Kind
+from happysim.errors import ScenarioError
 from happysim.model.node import IN_TIME
 from happysim.model.raised import Raised
 from happysim.worlds.world import World
@@ -33,13 +32,4 @@ def stuck_in(world: World) -> str | None:
     """What is wrong where a program waits and nothing can happen, not even the end of a fault."""
     nodes = world.own_nodes() if world.tables.has_programs else ()
     wrong: Raised | None = next(filter(None, (each.happysim_stuck() for each in nodes)), None)
-    if wrong is None:
-        return None
-    try:
-        goes_on = any(
-            choice.kind in (Kind.RESTART, Kind.HEAL) or not getattr(move, "cost", True)
-            for choice, _, move in world.enabled()
-        )
-    except NoClock:
-        return None
-    return None if goes_on else wrong.reason
+    return wrong.reason if wrong is not None and world.is_terminal else None

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+import operator
 from collections.abc import Callable
 from functools import cache, lru_cache
-from types import FunctionType, MethodType
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import TYPE_CHECKING, Any
 
 from happysim.content.codec import native_part
 from happysim.content.describe import describe
@@ -14,6 +14,8 @@ from happysim.model.node import Node
 from happysim.step.local_step import UP, NodeState
 from happysim.step.process import NodeProcess
 from happysim.worlds.by_number import FieldsByCell
+from happysim.worlds.view_class import NodeView as NodeView  # noqa: PLC0414 - its public home
+from happysim.worlds.view_class import view_class
 
 if TYPE_CHECKING:
     from happysim.worlds.world import World
@@ -49,82 +51,38 @@ class Message:
         return f"<{self.source} -> {self.target} {describe(self._frozen)}>"
 
 
-class NodeView:
-    """A node of a world, to read: its fields, and the properties and methods of its class.
+class _StateView(NodeView):
+    """A node in one immutable world. Its names are prefixed, so they hide none of the node's."""
 
-    A mutable field is a fresh copy each time it is read. Assigning raises. Two views are equal
-    where they show a node of one name in one local state: of one world, or of two.
-    """
-
+    __slots__ = ()
     # The world, the slot, and the contents of the fields. In one: attributes are slow here.
-    __slots__ = ("__weakref__", "_at")
-
-    def __init__(self, world: World, slot: int) -> None:
-        _set_at(self, views_of(world, (slot,))[0]._at)
-
-    @property
-    def _world(self) -> World:
-        world: World = self._at[0]
-        return world
-
-    @property
-    def _slot(self) -> int:
-        slot: int = self._at[1]
-        return slot
+    _happysim_at: tuple[World, int, tuple[Frozen, ...]]
 
     @property
     def name(self) -> str:
-        world, slot, _ = self._at
+        world, slot, _ = self._happysim_at
         name: str = world.tables.names[slot]
         return name
 
     @property
     def is_up(self) -> bool:
-        """False while the node is crashed (or has not started)."""
-        world, slot, _ = self._at
+        world, slot, _ = self._happysim_at
         up: bool = world._read(("status", slot)) == UP
         return up
 
     @property
     def timers(self) -> tuple[str, ...]:
-        """Names of the timers that are set, sorted."""
-        timers: tuple[str, ...] = self._world._read(("timers", self._slot))
+        world, slot, _ = self._happysim_at
+        timers: tuple[str, ...] = world._read(("timers", slot))
         return timers
 
-    @property
-    def _kind(self) -> type[Node]:
-        """The class that the node runs now."""
-        world, slot, _ = self._at
-        process = world.tables.processes[slot]
-        assert isinstance(process, NodeProcess)
-        if not process.upgrades:
-            return process.kind
-        return process.at(self._content()).kind
-
-    def __getattr__(self, name: str) -> Any:
-        kind = self._kind
-        if name in kind.happysim_fields:
-            return _reader(kind.happysim_fields.index(name))(self)
-        if name.startswith("__"):
-            raise AttributeError(name)
-        return of_class(self, kind, name)
-
-    def __setattr__(self, name: str, value: object) -> None:
-        refuse_assignment(self, name)
-
     def __eq__(self, other: object) -> bool:
-        if not isinstance(other, NodeView):
+        if not isinstance(other, _StateView):
             return NotImplemented
-        return self.name == other.name and self._content() == other._content()
+        return self.name == other.name and _state_of(self) == _state_of(other)
 
     def __hash__(self) -> int:
-        return hash((self.name, self._content()))
-
-    def _content(self) -> NodeState:
-        """The local state; noted as read."""
-        number = self._world._read_state(self._slot)
-        state: NodeState = self._world.tables.states[self._slot].values[number]
-        return state
+        return hash((self.name, _state_of(self)))
 
     def __copy__(self) -> NodeView:
         return self
@@ -132,18 +90,23 @@ class NodeView:
     def __deepcopy__(self, memo: object) -> NodeView:
         return self
 
-    def __reduce__(self) -> tuple[Any, ...]:
-        return NodeView, (self._world, self._slot)
+    def __reduce_ex__(self, protocol: object) -> tuple[Any, ...]:
+        return operator.getitem, (self._happysim_at[0], self.name)
 
     def __repr__(self) -> str:
-        state = self._world._read_state(self._slot)
-        texts = self._world.tables.state_text(self._slot, state)
+        world, slot, _ = self._happysim_at
+        texts = world.tables.state_text(slot, world._read_state(slot))
         return f"<{self.name}: {', '.join(f'{field}={text}' for field, text in texts)}>"
 
 
-# The slot of a view, which refuses assignments.
-_set_at: Callable[[NodeView, Any], None] = vars(NodeView)["_at"].__set__
-_new = object.__new__
+def _state_of(view: _StateView) -> NodeState:
+    """Return the local state, and log it as read."""
+    world, slot, _ = view._happysim_at
+    state: NodeState = world.tables.states[slot].values[world._read_state(slot)]
+    return state
+
+
+_new, _set = object.__new__, object.__setattr__
 
 
 def views_of(world: World, slots: tuple[int, ...]) -> tuple[NodeView, ...]:
@@ -151,20 +114,39 @@ def views_of(world: World, slots: tuple[int, ...]) -> tuple[NodeView, ...]:
     views, tables = world._views, world.tables
     if views is None:
         views = world._views = {}
-    return _make(world, slots, views, _view_classes(tables.fixed_kinds), tables.fields_by_cell)
+    classes, upgradable = _view_classes(tables.fixed_kinds)
+    for slot in upgradable:
+        if slot in slots and slot not in views:
+            views[slot] = _upgradable_view(world, slot)
+    return _make(world, slots, views, classes, tables.fields_by_cell)
+
+
+def _upgradable_view(world: World, slot: int) -> NodeView:
+    """Return a view of the class that the node runs now.
+
+    `isinstance` reads the class without a trace, so the state that decides it is logged here.
+    """
+    tables = world.tables
+    process = tables.processes[slot]
+    assert isinstance(process, NodeProcess)
+    state = tables.states[slot].values[world._read_state(slot)]
+    kind: Any = process.at(state).kind
+    view = _new(_view_class(kind))
+    _set(view, "_at", (world, slot, state.fields))
+    return view
 
 
 def _make_views(
     world: World,
     slots: tuple[int, ...],
     views: dict[int, NodeView],
-    classes: tuple[type[NodeView], ...],
+    classes: tuple[Any, ...],
     fields_by_cell: list[FieldsByCell],
 ) -> tuple[NodeView, ...]:
     for slot in slots:
         if slot not in views:
             view = _new(classes[slot])
-            _set_at(view, (world, slot, fields_by_cell[slot][world.cells[slot]]))
+            _set(view, "_at", (world, slot, fields_by_cell[slot][world.cells[slot]]))
             views[slot] = view
     return tuple(map(views.__getitem__, slots))
 
@@ -173,16 +155,27 @@ _make: Callable[..., tuple[NodeView, ...]] = native_part("make_views") or _make_
 
 
 @lru_cache(maxsize=64)
-def _view_classes(kinds: tuple[type[Node] | None, ...]) -> tuple[type[NodeView], ...]:
-    return tuple(map(_view_class, kinds))  # type: ignore[arg-type]
+def _view_classes(kinds: tuple[Any, ...]) -> tuple[tuple[Any, ...], tuple[int, ...]]:
+    """Return the view class of each slot, and the slots without a fixed class."""
+    classes = tuple(None if kind is None else _view_class(kind) for kind in kinds)
+    return classes, tuple(slot for slot, kind in enumerate(kinds) if kind is None)
 
 
 @lru_cache(maxsize=256)
-def _view_class(kind: type[Node] | None) -> type[NodeView]:
-    """Views with a property for each field: Python makes an error before each `__getattr__`."""
-    names = enumerate(() if kind is None else kind.happysim_fields)
-    fields = {name: _field(index) for index, name in names if name not in vars(NodeView)}
-    return type(NodeView.__name__, (NodeView,), {"__slots__": (), **fields})
+def _view_class(kind: type[Node]) -> type[NodeView]:
+    # The native library knows the slot as `_at`, and cannot read it if the node has that name too.
+    is_taken = "_at" in kind.happysim_fields or hasattr(kind, "_at")
+    fields: dict[str, Any] = {
+        name: property(_reader(index)) if is_taken else _field(index)
+        for index, name in enumerate(kind.happysim_fields)
+    }
+    made: type[NodeView] = view_class(_StateView, kind, ("_happysim_at",), fields)
+    at = vars(made)["_happysim_at"]
+    if is_taken:
+        read = fields["_at"].fget if "_at" in fields else lambda view: super(made, view)._at
+        at = property(read, at.__set__)
+    type.__setattr__(made, "_at", at)
+    return made
 
 
 def _field(index: int) -> object:
@@ -191,41 +184,14 @@ def _field(index: int) -> object:
 
 
 @cache
-def _reader(index: int) -> Callable[[NodeView], Any]:
+def _reader(index: int) -> Callable[[_StateView], Any]:
     """What reads a field of a view: as `World._read`, without its calls."""
 
-    def read(view: NodeView) -> Any:
-        world, slot, fields = view._at
+    def read(view: _StateView) -> Any:
+        world, slot, fields = view._happysim_at
         frozen = fields[index]
         if world._log is not None:
             world._log.append(("field", slot, index))
         return thaw(frozen) if type(frozen) is tuple else frozen
 
     return read
-
-
-def of_class(view: Any, kind: type[Node], name: str) -> Any:
-    """What a view of a node shows beside its fields: a property, method or constant of its class.
-
-    Properties and methods run on the view, so that what they read is read of its world. Raises
-    `AttributeError` where the class has nothing of that name.
-    """
-    for base in kind.__mro__:
-        if name in base.__dict__:
-            found = base.__dict__[name]
-            break
-    else:
-        fields = ", ".join(kind.happysim_fields)
-        raise AttributeError(
-            f"{view.name} ({kind.__name__}) has no field {name!r}; its fields are {fields}"
-        )
-    if isinstance(found, property) and found.fget is not None:
-        return found.fget(view)
-    if isinstance(found, FunctionType):
-        return MethodType(found, view)
-    return getattr(kind, name)
-
-
-def refuse_assignment(view: Any, name: str) -> NoReturn:
-    """Raise `AttributeError`: a view is to read."""
-    raise AttributeError(f"{view.name}.{name}: a world is read-only; only handlers change it")

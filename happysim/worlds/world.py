@@ -29,10 +29,10 @@ from typing import Any
 from happysim.content.describe import digest
 from happysim.content.freeze import Frozen
 from happysim.errors import HandlerRaised, NoClock, ScenarioError, ScheduleError
-from happysim.model.choice import BUDGETS, Choice, Faults
+from happysim.model.choice import BUDGETS, Choice, Faults, Kind
 from happysim.model.network import Delivery
 from happysim.model.node import Node
-from happysim.model.script import Operation, Script
+from happysim.model.script import Operation, Request, Script
 from happysim.model.topology import Network
 from happysim.step.local_step import NEW, NodeState
 from happysim.step.process import NodeProcess
@@ -40,6 +40,7 @@ from happysim.step.script_process import ScriptProcess
 from happysim.worlds.assembly import tables_of
 from happysim.worlds.history import History
 from happysim.worlds.lookup import find, not_enabled
+from happysim.worlds.nodes_by_name import NodesByName
 from happysim.worlds.rows import Cell, Envelope, Ledger, Move, is_ignored
 from happysim.worlds.tables import Tables
 from happysim.worlds.view import Message, NodeView, views_of
@@ -47,7 +48,7 @@ from happysim.worlds.world_lines import lines_of
 from happysim.worlds.world_parts import Log, WorldParts
 
 
-class World(WorldParts):
+class World(WorldParts, NodesByName):
     """One global state. Make the first with `World.of(...)`, others with `step` and `after`."""
 
     __slots__ = ()
@@ -214,6 +215,15 @@ class World(WorldParts):
             raise ScenarioError(f"{name} is a client script; read world.history instead")
         return views_of(self, (slot,))[0]
 
+    @property
+    def node_classes(self) -> dict[str, tuple[type[Node], ...]]:
+        """For the engine: for each node, its first class and those it may be upgraded to."""
+        return {
+            each.name: (each.kind, *(later.kind for later in each.upgrades))
+            for each in self.tables.processes
+            if isinstance(each, NodeProcess)
+        }
+
     def nodes(self, kind: type[Node] = Node) -> tuple[NodeView, ...]:
         """The nodes that run a class now, or a subclass of it, in the order of the world."""
         fixed = self.tables.slots_of(kind)
@@ -233,7 +243,7 @@ class World(WorldParts):
         slots = tuple(
             slot for slot, each in enumerate(self.tables.processes) if isinstance(each, NodeProcess)
         )
-        return tuple(view for view in views_of(self, slots) if issubclass(view._kind, kind))
+        return tuple(view for view in views_of(self, slots) if isinstance(view, kind))
 
     @property
     def in_flight(self) -> tuple[Message, ...]:
@@ -302,6 +312,27 @@ class World(WorldParts):
             getattr(self.tables.states[slot].values[self._cell(slot).state], "waiting", False)
             for slot in range(len(self.cells))
         )
+
+    @property
+    def is_terminal(self) -> bool:
+        """For the engine: True if only new faults can happen, whether or not a client waits."""
+        try:
+            return not any(
+                choice.kind in (Kind.RESTART, Kind.HEAL) or not getattr(move, "cost", True)
+                for choice, _, move in self.enabled()
+            )
+        except NoClock:
+            return False
+
+    @property
+    def script_calls(self) -> dict[str, Request | None]:
+        """For the engine: for each client script, the call whose answer it awaits, or None."""
+        found: dict[str, Any] = {}
+        for slot, process in enumerate(self.tables.processes):
+            if isinstance(process, ScriptProcess):
+                state = self.tables.states[slot].values[self._read_state(slot)]
+                found[process.name] = process._step(state.answers).asked if state.waiting else None
+        return found
 
     # -- as content ------------------------------------------------------------------------------
 

@@ -102,7 +102,7 @@ def two() -> World:
 COPIES: list[Callable[[Any], Any]] = [
     copy.copy,
     copy.deepcopy,
-    lambda world: copy.copy(world["a"])._world,
+    lambda world: {"a": copy.copy(world["a"])},
     lambda world: copy.deepcopy({"kept": [world]})["kept"][0],
 ]
 

@@ -8,14 +8,17 @@ import inspect
 import operator
 import sys
 from collections import deque
-from collections.abc import Callable, Iterator
-from typing import Any
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import lru_cache
+from typing import Any, NoReturn
+from weakref import WeakValueDictionary
 
 from happysim.programs.net.asgi import is_serving
 from happysim.programs.scheduler import UNSCHEDULED
 from happysim.programs.states.instance import BEGIN, DUE, GO_ON, Running
 from happysim.programs.states.local_state import Local
 from happysim.programs.states.transition_cache import States
+from happysim.sandbox.type_calls import View
 
 # An app that is not up after so many steps needs others to start.
 _STARTUP_STEPS_MAX = 100
@@ -89,7 +92,7 @@ def starting(states: States, local: Local) -> Iterator[Local]:
 
 
 def _seen(running: Running, function: Callable[..., Any], *args: Any) -> Any:
-    given = [each._value if type(each) is Seen else each for each in args]
+    given = [each._happysim_value if isinstance(each, Seen) else each for each in args]
     return running.look(lambda: _copy(running, function(*given), ()))
 
 
@@ -98,7 +101,7 @@ def _copy(running: Running, value: Any, around: tuple[int, ...]) -> Any:
     kind: Any = type(value)
     inside = (*around, id(value))
     if id(value) in around or inspect.isroutine(value):
-        return Seen(running, value)
+        return _proxy(running, value)
     if kind in (list, tuple, set, frozenset, deque, bytearray):
         return kind(_copy(running, each, inside) for each in value)
     if isinstance(value, dict):
@@ -109,40 +112,104 @@ def _copy(running: Running, value: Any, around: tuple[int, ...]) -> Any:
     if isinstance(value, Iterator) and kind.__module__ == "builtins":
         return iter(_copy(running, list(value), inside))
     is_value = kind.__hash__ not in (None, object.__hash__) and not hasattr(value, "__dict__")
-    return (
-        value if value is None or is_value or isinstance(value, enum.Enum) else Seen(running, value)
-    )
+    is_kept = value is None or is_value or isinstance(value, enum.Enum)
+    return value if is_kept else _proxy(running, value)
 
 
 def _forwarded(function: Any) -> Any:
-    return lambda self, *args: _seen(self._running, function, self, *args)
+    return lambda self, *args: _seen(self._happysim_running, function, self, *args)
 
 
-class Seen:
-    """An object of a program. Whatever is asked of it is asked inside its run."""
+def _method(name: str) -> Any:
+    return _forwarded(lambda value, *args: getattr(type(value), name)(value, *args))
 
-    __slots__ = ("_running", "_value")
 
-    def __init__(self, running: Running, value: Any) -> None:
-        self._running, self._value = running, value
+class Seen(View):
+    """A proxy for an object of a program. Whatever is asked of it is asked inside its run.
 
-    def __call__(self, *args: Any, **how: Any) -> Any:
-        return _seen(self._running, lambda *given: self._value(*given, **how), *args)
+    Each class of objects has a subclass with the same special methods, and no others.
+    """
 
-    def __iter__(self) -> Iterator[Any]:
-        return iter(_seen(self._running, list, self))
+    __slots__ = ("__weakref__", "_happysim_running", "_happysim_value")
+    _happysim_running: Running
+    _happysim_value: Any
 
     def __eq__(self, other: object) -> bool:
-        if type(other) is Seen and other._running is not self._running:
+        running = self._happysim_running
+        if isinstance(other, Seen) and other._happysim_running is not running:
             # One object may hold other things in each of two runs.
-            other = other._running.look(copy.deepcopy, other._value)
-        return bool(_seen(self._running, operator.eq, self, other))
+            other = other._happysim_running.look(copy.deepcopy, other._happysim_value)
+        return bool(_seen(running, operator.eq, self, other))
 
     def __hash__(self) -> int:
-        return self._running.look(hash, self._value)
+        return self._happysim_running.look(hash, self._happysim_value)
 
-    __class__ = property(lambda self: type(self._value))
-    __getattr__, __getitem__ = _forwarded(getattr), _forwarded(operator.getitem)
-    __len__, __bool__ = _forwarded(len), _forwarded(bool)
-    __contains__ = _forwarded(operator.contains)
-    __repr__, __str__, __lt__, __le__ = map(_forwarded, (repr, str, operator.lt, operator.le))
+    def __setattr__(self, name: str, value: object) -> NoReturn:
+        self.__delattr__(name)
+
+    def __delattr__(self, name: str) -> NoReturn:
+        raise AttributeError(f"{name}: a world is read-only; only its programs change it")
+
+    __class__ = property(lambda self: type(self._happysim_value))
+    __getattr__, __bool__, __dir__ = _forwarded(getattr), _forwarded(bool), _forwarded(dir)
+    __repr__, __str__, __format__ = map(_forwarded, (repr, str, format))
+    __lt__, __le__ = _forwarded(operator.lt), _forwarded(operator.le)
+    __gt__, __ge__ = _forwarded(operator.gt), _forwarded(operator.ge)
+    __copy__ = _forwarded(copy.copy)
+
+    def __deepcopy__(self, memo: object) -> Any:
+        return self._happysim_running.look(copy.deepcopy, self._happysim_value)
+
+
+def _call(self: Seen, *args: Any, **how: Any) -> Any:
+    return _seen(self._happysim_running, lambda *given: self._happysim_value(*given, **how), *args)
+
+
+def _listed(function: Callable[[Any], Any]) -> Any:
+    """Return a method that iterates inside the run, to the end."""
+    items = _forwarded(lambda value: list(function(value)))
+    return lambda self: iter(items(self))
+
+
+_BINARY = ("add", "sub", "mul", "truediv", "floordiv", "mod", "pow", "and", "or", "xor")
+_PLAIN = (
+    *("len", "getitem", "contains", "int", "float", "index", "round", "neg", "abs", "bytes"),
+    *("fspath", "instancecheck", "subclasscheck", *_BINARY, *(f"r{each}" for each in _BINARY)),
+)
+_SPECIAL = {
+    "__call__": _call,
+    "__iter__": _listed(iter),
+    "__reversed__": _listed(reversed),
+    **{f"__{name}__": _method(f"__{name}__") for name in _PLAIN},
+}
+
+
+@lru_cache(maxsize=256)
+def _proxy_class(kind: type) -> type[Seen]:
+    members = {name: each for base in kind.__mro__[::-1] for name, each in vars(base).items()}
+    namespace = {name: members[name] and _SPECIAL[name] for name in _SPECIAL if name in members}
+    if "__dataclass_fields__" in members:
+        namespace["__dataclass_fields__"] = members["__dataclass_fields__"]
+    if members["__hash__"] is None:
+        namespace["__hash__"] = None
+    made = type(kind.__name__, (Seen,), {"__slots__": (), **namespace})
+    # `match` looks at flags of the real class, which registering sets.
+    for pattern in (Sequence, Mapping):
+        if issubclass(kind, pattern) and not issubclass(kind, str | bytes):
+            pattern.register(made)
+    return made
+
+
+# One proxy for each object of a run, so that `is` works between proxies. It keeps both alive.
+_PROXIES: WeakValueDictionary[tuple[int, int], Seen] = WeakValueDictionary()
+
+
+def _proxy(running: Running, value: Any) -> Seen:
+    key = id(running), id(value)
+    found = _PROXIES.get(key)
+    if found is None:
+        kind: Any = type(value)
+        found = _PROXIES[key] = object.__new__(_proxy_class(kind))
+        object.__setattr__(found, "_happysim_running", running)
+        object.__setattr__(found, "_happysim_value", value)
+    return found

@@ -6,10 +6,11 @@ logged, so that a property is evaluated again only if something that it read has
 
 from __future__ import annotations
 
+from functools import lru_cache
 from typing import Any, NoReturn
 
 from happysim.content.describe import describe
-from happysim.content.freeze import freeze
+from happysim.content.freeze import freeze, thaw
 from happysim.errors import ScenarioError
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node
@@ -19,10 +20,14 @@ from happysim.sim.runtime.node import LiveNode
 from happysim.spec.property import PropertyError
 from happysim.step.local_step import UP
 from happysim.worlds.history import History
-from happysim.worlds.view import Message, of_class, refuse_assignment
+from happysim.worlds.nodes_by_name import NodesByName
+from happysim.worlds.view import Message
+from happysim.worlds.view_class import NodeView, view_class
 
 # What is read of a world besides fields of nodes. The status of a node counts as a field of it.
 HISTORY, WIDE = "(history)", "(wide)"
+# Among the values of a node as it was earlier: its class then.
+KIND = "(kind)"
 Reads = set[tuple[int, str]]
 _NO_COPY = (
     "a world in virtual time goes on, and cannot be copied; copy what you need of it, such as "
@@ -30,125 +35,118 @@ _NO_COPY = (
 )
 
 
-class LiveView:
-    """A node in virtual time, to read: its fields, and the properties and methods of its class."""
+class LiveView(NodeView):
+    """A node in virtual time. Its own names are prefixed, so they hide none of the node's."""
 
-    __slots__ = ("_live", "_slot", "_values", "_world")
-
-    def __init__(self, world: LiveWorld, live: LiveNode, values: dict[str, Any]) -> None:
-        set_ = object.__setattr__
-        set_(self, "_world", world)
-        set_(self, "_live", live)
-        set_(self, "_slot", live.slot)
-        set_(self, "_values", values)
+    __slots__ = ()
+    _happysim_world: LiveWorld
+    _happysim_live: LiveNode
+    _happysim_slot: int
+    # The fields. Those of an earlier moment come with `STATUS`, `TIMERS` and `KIND`.
+    _happysim_values: dict[str, Any]
 
     @property
     def name(self) -> str:
-        name: str = self._live.name
+        name: str = self._happysim_live.name
         return name
 
     @property
     def is_up(self) -> bool:
-        """False while the node is crashed (or has not started)."""
-        if self._world.reads is not None:
-            self._world.reads.add((self._slot, STATUS))
-        if self._is_past:
-            return bool(self._values[STATUS] == UP)
-        up: bool = self._live.is_up
-        return up
+        return _status_of(self) == UP
 
     @property
     def timers(self) -> tuple[str, ...]:
-        """Names of the timers that are set, sorted."""
-        if self._world.reads is not None:
-            self._world.reads.add((self._slot, TIMERS))
-        if self._is_past:
-            timers: tuple[str, ...] = self._values[TIMERS]
-            return timers
-        return tuple(sorted(self._live.timers.deadlines))
-
-    @property
-    def _is_past(self) -> bool:
-        """True for a node as it was before a step."""
-        return self._values is not self._live.values
-
-    def __getattr__(self, name: str) -> Any:
-        return self._read(name)
-
-    def _read(self, name: str) -> Any:
-        """A field, noted as read where somebody wants to know."""
-        values = self._values
-        if name in values:
-            reads = self._world.reads
-            if reads is not None:
-                reads.add((self._slot, name))
-            return values[name]
-        return of_class(self, self._live.kind, name)
-
-    def __setattr__(self, name: str, value: object) -> None:
-        refuse_assignment(self, name)
+        return _timers_of(self)
 
     def __eq__(self, other: object) -> bool:
         """Whether both show a node of one name in one state, as of views in a search."""
         if not isinstance(other, LiveView):
             return NotImplemented
-        return self.name == other.name and self._content() == other._content()
+        return self.name == other.name and _state_of(self) == _state_of(other)
 
     def __hash__(self) -> int:
         # To a monitor a view is the node, which it may remember; to a property it is a state, so
         # that what a cache knows of one moment is not taken for another.
-        return hash(self.name if self._world.reads is None else (self.name, self._content()))
-
-    def _content(self) -> tuple[Any, ...]:
-        kind = self._live.kind
-        fields = [freeze(self._read(name), name) for name in kind.happysim_fields]
-        return kind, self.is_up, self.timers, *fields
+        is_logged = self._happysim_world.reads is not None
+        return hash((self.name, _state_of(self)) if is_logged else self.name)
 
     def __copy__(self) -> LiveView:
-        return self
+        """Return the node as it is now, which later steps do not change."""
+        kind, status, timers, fields = _state_of(self)
+        values = dict(zip(kind.happysim_fields, map(thaw, fields), strict=True))
+        values |= {STATUS: status, TIMERS: timers, KIND: kind}
+        return _view(self._happysim_world, self._happysim_live, values)
 
     def __deepcopy__(self, memo: object) -> LiveView:
-        raise PropertyError(_NO_COPY)
+        return LiveView.__copy__(self)
 
-    def __reduce__(self) -> NoReturn:
+    def __reduce_ex__(self, protocol: object) -> NoReturn:
         raise PropertyError(_NO_COPY)
 
     def __repr__(self) -> str:
-        values = ", ".join(f"{name}={value!r}" for name, value in self._values.items())
-        return f"<{values}>"
+        kind, status, timers, fields = _state_of(self)
+        texts = [
+            f"{name}={describe(value)}"
+            for name, value in zip(kind.happysim_fields, fields, strict=True)
+            if name not in kind.happysim_hidden
+            and (value is not None or name not in kind.happysim_optional)
+        ]
+        texts.append(f"timers={describe((list, *map(str, timers)))}")
+        return f"<{self.name}: {STATUS}={status}, {', '.join(texts)}>"
 
 
-def view_of(kind: type[Node]) -> type[LiveView]:
-    """The class of views of nodes of a class.
-
-    Its fields are properties: `__getattr__` is only asked once Python has looked everywhere else.
-    """
-    known = _VIEWS.get(kind)
-    if known is None:
-        names = [name for name in kind.happysim_fields if not hasattr(LiveView, name)]
-        fields = {name: _field(name) for name in names}
-        known = _VIEWS[kind] = type("LiveView", (LiveView,), {"__slots__": (), **fields})
-    return known
+def _note(view: LiveView, what: str) -> None:
+    if (reads := view._happysim_world.reads) is not None:
+        reads.add((view._happysim_live.slot, what))
 
 
-_VIEWS: dict[type[Node], type[LiveView]] = {}
+def _status_of(view: LiveView) -> str:
+    _note(view, STATUS)
+    status: str = view._happysim_values.get(STATUS, view._happysim_live.status)
+    return status
+
+
+def _timers_of(view: LiveView) -> tuple[str, ...]:
+    _note(view, TIMERS)
+    earlier: tuple[str, ...] | None = view._happysim_values.get(TIMERS)
+    return tuple(sorted(view._happysim_live.timers.deadlines)) if earlier is None else earlier
+
+
+def _state_of(view: LiveView) -> tuple[Any, str, tuple[str, ...], tuple[Any, ...]]:
+    """Return the class, status, timers and frozen fields, and log them as read."""
+    fields = tuple(freeze(getattr(view, name), name) for name in view.happysim_fields)
+    return view.__class__, _status_of(view), _timers_of(view), fields
+
+
+_SLOTS = ("_happysim_world", "_happysim_live", "_happysim_values", "_happysim_slot")
+
+
+def _view(world: LiveWorld, live: LiveNode, values: dict[str, Any]) -> LiveView:
+    view = object.__new__(_view_class(values.get(KIND, live.kind)))
+    for name, value in zip(_SLOTS, (world, live, values, live.slot), strict=True):
+        object.__setattr__(view, name, value)
+    return view
+
+
+@lru_cache(maxsize=256)
+def _view_class(kind: type[Node]) -> type[LiveView]:
+    fields = {name: _field(name) for name in kind.happysim_fields}
+    made: type[LiveView] = view_class(LiveView, kind, _SLOTS, fields)
+    return made
 
 
 def _field(name: str) -> property:
     def read(view: LiveView) -> Any:
-        # As in `_read`, in one call less.
-        reads = view._world.reads
+        # As `_note`, in one call less.
+        reads = view._happysim_world.reads
         if reads is not None:
-            reads.add((view._slot, name))
-        try:
-            return view._values[name]
-        except KeyError:
-            return view._read(name)
+            reads.add((view._happysim_slot, name))
+        return view._happysim_values[name]
 
     return property(read)
 
 
-class LiveWorld:
+class LiveWorld(NodesByName):
     """The world of a simulation at its present moment."""
 
     def __init__(self, cluster: Cluster, values: dict[int, dict[str, Any]] | None = None):
@@ -157,25 +155,37 @@ class LiveWorld:
         self._is_past = values is not None
         self.reads: Reads | None = None
         self._views: dict[str, LiveView] = {}
+        self._upgradable: dict[str, LiveView] = {}
         self._instead = values or {}
 
     def __getitem__(self, name: str) -> LiveView:
         """The node of that name, to read. Raises `ScenarioError` for an unknown name."""
         view = self._views.get(name)
-        # A node of another class than before has other values.
-        if view is None or (
-            view._values is not view._live.values and view._slot not in self._instead
-        ):
-            live = self._cluster.processes.get(name)
-            if not isinstance(live, LiveNode):
-                for node in self.nodes():
-                    if name in node.happysim_members:
-                        member: LiveView = node.happysim_member(name)
-                        return member
-                raise ScenarioError(self._unknown(name))
-            values = self._instead.get(live.slot, live.values)
-            view = self._views[name] = view_of(live.kind)(self, live, values)
+        if view is not None:
+            return view
+        live = self._cluster.processes.get(name)
+        if not isinstance(live, LiveNode):
+            for node in self.nodes():
+                if name in node.happysim_members:
+                    member: LiveView = node.happysim_member(name)
+                    return member
+            raise ScenarioError(self._unknown(name))
+        values = self._instead.get(live.slot, live.values)
+        if not live.first_process.upgrades:
+            view = self._views[name] = _view(self, live, values)
+            return view
+        # An upgrade gives the node other values.
+        view = self._upgradable.get(name)
+        if view is None or view._happysim_values is not values:
+            view = self._upgradable[name] = _view(self, live, values)
+        # `isinstance` reads the class without a trace. It changes only with the status.
+        _note(view, STATUS)
         return view
+
+    @property
+    def node_classes(self) -> dict[str, tuple[type[Node], ...]]:
+        """For the engine: see `World.node_classes`."""
+        return self._cluster.first_world.node_classes
 
     def _unknown(self, name: str) -> str:
         if name in self._cluster.processes:
@@ -191,14 +201,19 @@ class LiveWorld:
     def nodes(self, kind: type[Node] = Node) -> tuple[LiveView, ...]:
         """The nodes of a class, in the order the world lists them."""
         return tuple(
-            [self[live.name] for live in self._cluster.nodes if issubclass(live.kind, kind)]
+            [
+                view
+                for live in self._cluster.nodes
+                if (live.first_process.upgrades or issubclass(live.kind, kind))
+                and isinstance(view := self[live.name], kind)
+            ]
         )
 
     def __hash__(self) -> int:
         """To a property another one at each moment, as of a view."""
         if self.reads is None:
             return id(self)
-        parts = self.now, self._cluster.history.version, self.nodes()
+        parts = self.now, self._cluster.history.version, *map(_state_of, self.nodes())
         return hash(parts)
 
     def __copy__(self) -> LiveWorld:
@@ -267,6 +282,22 @@ class LiveWorld:
         return self._cluster.is_quiescent
 
     @property
+    def is_terminal(self) -> bool:
+        """For the engine: True if all nodes are up and nothing is left to happen."""
+        self._note_present("is_terminal")
+        return self._cluster.rests
+
+    @property
+    def script_calls(self) -> dict[str, Any]:
+        """For the engine: see `World.script_calls`."""
+        self._note_present("script_calls")
+        return {
+            name: each.script.request if each.waiting else None
+            for name, each in self._cluster.processes.items()
+            if not isinstance(each, LiveNode)
+        }
+
+    @property
     def partition(self) -> str | None:
         """The partitions in force, as text, or None."""
         self._note(WIDE)
@@ -274,13 +305,9 @@ class LiveWorld:
 
     def lines(self) -> list[str]:
         """The fields of every node as text, a line each, as `World.lines` has them."""
-        found = []
-        for live in self._cluster.processes.values():
-            if isinstance(live, LiveNode):
-                texts = zip(live.kind.happysim_fields, live.fields(), strict=True)
-                found += [
-                    f"{live.name}.{name} = {describe(value)}"
-                    for name, value in texts
-                    if value is not None or name not in live.kind.happysim_optional
-                ]
-        return found
+        return [
+            f"{view.name}.{name} = {describe(freeze(value, name))}"
+            for view in self.nodes()
+            for name in view.happysim_fields
+            if (value := getattr(view, name)) is not None or name not in view.happysim_optional
+        ]

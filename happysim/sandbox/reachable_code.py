@@ -1,0 +1,113 @@
+"""Static call graph: the user's functions that a function can reach by the names in its code.
+
+It follows globals, closures, default arguments, decorators, containers, and the attributes of
+modules, classes and instances. An attribute is followed if any reached code mentions its name, so
+the result is an over-approximation. Computed names, as in `getattr(x, text)`, are not followed.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from functools import cached_property, partial
+from types import FunctionType, MethodType, ModuleType
+from typing import Any
+
+from happysim.sandbox.cpython import names_in
+from happysim.sandbox.ownership import Owner, Ownership
+
+_FOLLOWED = (Owner.USER, Owner.GENERATED)
+# A larger container is data, and not a table of functions.
+_ITEMS_MAX = 256
+
+
+class ReachableCode:
+    """The user's `functions` that `roots` reach, and the other functions they name (`foreign`).
+
+    The members of `classes` are followed if they are named, and their special methods are not.
+    """
+
+    def __init__(self, roots: Iterable[object], classes: Iterable[type] = ()) -> None:
+        waiting = list(roots)
+        self.functions: list[FunctionType] = []
+        self.foreign: list[Any] = []
+        self._ownership = Ownership.of(*filter(callable, waiting))
+        self._names: set[str] = set()
+        self._namespaces: list[Mapping[str, Any]] = [
+            vars(base) for each in classes for base in each.__mro__ if self._is_users(base)
+        ]
+        # By address, with the object, so that the address is not reused.
+        seen: dict[int, object] = {}
+        while waiting:
+            while waiting:
+                value = waiting.pop()
+                if id(value) not in seen:
+                    seen[id(value)] = value
+                    waiting += self._held_by(value)
+            named = (space[name] for space in self._namespaces for name in self._names & {*space})
+            waiting = [each for each in named if id(each) not in seen]
+
+    def _is_users(self, kind: type) -> bool:
+        module = sys.modules.get(kind.__module__)
+        return module is None or self._is_users_module(module)
+
+    def _is_users_module(self, module: ModuleType) -> bool:
+        return self._ownership.of_module(module.__name__) in _FOLLOWED
+
+    def _held_by(self, value: Any) -> Iterable[object]:
+        kind = type(value)
+        if kind is FunctionType:
+            return self._of_function(value)
+        if kind is MethodType:
+            return value.__func__, value.__self__
+        if issubclass(kind, partial):
+            return value.func, *value.args, *value.keywords.values()
+        if kind in (list, tuple, set, frozenset, dict):
+            items = value.values() if kind is dict else value
+            return [*items] if len(items) <= _ITEMS_MAX else ()
+        if issubclass(kind, property):
+            return (value.fget,)
+        if issubclass(kind, cached_property):
+            return (value.func,)
+        if kind in (staticmethod, classmethod):
+            return (value.__func__,)
+        return self._of_object(value)
+
+    def _of_function(self, function: FunctionType) -> list[object]:
+        found: list[object] = [vars(function).get("__wrapped__")]
+        if self._ownership.of_function(function) not in _FOLLOWED:
+            self.foreign.append(function)
+            return found
+        self.functions.append(function)
+        names = names_in(function.__code__)
+        self._names |= names
+        found += [function.__globals__[name] for name in names & function.__globals__.keys()]
+        # What `import helpers` inside the function binds.
+        found += [sys.modules[name] for name in names & sys.modules.keys()]
+        found += [*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()]
+        for cell in function.__closure__ or ():
+            with suppress(ValueError):  # The variable is not assigned yet.
+                found.append(cell.cell_contents)
+        return found
+
+    def _of_object(self, value: Any) -> list[object]:
+        kind = type(value)
+        if issubclass(kind, ModuleType):
+            self._namespaces.append(vars(value))
+            return []
+        if issubclass(kind, type):
+            spaces = [vars(base) for base in value.__mro__ if self._is_users(base)]
+            self._namespaces += spaces
+            return [space.get(name) for space in spaces for name in ("__init__", "__call__")]
+        try:
+            attributes = object.__getattribute__(value, "__dict__")
+        except AttributeError:
+            attributes = {}
+        if self._is_users(kind):
+            self._namespaces.append(attributes)
+            return [kind]
+        if callable(value):
+            self.foreign.append(value)
+        # A function under `functools.cache`, or a property that another one calls.
+        return [attributes.get("__wrapped__"), callable(value) and attributes.get("function")]

@@ -1,0 +1,37 @@
+"""The container protocol of a world, shared by searches and simulations."""
+
+from __future__ import annotations
+
+from typing import NoReturn
+
+from happysim.model.node import Node
+
+
+class NodesByName:
+    """`name in world` is true if `world[name]` is a node or a program."""
+
+    __slots__ = ()
+
+    @property
+    def node_classes(self) -> dict[str, tuple[type[Node], ...]]:
+        """For the engine: for each node, its first class and those it may be upgraded to."""
+        raise NotImplementedError
+
+    def __contains__(self, name: object) -> bool:
+        if not isinstance(name, str):
+            raise TypeError(
+                f"`in world` takes the name of a node, not a {type(name).__name__}; "
+                "write `node.name in world` or `node in world.nodes()`"
+            )
+        classes = self.node_classes
+        return name in classes or any(name in each[0].happysim_members for each in classes.values())
+
+    def __iter__(self) -> NoReturn:
+        # Yielding names, as a dict does, would make `isinstance(each, Lamp)` silently false.
+        raise TypeError("a world is not iterable; iterate over world.nodes()")
+
+    def __len__(self) -> NoReturn:
+        raise TypeError("a world has no length; write len(world.nodes())")
+
+    def __bool__(self) -> bool:
+        return True
