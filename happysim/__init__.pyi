@@ -134,6 +134,7 @@ from happysim.smt.realise import Realised, Undecided, Unrealisable, realise, rea
 from happysim.smt.solver import SolverMissingError
 from happysim.smt.timing import Timing
 from happysim.spec.contracts.consistency import Consistency, consistency, consistent
+from happysim.spec.deadlock import no_deadlock
 from happysim.spec.fairness import patient, strongly_fair, unfair, weakly_fair
 from happysim.spec.hazard import Hazard
 from happysim.spec.linearizability import Linearization, linearize
@@ -379,6 +380,7 @@ __all__ = [
     "mobile_4g_network",
     "monitor",
     "must_break",
+    "no_deadlock",
     "on",
     "ordered",
     "patient",

@@ -13,6 +13,7 @@ from typing import Any
 
 from happysim.kernel.contract import DONE, FOUND, LOCAL, OUTSIDE, Numbers
 from happysim.sandbox.refusal import judging
+from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.search.judgements import Journaled, tuples
 from happysim.spec.invariance import Invariant
 from happysim.spec.property import Property, PropertyError, Sort
@@ -66,21 +67,25 @@ class PropertyJudge:
         self.raised_property = next((p for p in properties if p.sort is Sort.NO_RAISE), None)
         self._of_worlds = self._open(properties, *_OF_WORLDS)
         self._of_steps = self._open(properties, Sort.STEP_ALWAYS)
-        self._of_ends = self._open(properties, Sort.QUIESCENT)
+        ends = self._open(properties, Sort.QUIESCENT)
+        self._of_ends = [each for each in ends if not each[0].is_of_deadlock]
+        self._of_deadlocks = [each for each in ends if each[0].is_of_deadlock]
         self._within = (
             None if within is None else self._remember(self._kind("within", bound(within)))
         )
-        self._opened = [
-            (asked, tuple(asked)) for asked in (self._of_worlds, self._of_steps, self._of_ends)
-        ]
-        every = [*self._of_worlds, *self._of_steps, *self._of_ends]
+        lists = self._of_worlds, self._of_steps, self._of_ends, self._of_deadlocks
+        self._opened = [(asked, tuple(asked)) for asked in lists]
+        every = [each for asked in lists for each in asked]
         self._remembered = [remembered for _, remembered in every]
         if self._within is not None:
             self._remembered.append(self._within)
-        self.judges_steps, self.judges_quiescence = bool(self._of_steps), bool(self._of_ends)
+        self.judges_steps, self.judges_quiescence = bool(self._of_steps), bool(ends)
         self.judges_quiescence |= bool(tables.joint)
         # A kernel does not see that a step of one program changes the local states of the others.
         self._local = 0 if tables.joint else LOCAL
+        # Nor does it see that a world is terminal if a partition that never heals blocks its steps.
+        faults = tables.faults
+        self._may_stay_cut = bool(self._of_deadlocks) and faults.partitions > (faults.heals or 0)
         self.judges_bounds = within is not None
         self.quiescent_worlds = 0
         # Where nothing is left to happen, and a client awaits an answer.
@@ -117,7 +122,8 @@ class PropertyJudge:
         """A judge that has found nothing yet, and shares with this one what properties said."""
         other = copy(self)
         other._opened = [([], every) for _, every in self._opened]
-        other._of_worlds, other._of_steps, other._of_ends = (asked for asked, _ in other._opened)
+        lists = (asked for asked, _ in other._opened)
+        other._of_worlds, other._of_steps, other._of_ends, other._of_deadlocks = lists
         other._read = []
         other.reopen({})
         return other
@@ -155,7 +161,17 @@ class PropertyJudge:
             if outside is not None:
                 return OUTSIDE | (self._local if local else 0)
             bits &= local
-        return self._ask(self._of_worlds, index, world) & (bits | DONE | FOUND)
+        said = self._ask(self._of_worlds, index, world) & (bits | DONE | FOUND)
+        if self._may_stay_cut and self._of_deadlocks:
+            self._check_reads(self._of_deadlocks[0][0].name, ())
+            self._read.append(((0, "all"),))
+            said = said & ~LOCAL | (self._ask_deadlocks(index, world) if world.partition else 0)
+        return said
+
+    def _ask_deadlocks(self, index: int, world: World) -> int:
+        if not self._of_deadlocks or not world.is_terminal:
+            return 0
+        return self._ask(self._of_deadlocks, index, world) & (FOUND | DONE)
 
     def step(self, index: int, before: Numbers, after: Numbers) -> int:
         """See `Judge.step`."""
@@ -166,24 +182,34 @@ class PropertyJudge:
     def quiescent(self, index: int, numbers: Numbers) -> int:
         """See `Judge.quiescent`."""
         world = self.world_of(numbers)
+        said = self._ask_deadlocks(index, world)
         prop = self.raised_property
-        if self.tables.joint and prop and prop not in self.findings and (why := stuck_in(world)):
+        is_open = prop is not None and prop not in self.findings and not said & DONE
+        if self.tables.joint and prop and is_open and (why := stuck_in(world)):
             self.findings[prop] = Finding(index, why)
-            return FOUND | self._done() | self.quiescent(index, numbers)
+            said |= FOUND | self._done()
         if not world.is_quiescent:
             self.waiting_worlds += 1
-            return 0
-        said = self._ask(self._of_ends, index, world)
+            return said
+        said |= self._ask(self._of_ends, index, world)
         # An interrupt may come before this: then the world is judged again, and counts once.
         self.quiescent_worlds += 1
         return said
 
     def raised(self, index: int, slot: int, move: Any) -> int:
         """See `Judge.raised`."""
+        finding, said = Finding(index, move.raised.reason, raising=(slot, move)), 0
+        if move.raised.is_deadlock and self._opened[-1][1]:
+            said = FOUND if self._of_deadlocks else 0
+            self.findings |= {prop: finding for prop, _ in self._of_deadlocks}
+            self._of_deadlocks.clear()
+            # If no other property is left, none needs to hear that worlds are missing.
+            if self._done():
+                return said | DONE
         prop = self.raised_property
         if prop is None or prop in self.findings:
-            return 0
-        self.findings[prop] = Finding(index, move.raised.reason, raising=(slot, move))
+            return said
+        self.findings[prop] = finding
         return FOUND | self._done()
 
     # -- checkpoints -----------------------------------------------------------------------------
@@ -321,6 +347,7 @@ class PropertyJudge:
 
 def bound(within: Callable[[World], bool]) -> Callable[[World], str | None]:
     """A bound as a judgement: None for a world inside. Raises `PropertyError` as properties do."""
+    redirect_type_calls([within])
     is_inside = judging(within)
 
     def judge(world: World) -> str | None:

@@ -13,12 +13,12 @@ from happysim.model.choice import Choice, Kind
 from happysim.spec.property import Property, PropertyError, Sort, noted
 from happysim.worlds.history import Call, History
 from happysim.worlds.program_forms import stuck_in
-from happysim.worlds.view import NodeView
+from happysim.worlds.view_class import ComparedByState
 from happysim.worlds.world import World
 
 # A copy of what a monitor remembers takes as long as a few choices.
 KEPT_EVERY = 16
-_IMMUTABLE = (Name, Call, History, World, NodeView)
+_IMMUTABLE = (Name, Call, History, World, ComparedByState)
 
 
 def snapshot_of(monitor: Any) -> Snapshot:
@@ -53,7 +53,7 @@ class _WorldJudge(RunJudge):
     prop: Property
 
     def first(self, world: World) -> str | None:
-        if self.prop.sort is Sort.QUIESCENT and not world.is_quiescent:
+        if self.prop.sort is Sort.QUIESCENT and not self.prop.applies_to(world):
             return None
         return self.prop.judge(world)
 

@@ -16,7 +16,7 @@ from happysim.sandbox.intercept import here
 from happysim.sandbox.refusal import refusal_of_judges, surrounds
 from happysim.sim.runtime.changed_fields import ChangedFields
 from happysim.sim.runtime.cluster import Cluster
-from happysim.sim.runtime.view import HISTORY, WIDE, LiveWorld, Reads
+from happysim.sim.runtime.view import HISTORY, KIND, WIDE, LiveWorld, Reads
 from happysim.spec.property import Property, PropertyError, Sort
 
 
@@ -58,6 +58,8 @@ class StepChecker:
         self._at_end = [each for each in props if each.sort in _AT_END]
         # Each monitor of this run, with its property.
         monitors = [each for each in props if each.sort is Sort.MONITOR]
+        for each in monitors:
+            each.prepare()
         self._monitors = [(each.function(), each) for each in monitors]
         self._refusal = refusal_of_judges()
         # Whether some property has read what may change in any step.
@@ -69,9 +71,16 @@ class StepChecker:
         ordered = cluster.delivery == "ordered"
         self._always_steps = _ALWAYS_STEPS | ({Kind.DELIVER} if ordered else set())
         if self._between:
-            for slot, fields in self._fields.items():
-                fields.watch(set(fields.live.kind.happysim_fields))
-                self._before[slot] = {"name": fields.live.name, **fields.restored()}
+            for slot in self._fields:
+                self._keep_before(slot)
+
+    def _keep_before(self, slot: int) -> None:
+        """Keep a node as it is now, for the world before its next step."""
+        fields = self._fields[slot]
+        kind = fields.live.kind
+        if slot not in self._before or self._before[slot][KIND] is not kind:
+            fields.watch(set(kind.happysim_fields))
+        self._before[slot] = {KIND: kind, **fields.restored()}
 
     def first(self) -> None:
         """Ask everything of the first world."""
@@ -93,13 +102,13 @@ class StepChecker:
                     said = monitor(world, name)
                     if refusal.refused is not None:
                         raise refusal.refused
-                except (Exception, SystemExit) as error:
-                    refusal.refused = None
-                    prop.blame(error)
-                if said is not True:
-                    wrong = prop.meaning(said)
-                    if wrong is not None:
-                        self._break(prop, wrong)
+                except BaseException as error:
+                    refused, refusal.refused = refusal.refused, None
+                    wrong = prop.meaning_of_error(refused or error, monitor)
+                else:
+                    wrong = None if said is True else prop.meaning(said, world)
+                if wrong is not None:
+                    self._break(prop, wrong)
         finally:
             here.surroundings = outer
 
@@ -147,7 +156,7 @@ class StepChecker:
                 self._ask_between(checked, before)
             checked.has_moved = moves
         if changed and fields is not None:
-            self._before[slot] = {"name": fields.live.name, **fields.restored()}
+            self._keep_before(slot)
         self._history.end_step()
 
     def _ask(self, checked: CheckedProperty, is_last: bool = False) -> None:
@@ -218,7 +227,7 @@ class StepChecker:
         for checked in list(self._every_step):
             self._ask(checked, is_last=True)
         for prop in self._at_end:
-            if prop.sort is Sort.QUIESCENT and not self.world.is_quiescent:
+            if prop.sort is Sort.QUIESCENT and not prop.applies_to(self.world):
                 continue
             said = prop.judge(self.world)  # type: ignore[arg-type]
             self._judged[prop] = self._judged.get(prop, 0) + 1

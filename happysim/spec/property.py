@@ -2,9 +2,9 @@
 
 A property is a function of one world (`always`, `reachable`, `quiescent`), of two (`step_always`),
 a sequential object that the history must fit (`linearizable`), or several properties at once
-(`together`). It returns True where all is well, False or a text that says what is wrong where not.
-It reads worlds and nothing else, and a search calls it once for each combination of what it has
-read.
+(`together`). It returns True if all is well, and otherwise False or a text that says what is wrong;
+or it asserts. It reads worlds and nothing else, and a search calls it once for each combination of
+what it has read.
 """
 
 from __future__ import annotations
@@ -17,9 +17,14 @@ from importlib import import_module
 from typing import Any, NoReturn
 
 from happysim.errors import HappysimError
+from happysim.model.raised import Raised
 from happysim.sandbox.refusal import refusal_of_judges
+from happysim.sandbox.type_calls import redirect_type_calls
+from happysim.spec.assertion_text import explain
+from happysim.spec.assertions import is_failed_assertion, may_return_none, only_asserts
 from happysim.spec.fairness import Liveness
 from happysim.spec.scenario import Scenario, scenario_of
+from happysim.worlds.nodes_by_name import NodesByName
 from happysim.worlds.world import World
 
 NO_RAISE = "no_handler_raises"
@@ -63,6 +68,8 @@ class Sort(enum.Enum):
 
 # By a name of its own: Python 3.11 takes long to look a member of an enum up.
 _REACHABLE = Sort.REACHABLE
+# A pickled copy of this is another object, so a property is prepared again in each process.
+_THIS_PROCESS = object()
 
 
 @dataclass(eq=False)
@@ -84,8 +91,17 @@ class Property:
         self.name = self.name or getattr(self.function, "__name__", "property")
         self.__doc__ = self.function.__doc__
         self._surroundings = refusal_of_judges()
+        self._prepared_in: object = None
+        self._may_return_none = False
+
+    def prepare(self) -> None:
+        """For the engine: call before `function`. Its helpers may be defined after the property."""
+        if self._prepared_in is not _THIS_PROCESS:
+            redirect_type_calls([self.function, self.liveness.when, self.liveness.view])
+            self._prepared_in = _THIS_PROCESS
 
     def __call__(self, *worlds: World) -> Any:
+        self.prepare()
         return self.function(*worlds)
 
     def over(self, scenario: Any, name: str = "", **arguments: Any) -> Property:
@@ -141,11 +157,35 @@ class Property:
 
     def ask(self, function: Callable[..., Any], *arguments: Any) -> str | None:
         """What a function that judges for this property says, as `judge` returns it."""
+        if self._prepared_in is not _THIS_PROCESS:
+            self.prepare()
         try:
             said = self._surroundings.run(function, *arguments)
-        except (Exception, SystemExit) as error:
+        except BaseException as error:
+            return self.meaning_of_error(error, function)
+        return self.meaning(said, arguments[0])
+
+    def meaning_of_error(self, error: BaseException, function: object) -> str | None:
+        """Return what `judge` does if `error` is a failed assertion, which counts as False.
+
+        Raises `PropertyError` for other errors of `function`, and passes interrupts on.
+        """
+        is_assertion = is_failed_assertion(error)
+        if not is_assertion and not isinstance(error, Exception | SystemExit):
+            raise error
+        # Not a `when=` predicate, nor the sequential specification of a history.
+        is_own = function is self.function or self.sort is Sort.MONITOR
+        if not is_assertion or not is_own or self.sort.is_of_clients:
             self.blame(error)
-        return self.meaning(said)
+        if self.sort is not _REACHABLE:
+            return explain(error)
+        if only_asserts(self.function):
+            return None
+        raise PropertyError(
+            f"property {self.name}: {explain(error)}; a @reachable describes its "
+            "goal either by asserts or by the value it returns, so state an invariant with @always",
+            of=self,
+        ) from error
 
     def blame(self, error: BaseException) -> NoReturn:
         """Raise `PropertyError`: a function that judges for this property has raised."""
@@ -161,8 +201,10 @@ class Property:
             of=self,
         ) from error
 
-    def meaning(self, said: Any) -> str | None:
-        """What it means that a function said this, as `judge` returns it."""
+    def meaning(self, said: Any, world: NodesByName) -> str | None:
+        """What it means that a function said this of `world`, as `judge` returns it."""
+        if said is None and (self._may_return_none or self._asserts(world)):
+            said = True
         if said is True or said is False:
             return "" if said is (self.sort is _REACHABLE) else None
         if isinstance(said, str) and said and self.sort is not Sort.REACHABLE:
@@ -174,6 +216,24 @@ class Property:
         raise PropertyError(
             f"property {self.name} returned {said!r:.60}{forgot}; return {wanted}", of=self
         )
+
+    def _asserts(self, world: NodesByName) -> bool:
+        classes = [kind for each in world.node_classes.values() for kind in each]
+        self._may_return_none = may_return_none(self.function, classes)
+        return self._may_return_none
+
+    @property
+    def is_of_deadlock(self) -> bool:
+        """True for `no_deadlock`, which is also checked if a client still awaits an answer."""
+        return hasattr(self.function, "happysim_finds_deadlocks")
+
+    def applies_to(self, world: Any) -> bool:
+        """Return whether a `quiescent` property is checked in `world`."""
+        return bool(world.is_terminal if self.is_of_deadlock else world.is_quiescent)
+
+    def is_broken_by(self, raised: Raised) -> bool:
+        """Return whether an exception from a handler or a program violates this property."""
+        return self.sort is Sort.NO_RAISE or (raised.is_deadlock and self.is_of_deadlock)
 
 
 def noted(error: PropertyError, world: World) -> str:

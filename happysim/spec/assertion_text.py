@@ -1,0 +1,271 @@
+"""Assertion introspection: explains a failed `assert` by the values of its subexpressions.
+
+The text follows pytest's: `assert 2 <= 1, where 2 = len(leaders)`. It is saved in traces, so it
+must not depend on whether pytest has rewritten the module, on addresses, or on the hash seed.
+Therefore the expression is evaluated again in the frame that failed, and values are written as
+traces write them. If that is not possible, the text is the statement without values.
+"""
+
+from __future__ import annotations
+
+import ast
+import copy
+import linecache
+import re
+from collections.abc import Iterator
+from functools import lru_cache
+from types import CodeType, FrameType, ModuleType, TracebackType
+from typing import Any, NamedTuple
+
+from happysim.content.describe import describe
+from happysim.content.freeze import freeze
+from happysim.errors import FreezeError
+from happysim.sandbox.type_calls import with_redirected_calls
+from happysim.worlds.nodes_by_name import NodesByName
+from happysim.worlds.view import Message, NodeView
+
+_LENGTH_MAX = 200
+_ADDRESS = re.compile(r" at 0x[0-9a-fA-F]+")
+_RECORD, _FORGET = "@record", "@forget"
+# A second call of these gives another result.
+_CONSUMING = frozenset({"next", "pop", "popleft", "popitem", "get_nowait"})
+_SIGNS: dict[type, str] = {
+    ast.Eq: "==",
+    ast.NotEq: "!=",
+    ast.Lt: "<",
+    ast.LtE: "<=",
+    ast.Gt: ">",
+    ast.GtE: ">=",
+    ast.Is: "is",
+    ast.IsNot: "is not",
+    ast.In: "in",
+    ast.NotIn: "not in",
+    ast.And: "and",
+    ast.Or: "or",
+}
+# The values of these follow at a glance from those of their parts.
+_EVIDENT = (ast.List, ast.Tuple, ast.Set, ast.Dict, ast.UnaryOp, ast.BoolOp, ast.Compare)
+# The position of an expression in its file.
+_Span = tuple[int, int, int, int]
+
+
+class Syntax(NamedTuple):
+    """A source file: its lines in UTF-8, in which columns are counted, and its syntax tree."""
+
+    lines: list[bytes]
+    tree: ast.Module
+
+    def text(self, node: ast.expr) -> str:
+        """Return the source of `node` on one line."""
+        lines = self.lines[node.lineno - 1 : node.end_lineno]
+        lines[-1] = lines[-1][: node.end_col_offset]
+        lines[0] = lines[0][node.col_offset :]
+        return " ".join(each.decode().strip() for each in lines)
+
+
+def syntax_of(file: str) -> Syntax | None:
+    """Return the parsed `file`, or None if its source is not available."""
+    linecache.checkcache(file)
+    return _parsed("".join(linecache.getlines(file)))
+
+
+@lru_cache(maxsize=32)
+def _parsed(source: str) -> Syntax | None:
+    try:
+        return Syntax(source.encode().splitlines(), ast.parse(source)) if source else None
+    except SyntaxError:
+        return None  # The file was edited after it was imported.
+
+
+def innermost(error: BaseException) -> TracebackType:
+    """Return the entry of the traceback in which `error` was raised."""
+    entry = error.__traceback__
+    assert entry is not None
+    while entry.tb_next is not None:
+        entry = entry.tb_next
+    return entry
+
+
+def explain(error: BaseException) -> str:
+    """Return the reason for a failed assertion, on one line."""
+    entry = innermost(error)
+    frame = entry.tb_frame
+    asserts = _asserts_at(frame.f_code, frame.f_code.co_filename, entry.tb_lineno)
+    if asserts and type(error) is AssertionError:
+        explained = (each.explained(frame) for each in asserts)
+        text = next(filter(None, explained), None) or asserts[0].as_written()
+    else:
+        text = str(error) or f"an assertion failed in {frame.f_code.co_name}"
+    return _ADDRESS.sub("", " ".join(each.strip() for each in text.splitlines()))
+
+
+@lru_cache(maxsize=256)
+def _asserts_at(code: CodeType, file: str, line: int) -> list[_Assert]:
+    """Return the statements in a line. `code` keeps apart the versions of a file that changes."""
+    syntax = syntax_of(file)
+    return [
+        _Assert(syntax, node, file)
+        for node in (ast.walk(syntax.tree) if syntax else ())
+        if syntax and type(node) is ast.Assert and node.lineno <= line <= (node.end_lineno or 0)
+    ]
+
+
+def _span(node: ast.expr) -> _Span:
+    return node.lineno, node.col_offset, node.end_lineno or 0, node.end_col_offset or 0
+
+
+class _Recording(ast.NodeTransformer):
+    """Wraps each subexpression in a call that records its value."""
+
+    def visit(self, node: ast.AST) -> Any:
+        if isinstance(node, ast.Lambda | ast.JoinedStr | ast.Constant):
+            return node
+        node = self.generic_visit(node)
+        if isinstance(node, ast.GeneratorExp):
+            # Each item starts afresh, because it may skip what the one before it has evaluated.
+            node.generators[-1].ifs.append(_call(_FORGET, _span(node)))
+        if not isinstance(node, ast.expr) or isinstance(node, ast.Starred | ast.Slice):
+            return node
+        if isinstance(getattr(node, "ctx", None), ast.Store) or getattr(node, "id", "") == "type":
+            return node
+        return _call(_RECORD, _span(node), node)
+
+
+def _call(name: str, span: Any, *arguments: ast.expr) -> ast.Call:
+    return ast.Call(ast.Name(name, ast.Load()), [ast.Constant(span), *arguments], [])
+
+
+class _Assert:
+    """One `assert` statement, compiled to be evaluated again."""
+
+    def __init__(self, syntax: Syntax, node: ast.Assert, file: str) -> None:
+        self.syntax, self.node = syntax, node
+        parts = [*ast.walk(node.test)]
+        self._names = {each.id for each in parts if isinstance(each, ast.Name)}
+        called = (each.func for each in parts if isinstance(each, ast.Call))
+        self._is_repeatable = _CONSUMING.isdisjoint(
+            getattr(each, "id", None) or getattr(each, "attr", None) for each in called
+        ) and not any(isinstance(each, ast.Await | ast.Yield | ast.YieldFrom) for each in parts)
+        if self._is_repeatable:
+            self._test = _compiled(_Recording().visit(copy.deepcopy(node.test)), file)
+            self._message = node.msg and _compiled(node.msg, file)
+
+    def as_written(self) -> str:
+        """Return the statement without values."""
+        parts = filter(None, (self.node.test, self.node.msg))
+        return f"assert {', '.join(map(self.syntax.text, parts))}"
+
+    def explained(self, frame: FrameType) -> str | None:
+        """Return the statement with its values in `frame`, or None if it does not fail again."""
+        values: dict[_Span, Any] = {}
+
+        def record(span: _Span, value: Any) -> Any:
+            values[span] = value
+            return value
+
+        def forget(outer: _Span) -> bool:
+            for span in [each for each in values if outer[:2] <= each[:2] <= outer[2:]]:
+                del values[span]
+            return True
+
+        names = {**frame.f_globals, **frame.f_locals, _RECORD: record, _FORGET: forget}
+        if not self._is_repeatable or any(isinstance(names.get(n), Iterator) for n in self._names):
+            return None
+        try:
+            if eval(self._test, names):
+                return None
+            message = eval(self._message, names) if self._message else ""
+        except Exception:
+            # `super()` and private names work only inside their class. The violation stands.
+            return None
+        writer = _Writer(self.syntax, values)
+        text = f"assert {writer.filled_in(self.node.test)}"
+        if writer.where:
+            text += f", where {'; '.join(dict.fromkeys(writer.where))}"
+        message = message if isinstance(message, str) else _shown(message)
+        return f"{message}: {text}" if message else text
+
+
+def _compiled(node: ast.expr, file: str) -> CodeType:
+    """Compile `node` as the body of a function, in which calls of `type` can be redirected."""
+    no_arguments = ast.arguments([], [], None, [], [], None, [])
+    call = ast.Call(ast.Lambda(no_arguments, node), [], [])
+    tree = ast.fix_missing_locations(ast.Expression(call))
+    return with_redirected_calls(compile(tree, file, "eval"))
+
+
+class _Writer:
+    """Writes an expression with values for its operands. `where` says what each one is."""
+
+    def __init__(self, syntax: Syntax, values: dict[_Span, Any]) -> None:
+        self.syntax, self.values = syntax, values
+        self.where: list[str] = []
+
+    def filled_in(self, node: ast.expr, is_operand: bool = False) -> str:
+        """Return `node` as text. What was not evaluated stays as it is written."""
+        match node:
+            case ast.Constant():
+                return _shown(node.value)
+            case _ if _span(node) not in self.values:
+                return self.syntax.text(node)
+            case ast.UnaryOp(op=ast.Not()):
+                return f"not {self.filled_in(node.operand, True)}"
+            case ast.BoolOp():
+                parts = [self.filled_in(each, True) for each in node.values]
+                text = f" {_SIGNS[type(node.op)]} ".join(parts)
+            case ast.Compare():
+                text = self.filled_in(node.left, True)
+                for sign, right in zip(node.ops, node.comparators, strict=True):
+                    text += f" {_SIGNS[type(sign)]} {self.filled_in(right, True)}"
+            case _:
+                self._define(node)
+                return _shown(self.values[_span(node)])
+        return f"({text})" if is_operand else text
+
+    def _define(self, node: ast.expr) -> None:
+        """Add the value of `node` to `where`, and the values that it was computed from."""
+        if _span(node) not in self.values:
+            return
+        value, source = self.values[_span(node)], self.syntax.text(node)
+        is_evident = isinstance(node, _EVIDENT) or (
+            isinstance(node, ast.Subscript) and isinstance(value, NodeView)
+        )
+        is_code = isinstance(value, type | ModuleType | NodesByName | Iterator) or (
+            callable(value) and not isinstance(value, NodeView)
+        )
+        if not is_evident and not is_code:
+            self.where.append(f"{_shown(value)} = {source}")
+        for part in self._parts(node, value):
+            self._define(part)
+
+    def _parts(self, node: ast.expr, value: Any) -> list[ast.expr]:
+        match node:
+            case ast.Call(func=ast.Name(id="all" | "any" as name), args=[ast.GeneratorExp() as of]):
+                # If it stopped early, the recorded values are those of the item that decided.
+                return [] if value is (name == "all") else [of.elt]
+            case ast.GeneratorExp() | ast.ListComp() | ast.SetComp() | ast.DictComp():
+                return []
+        return [each for each in ast.iter_child_nodes(node) if isinstance(each, ast.expr)]
+
+
+def _shown(value: Any) -> str:
+    text = _text(value, depth=4)
+    return text if len(text) <= _LENGTH_MAX else f"{text[: _LENGTH_MAX - 3]}..."
+
+
+def _text(value: Any, depth: int) -> str:
+    kind = type(value)
+    if issubclass(kind, NodeView):
+        return f"<{kind.__name__} {value.name}>"
+    if issubclass(kind, type | Message):
+        return repr(value) if kind is Message else str(value.__name__)
+    try:
+        return describe(freeze(value))
+    except FreezeError:
+        if not depth or kind not in (list, tuple, set, frozenset, dict):
+            return f"<{kind.__name__}>"
+    items = [_text(each, depth - 1) for each in value]
+    if kind is dict:
+        items = [f"{k}: {_text(v, depth - 1)}" for k, v in zip(items, value.values(), strict=True)]
+    text = ", ".join(sorted(items) if kind in (set, frozenset) else items)
+    return f"[{text}]" if kind is list else f"({text})" if kind is tuple else f"{{{text}}}"

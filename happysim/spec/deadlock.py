@@ -1,0 +1,110 @@
+"""Deadlock detection: the property that every terminal state is a proper termination."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from typing import Any
+
+from happysim.content.describe import describe
+from happysim.content.freeze import freeze
+from happysim.model.raised import Raised, RaisedReason
+from happysim.spec.property import Property, PropertyError, always, quiescent
+from happysim.worlds.world import World
+
+_NO_END = (
+    "no step is possible, and without clients nothing says that the nodes have finished; if this "
+    "is a proper end, pass done=lambda world: ..."
+)
+# What it means that the property holds. Its verdict says so.
+_WITH_DONE = "wherever a run stops, done(world) is true and no call or program waits"
+_WITHOUT_DONE = (
+    "wherever a run stops, no call or program waits; nodes that wait for each other after their "
+    "clients have finished are found only with done="
+)
+_MESSAGES_MAX = 5
+
+
+def no_deadlock(
+    scenario: Any,
+    name: str = "",
+    *,
+    done: Callable[[World], Any] | None = None,
+    **arguments: Any,
+) -> Property:
+    """No run stops before its work is done: `never_stuck = no_deadlock(philosophers)`.
+
+    A deadlock is a state in which only new faults can happen, while a call is unanswered, a program
+    is blocked, or `done(world)` is not true. `done` is written like a property: it returns True,
+    False or a text, or it asserts. Without `done`, and without clients or programs, every such
+    state is a deadlock, as in TLC. Other keyword arguments are passed to the scenario.
+    """
+    if done is not None and not callable(done):
+        raise PropertyError(
+            f"no_deadlock(..., done={done!r}): give a function of a world, such as "
+            "done=lambda world: all(node.decided for node in world.nodes())"
+        )
+    name = name or "no_deadlock"
+    goal = None if done is None else replace(always(scenario, **arguments)(done), name="done")
+
+    def terminates_properly(world: World) -> bool | str:
+        blocked = [*_blocked_programs(world)]
+        waits = [*_unanswered(world), *map(str, blocked)]
+        if goal is not None:
+            if (unfinished := goal.ask(goal.function, world)) is not None:
+                waits.append(unfinished or "no step is possible, and done(world) is false")
+        elif not waits and not _has_clients(world):
+            waits.append(_NO_END)
+        if not waits:
+            return True
+        reason = f"deadlock: {'; '.join([*waits, *_undelivered(world)])}"
+        if blocked:
+            # As in a simulation, so that the shrinker takes both for the same failure.
+            reason = RaisedReason(reason)
+            reason.raised = blocked[0]
+        return reason
+
+    terminates_properly.__name__ = name
+    terminates_properly.__doc__ = _WITHOUT_DONE if done is None else _WITH_DONE
+    terminates_properly.__module__ = getattr(scenario, "__module__", "")
+    terminates_properly.happysim_finds_deadlocks = True  # type: ignore[attr-defined]
+    return quiescent(scenario, **arguments)(terminates_properly)
+
+
+def _has_clients(world: World) -> bool:
+    """Return whether a script, a program or a recorded call defines what it means to finish."""
+    has_programs = any(each[0].happysim_is_program for each in world.node_classes.values())
+    return has_programs or bool(world.script_calls or world.history.lanes)
+
+
+def _unanswered(world: World) -> Iterator[str]:
+    calls = world.script_calls
+    for client, call in calls.items():
+        if call is not None:
+            yield f"{client} waits for {call.to} to answer {describe(freeze(call.message))}"
+    history = world.history
+    # A lane `name~1` holds a call that timed out, or whose client crashed: nobody waits for it.
+    for lane in history.open:
+        if lane not in calls and "~" not in lane:
+            operation = describe(freeze(history.of(lane)[-1].operation))
+            yield f"{lane} waits for its operation {operation} to complete"
+
+
+def _blocked_programs(world: World) -> Iterator[Raised]:
+    for name, (kind, *_) in world.node_classes.items():
+        if kind.happysim_is_program and (blocked := world[name].happysim_stuck()) is not None:
+            yield blocked
+
+
+def _undelivered(world: World) -> Iterator[str]:
+    down = [name for name in world.node_classes if not world[name].is_up]
+    yield from (f"{name} is down" for name in down)
+    # Otherwise nothing is in flight in a terminal state.
+    if down or world.partition:
+        if world.partition:
+            yield f"the partition {world.partition} never heals"
+        stuck = world.in_flight
+        for each in stuck[:_MESSAGES_MAX]:
+            yield f"{describe(freeze(each.message))} from {each.source} cannot reach {each.target}"
+        if len(stuck) > _MESSAGES_MAX:
+            yield f"{len(stuck) - _MESSAGES_MAX} more messages are undelivered"
