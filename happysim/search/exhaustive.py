@@ -345,6 +345,9 @@ class Exhaustive(JudgedSearch):
                 "the search was begun by a version that kept ignored messages in flight; begin anew"
             )
             return Unknown(holds.of, reason=why)
+        if holds.of.is_of_deadlock:
+            stops = str(holds.of.__doc__) if judged or waiting else "no run ever stops"
+            return replace(holds, notes=(stops,))
         if judged:
             worlds = "1 world at rest was" if judged == 1 else f"{judged:,} worlds at rest were"
             notes = [f"{worlds} judged"]

@@ -115,7 +115,7 @@ def follow(  # noqa: C901 - one choice after the other, with all that may become
             choice = replace(choice, at=parsed.at)
         if isinstance(move, Move) and move.raised is not None:
             taken.append(choice)
-            raises = prop is not None and prop.sort is Sort.NO_RAISE
+            raises = prop is not None and prop.is_broken_by(move.raised)
             return Run(tuple(taken), tuple(worlds), move.raised.reason if raises else None)
         after = at_time(world.take(choice, slot, move), choice.at)
         if within is not None and not within(after):

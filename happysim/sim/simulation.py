@@ -95,6 +95,7 @@ class Simulation(Controls):
         self.first_world, self.seed = world, seed
         self.world = LiveWorld(self.cluster)
         self.broken: tuple[Property, str] | None = None
+        self._deadlock = next((each for each in properties if each.is_of_deadlock), None)
         self._no_raise = next((each for each in properties if each.sort is Sort.NO_RAISE), None)
         self._checker: StepChecker | None = None
         self._nemesis_watches = False
@@ -188,9 +189,10 @@ class Simulation(Controls):
             self.broken = self._checker.wrong
         for live in self.processes.values():
             if live.raised is not None and self.broken is None:
-                if self._no_raise is None:
+                prop = (live.raised.is_deadlock and self._deadlock) or self._no_raise
+                if prop is None:
                     raise HandlerRaised(f"at {self.seconds} s: {live.raised}")
-                self.broken = self._no_raise, live.raised.reason
+                self.broken = prop, live.raised.reason
         self.agenda.stopped = self.broken is not None
 
     # -- running it ------------------------------------------------------------------------------

@@ -10,7 +10,7 @@ FOLDER = "properties"
 # What a text calls to state a property.
 _STATES = re.compile(
     rb"\b(always|step_always|reachable|quiescent|eventually|monitor|linearizable|together"
-    rb"|consistent|isolated|no_deadlock|leads_to|every_call_is_answered|recovers|assuming"
+    rb"|consistent|isolated|no_deadlock|leads_to|every_call_is_answered|no_deadlock|recovers|assuming"
     rb"|must_break|over)\s*\("
 )
 

@@ -93,7 +93,8 @@ class ScriptedCluster(Cluster):
 
     @property
     def rests(self) -> bool:
-        return self.is_quiescent and all(each.is_up for each in self.nodes)
+        is_idle = all(map(self._is_idle, self.choices(held_up=True)))
+        return is_idle and all(each.is_up for each in self.nodes)
 
     def _is_idle(self, choice: Choice) -> bool:
         """True for a delivery that would change nothing, where that is no step."""
