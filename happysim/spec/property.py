@@ -201,7 +201,7 @@ class Property:
             of=self,
         ) from error
 
-    def meaning(self, said: Any, world: NodesByName) -> str | None:
+    def meaning(self, said: Any, world: NodesByName | None = None) -> str | None:
         """What it means that a function said this of `world`, as `judge` returns it."""
         if said is None and (self._may_return_none or self._asserts(world)):
             said = True
@@ -217,8 +217,9 @@ class Property:
             f"property {self.name} returned {said!r:.60}{forgot}; return {wanted}", of=self
         )
 
-    def _asserts(self, world: NodesByName) -> bool:
-        classes = [kind for each in world.node_classes.values() for kind in each]
+    def _asserts(self, world: NodesByName | None) -> bool:
+        by_name = {} if world is None else world.node_classes
+        classes = [kind for each in by_name.values() for kind in each]
         self._may_return_none = may_return_none(self.function, classes)
         return self._may_return_none
 
