@@ -10,7 +10,7 @@ import re
 
 _ANSWER = re.compile(r"answer (?P<value>.+) to call (?P<call>\d+)")
 _DEEP = 50
-_CALL = re.compile(r"(?P<message>.*?)(?P<call> as call \d+)?")
+_CALL = re.compile(r"(?P<message>.*?)(?P<call> as call \d+(?: of \S+~\d+)?)?")
 
 
 def message_as_described(text: str) -> str:
