@@ -39,7 +39,7 @@ class Replay:
         tables = next(iter(scenario.worlds.values())).tables
         if tables.in_form is not None and any(map(_IN_TIME.fullmatch, self.schedule)):
             loose = scenario.loosened()
-            given = {replace(each, scenario=loose): each for each in properties}
+            given = {replace(each, scenario=loose, case_of=each): each for each in properties}
             report = self.explore(loose, list(given), bounds, progress)
             return replace(
                 report, verdicts={given.get(p, p): v for p, v in report.verdicts.items()}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -82,28 +82,37 @@ def home_of(prop: Property) -> str:
     A property made by `.over(...)` lives where it was assigned, not where its function was written;
     `no_handler_raises` where some property is stated over the same scenario, with the same classes.
     """
-    prop = prop.case_of or prop
+    while prop.case_of is not None:
+        prop = prop.case_of
     classes = [value for _, value in prop.scenario.arguments if isinstance(value, type)]
-    likely = [
-        prop.scenario.function.__module__,
-        prop.module,
-        *(kind.__module__ for kind in classes),
-    ]
+    originals = []
+    for module_name, name, value in _stated(prop, classes):
+        if value is prop:
+            return f"{module_name}:{name}"
+        if prop.sort is Sort.NO_RAISE and _is_over(value, prop.scenario):
+            return f"{module_name}:{NO_RAISE}"
+        if _is_loosened(prop, value) or _is_noting(prop, value):
+            # Properties made by `.over(...)` share their function, and differ in these.
+            likeness = value.name == prop.name, len(value.scenario.arguments)
+            originals.append((likeness, f"{module_name}:{name}"))
+    if originals:
+        return max(originals, key=lambda each: each[0])[1]
+    if prop.sort is Sort.NO_RAISE and classes:
+        # No property names these classes: `parametrize` has given them.
+        return home_of(replace(prop, scenario=replace(prop.scenario, arguments=())))
+    return f"{prop.module}:{prop.name}"
+
+
+def _stated(prop: Property, classes: Sequence[type]) -> Iterator[tuple[str, str, Property]]:
+    """Yield module, name and value of each property, from the likeliest homes of `prop` on."""
+    likely = [prop.scenario.function.__module__, prop.module, *(c.__module__ for c in classes)]
     # What is run as `__main__` may only have a name for it.
     others = sorted(sys.modules, key=lambda name: (name == "__main__", name))
     for module_name in [*likely, *others]:
         known = getattr(sys.modules.get(module_name), "__dict__", {})
         for name, value in list(known.items()):
-            if not isinstance(value, Property):
-                continue
-            if value is prop or _is_loosened(prop, value) or _is_noting(prop, value):
-                return f"{module_name}:{name}"
-            if prop.sort is Sort.NO_RAISE and _is_over(value, prop.scenario):
-                return f"{module_name}:{NO_RAISE}"
-    if prop.sort is Sort.NO_RAISE and classes:
-        # No property names these classes: `parametrize` has given them.
-        return home_of(replace(prop, scenario=replace(prop.scenario, arguments=())))
-    return f"{prop.module}:{prop.name}"
+            if issubclass(type(value), Property):
+                yield module_name, name, value
 
 
 def _is_loosened(prop: Property, value: Property) -> bool:

@@ -56,7 +56,7 @@ def resolve(trace: Trace, root: Path) -> Property:
         prop.name = name
         return prop
     other = prop.over(Scenario(prop.scenario.function, arguments, trace.loose), name)
-    other.must_break = prop.must_break
+    other.must_break, other.case_of = prop.must_break, prop
     return other
 
 
