@@ -83,7 +83,7 @@ ORDERS = {
         "scripted simulate swarm",
         "declared_swarm",
     ],
-    "trace": ["changes", "file render", "divergence timed", "replay"],
+    "trace": ["changes", "file render", "divergence fallback timed", "searches", "replay"],
     "histories": ["recording", "fields", "formats", "calls", "files", "check", "render"],
     "front": [
         "hypothesis_strategies options reporting turns",

@@ -1,5 +1,6 @@
 """Traces: counterexamples saved as text, then replayed and drawn.
 
-`file/` reads and writes them, `replay` runs one against the current code, `divergence/` explains
-why a replay differs, `timed/` handles runs in virtual time, and `render/` draws.
+`file/` reads and writes them, and `replay` runs one against the current code. If its schedule shows
+no violation, `searches` looks further: with `divergence/` near the schedule, with `timed/` near a
+run in virtual time, and with `fallback` in the whole scenario. `render/` draws.
 """

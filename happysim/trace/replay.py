@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from happysim.errors import NoClock, ProtocolError
@@ -14,22 +14,15 @@ from happysim.search.liveness.piles import can_pile_up
 from happysim.search.schedule import Run, follow
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.trace.changes import changes, raised
-from happysim.trace.divergence.changed_programs import as_saved, as_wished, programs_of
-from happysim.trace.divergence.extra_clock_reads import with_more_looks
-from happysim.trace.divergence.impossible_steps import (
-    cut_off,
-    impossible,
-    is_recorded,
-    misplaced,
-    misspelt,
-)
+from happysim.trace.divergence.changed_programs import as_saved
+from happysim.trace.divergence.impossible_steps import impossible, is_recorded, misspelt
 from happysim.trace.divergence.new_fields import is_as_recorded, new_fields
 from happysim.trace.divergence.set_order import ADVICE, advice_on, advice_on_first
-from happysim.trace.divergence.stale_names import stale_name
+from happysim.trace.divergence.stale_names import missing_process, stale_name
 from happysim.trace.file.first_world import difference
 from happysim.trace.file.format import Step, Trace, TraceError
 from happysim.trace.file.resolve import resolve, start_of
-from happysim.trace.timed.recheck import judged_in_time
+from happysim.trace.searches import Effort, Searched, Searches, SharedResults
 from happysim.worlds.world import World
 
 _REMEDY = "Save the trace anew, or put the line right."
@@ -39,12 +32,12 @@ _REMEDY = "Save the trace anew, or put the line right."
 class Replayed:
     """What a trace does now.
 
-    `run` is the schedule as far as the property stayed whole; `broken` says that it was broken
-    (or reached) at its end. `drift` says where the run first differs from what was recorded, and
-    `missing` which choices could not be taken; both are empty where nothing has changed. Where the
-    property would stay whole for want of them, others of their sort are taken if that breaks it.
-    `mended_in_time` says that the choices would still break it without a clock, and that no run in
-    time does: what is wrong with them cannot happen any more.
+    `run` is the schedule as far as the property held; `broken` says that it was violated (or
+    reached) at its end. `drift` says where the run first differs from the recorded one, `missing`
+    which choices could not be taken, and `stale` which line names something that no longer exists.
+
+    `searched` says what was tried beyond the schedule. If that found a violation, `run` is that
+    violation and `prop` its property, which is `no_handler_raises` if a handler raised first.
     """
 
     trace: Trace
@@ -52,7 +45,8 @@ class Replayed:
     run: Run
     drift: str = ""
     missing: tuple[str, ...] = ()
-    mended_in_time: bool = False
+    stale: str = ""
+    searched: Searched = field(default_factory=Searched)
 
     @property
     def broken(self) -> bool:
@@ -63,58 +57,60 @@ class Replayed:
         """True where the run is what was recorded, world by world."""
         return not self.drift and not self.missing
 
-    def check_end(self) -> None:
-        """Raise `TraceError` where nothing is wrong for want of lines at the end of the trace."""
-        trace, name = self.trace, self.prop.name
-        # What is judged in time goes on by itself.
-        is_timed = trace.is_in_time or trace.loose or self.mended_in_time
-        if self.broken or not self.exact or trace.is_as_saved or is_timed:
-            return
-        if gone := cut_off(self.prop, self.run.world):
-            told = ", ".join(f"`{each}`" for each in gone)
-            raise TraceError(
-                f"{trace.source}: lines are gone at the end: {name} is broken after {told}. "
-                f"{_REMEDY}"
-            )
+    @property
+    def as_recorded(self) -> bool:
+        """Whether `run` is the recorded run, and not one that a search found."""
+        return self.exact and self.searched.found is None
+
+    @property
+    def start(self) -> str:
+        """The name of the initial state of `run`."""
+        found = self.searched.scenario.found
+        return self.trace.start if found is None else found.start
 
 
-def replay(trace: Trace, root: Path) -> Replayed:
-    """Take a trace's choices again, as far as they are enabled. Errors as `resolve`.
+def replay(
+    trace: Trace, root: Path, effort: Effort = Effort.MATCH, shared: SharedResults | None = None
+) -> Replayed:
+    """Take the choices of `trace` again, and search beyond them as far as `effort` says.
 
-    Raises `TraceError` where the scenario makes no world of the name that the trace starts from,
-    and where a choice that is missing names what the code does not have any more. A run that leads
-    to an error of a handler, or of the property, is broken by that error.
+    Only with `Effort.FULL` is a replay without a violation evidence of a fix. Replays of unchanged
+    code may pass the same `shared`, so that a scenario is searched once for each property. A run
+    that leads to an error of a handler, or of the property, is a violation.
+
+    Raises `TraceError` as `resolve` does, if the scenario lacks the trace's initial state, and if
+    the trace names something that no longer exists and no violation is found.
     """
     prop = as_saved(resolve(trace, root), trace)
+    shared = {} if shared is None else shared
     try:
-        return _with_other_tasks(_replay(trace, prop))
+        return _searched(_replay(trace, prop), effort, shared)
     except NoClock:
         raise
     except (ProtocolError, PropertyError):
         if prop.sort is Sort.REACHABLE:
             raise
-        whole = replace(prop, scenario=replace(prop.scenario, errors={}))
-        return _with_other_tasks(_replay(trace, whole))
+        noting = replace(prop, scenario=replace(prop.scenario, errors={}), case_of=prop)
+        return _searched(_replay(trace, noting), effort, shared)
 
 
-def _with_other_tasks(replayed: Replayed) -> Replayed:
-    """The same; where a program does other things now, what was chosen is looked for among them."""
-    world = replayed.run.worlds[0]
-    if (
-        replayed.broken
-        or replayed.exact
-        or replayed.trace.cycle is not None
-        or not programs_of(world)
-    ):
-        return replayed
-    for schedule in as_wished(world, replayed.trace):
-        run = follow(world, schedule, replayed.prop, skip_missing=True)
-        if run.wrong is not None:
-            return replace(replayed, run=run)
-    return replayed
+def _searched(replayed: Replayed, effort: Effort, shared: SharedResults) -> Replayed:
+    trace, prop, run = replayed.trace, replayed.prop, replayed.run
+    searched = Searches(trace, prop, run, replayed.exact, effort, shared).result()
+    if searched.found is not None:
+        prop, run = searched.found
+    elif searched.is_impossible:
+        run = replace(run, wrong=None)
+    if run.wrong is None and replayed.stale:
+        raise TraceError(
+            f"{replayed.stale}; no violation was found near the schedule either. If it has a new "
+            "name, put that into the trace; if it is gone, delete the trace or its lines"
+        )
+    return replace(replayed, prop=prop, run=run, searched=searched)
 
 
 def _replay(trace: Trace, prop: Property) -> Replayed:
+    """Follow the schedule as it is written, leaving out the choices that are not enabled."""
     prop.scenario.renew()
     world = start_of(trace, prop)
     run = _followed(trace, prop, world)
@@ -124,37 +120,37 @@ def _replay(trace: Trace, prop: Property) -> Replayed:
     new = frozenset() if is_as_recorded(trace.first, world) else new_fields(trace, world)
     drift = _drift_of_first(trace, world, new)
     at, last = 0, trace.first
-    parted: tuple[int, World] | None = None  # the first step that went another way, and from where
-    for number, step in enumerate(trace.steps):
+    for step in trace.steps:
         if at == len(taken) and ended:
             drift = drift or _drift_of_end(trace, last, run)
             break
         here = run.worlds[min(at, len(run.worlds) - 1)]
         if at == len(taken) or taken[at] != step.choice:
-            _check_possible(trace, step, here)
-            # What comes after a choice that is missing may be missing for want of it.
+            if not trace.is_as_saved and (why := misspelt(step.choice)):
+                raise TraceError(f"{trace.source}, line {step.line}: {why}")
+            # A later choice may be missing only because this one is.
             if not missing and is_recorded(last, here) and not trace.is_as_saved:
                 _check_taken(trace, step, here)
-            if not drift:
-                parted = number, here
             missing.append(_missing(trace, step, here))
             drift = drift or missing[-1]
             continue
         at, last = at + 1, step
         if at < len(run.worlds):
-            if not drift and (drift := _drift_of_step(trace, step, here, run.worlds[at], new)):
-                parted = number, here
+            drift = drift or _drift_of_step(trace, step, here, run.worlds[at], new)
         elif step.digest != "?":
             drift = drift or _drift_of_end(trace, step, run)
-    if missing and run.wrong is None and trace.cycle is None:
-        # A message that says something else now may do the same harm. Any run is one that can be.
-        schedule = with_more_looks(world, trace.schedule)
-        like = follow(world, schedule, prop, skip_missing=True, similar=True)
-        run = run if like.wrong is None else _with_times(like, trace)
-    drift = drift or _drift_of_cycle(trace, run)
-    if run.wrong is None and not trace.is_as_saved:
-        _check_places(trace, parted)
-    return _in_time(Replayed(trace, prop, run, _advised(drift, missing), tuple(missing)))
+    drift = _advised(drift or _drift_of_cycle(trace, run), missing)
+    stale = _stale(trace, world, set(taken)) if drift else ""
+    return Replayed(trace, prop, run, drift, tuple(missing), stale)
+
+
+def _stale(trace: Trace, world: World, taken: Collection[str]) -> str:
+    """Describe the first line that names something that no longer exists."""
+    for step in trace.steps:
+        why = missing_process(step.choice, world)
+        if why or (step.choice not in taken and (why := stale_name(step.choice, world))):
+            return f"{trace.source}, line {step.line}: {why}"
+    return ""
 
 
 def _followed(trace: Trace, prop: Property, world: World) -> Run:
@@ -181,15 +177,6 @@ def _drift_of_cycle(trace: Trace, run: Run) -> str:
     return f"{trace.where('cycle')}: the run goes on in another way now"
 
 
-def _in_time(replayed: Replayed) -> Replayed:
-    """The same, judged in time where that has a say."""
-    run = replayed.run
-    judged = judged_in_time(replayed.trace, replayed.prop, run, replayed.exact)
-    if judged is None:
-        return replace(replayed, run=replace(run, wrong=None), mended_in_time=True)
-    return replace(replayed, run=judged)
-
-
 def _choices_of(trace: Trace) -> Sequence[Choice | str]:
     """The choices of a trace; with their times, where it has every delivery."""
     if trace.course is None:
@@ -205,37 +192,13 @@ def _advised(drift: str, missing: Sequence[str]) -> str:
     return drift + ADVICE * (ADVICE not in drift and any(ADVICE in each for each in missing))
 
 
-def _check_possible(trace: Trace, step: Step, here: World) -> None:
-    """Raise `TraceError` for a choice that is missing, and that no run of this code can have."""
-    where = f"{trace.source}, line {step.line}"
-    if why := misspelt(step.choice):
-        raise TraceError(f"{where}: {why}")
-    # In time the code runs by itself, whatever the names of old were.
-    if not trace.is_in_time and (name := stale_name(step.choice, here)):
-        raise TraceError(
-            f"{where}: {name}; where it has another name now, "
-            "put that into the trace, else take out what is of no use any more"
-        )
-
-
 def _check_taken(trace: Trace, step: Step, here: World) -> None:
     """Raise `TraceError` for a choice that cannot have been taken in this world, as recorded."""
-    if why := impossible(step.choice, here):
+    if not stale_name(step.choice, here) and (why := impossible(step.choice, here)):
         raise TraceError(
             f"{trace.source}, line {step.line}: nobody can have taken this choice: {step.choice}\n"
             f"  The world before it is as recorded, and {why}. {_REMEDY}"
         )
-
-
-def _check_places(trace: Trace, parted: tuple[int, World] | None) -> None:
-    """Raise `TraceError` where a run goes another way for a line that is gone, or too many."""
-    if parted is None:
-        return
-    number, before = parted
-    steps = trace.steps[number : number + 2]
-    last = trace.steps[number - 1] if number else trace.first
-    if is_recorded(last, before) and (why := misplaced(steps, before)):
-        raise TraceError(f"{trace.source}, line {steps[0].line}: {why}. {_REMEDY}")
 
 
 def _with_times(run: Run, trace: Trace) -> Run:

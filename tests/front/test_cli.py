@@ -126,7 +126,9 @@ def test_replay_tells_broken_from_mended_and_a_witness_from_a_counterexample(
     assert (mended.code, mended.out) == (
         0,
         f"{trace}: tiny is not broken any more on this schedule, "
-        "though every world is as recorded\n",
+        "though every world is as recorded\n"
+        "the schedule was followed exactly; searched 4 states near it, "
+        "then 4 states of the scenario: exhaustive\n",
     )
 
 
@@ -154,12 +156,13 @@ def test_a_timed_trace_replays_in_time(project: Project) -> None:
     late = project.run("replay", "--in-time", str(trace), "--timer", "ring=3")
     assert late.code == 2
     assert "choice 1 at 1 s, fire a ring, cannot happen: timer ring has 2 s left" in late.err
+    # The third ring comes after the end of the trace.
     project.write("ring.py", RING.replace("< 2", "< 3"))
+    assert project.run("replay", "--in-time", str(trace)).code == 1
+    project.write("ring.py", RING.replace("< 2", "< 9"))
     mended = project.run("replay", "--in-time", str(trace))
-    assert (mended.code, mended.out) == (
-        0,
-        f"{trace}: rings_once is not broken in time: nothing is wrong up to 2 s\n",
-    )
+    assert mended.code == 0
+    assert "105 simulated runs near it, then 1 run of the scenario: not exhaustive" in mended.out
 
 
 RING = """

@@ -236,7 +236,7 @@ CHANGES = {
         "store raised IndexError: list index out of range (orders.py, line 16, in put)",
     ),
     "the last handler raises": (
-        "self.values.append(request.value)", "self.values.append(2 // (request.value - 1))", False,
+        "self.values.append(request.value)", "self.values.append(2 // (request.value - 1))", True,
         "a.trace, line 15: the run ends after `deliver c1 -> store Put(value=1)` now: Store.put on "
         "store raised ZeroDivisionError: integer division or modulo by zero (orders.py, line 16, "
         "in put)",
@@ -301,13 +301,15 @@ def test_a_message_that_says_something_else_now_does_not_pass_for_mended(project
 def test_a_trace_whose_names_are_gone_does_not_pass_for_mended(project: Project) -> None:
     trace = project.trace()
     project.change("Put", "Add")
-    with pytest.raises(
-        TraceError, match=r"line 13: store takes no Put any more, but Add; where it"
-    ):
-        project.replay(trace)
+    found = project.replay(trace)
+    assert found.broken
+    assert found.stale == "a.trace, line 13: store takes no Put any more, but Add"
     renamed = project.replay(loads(dumps(trace).replace("Put", "Add"), "a.trace"))
     assert renamed.broken
     assert not renamed.missing
+    project.change("self.values.append(request.value)", "self.values = [request.value]")
+    with pytest.raises(TraceError, match=r"line 13: store takes no Put any more, but Add; no viol"):
+        project.replay(trace)
 
 
 def test_a_delivery_that_has_become_harmless_is_taken_and_drifts(project: Project) -> None:
@@ -432,9 +434,10 @@ def test_an_argument_may_be_a_class(project: Project) -> None:
     assert dumps(trace) == text
     assert project.replay(trace).exact
     assert str(project.resolve(trace).scenario) == "one_client_of(kind=Careless)"
-    # The right class makes no such mistake on this schedule.
-    mended = loads(text.replace("orders:Careless", "orders:Store"), "a.trace")
-    assert not project.replay(mended).broken
+    # The other class needs the deliveries in the opposite order.
+    other = project.replay(loads(text.replace("orders:Careless", "orders:Store"), "a.trace"))
+    assert str(other.prop.scenario) == "one_client_of(kind=Store)"
+    assert other.run.schedule != project.replay(trace).run.schedule
     project.change("Careless", "Careful")
     with pytest.raises(
         TraceError, match=r"kind = orders:Careless: there is no such class any more; put its new"

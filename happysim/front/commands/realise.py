@@ -6,7 +6,7 @@ The result is replayed in virtual time, and is accepted only if it violates the 
 from __future__ import annotations
 
 import argparse
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from fractions import Fraction
 from pathlib import Path
 from typing import Any
@@ -71,6 +71,7 @@ def realise_trace(
             f"{trace.source}: {replayed.prop.name} is not broken any more: "
             f"{replayed.drift or 'nothing is wrong on this schedule'}"
         )
+    trace = replace(trace, start=replayed.start)
     world = start_of(trace, replayed.prop)
     found = realise_schedule(world, replayed.run.schedule, timing, seconds=seconds, reorder=reorder)
     if not isinstance(found, Realised):

@@ -12,6 +12,7 @@ from rich.console import Console
 from happysim.front.options import BAD_INPUT, Range, UsageError, add_timers, check_timers
 from happysim.front.reporting.counterexamples import is_timed
 from happysim.front.reporting.errors_as_text import short_path
+from happysim.front.reporting.replays import details_of, summary_of, verdict_of
 from happysim.front.reporting.results import ResultStatus
 from happysim.front.reporting.terminal import (
     diagram_options,
@@ -31,6 +32,7 @@ from happysim.trace.file.storage import read, save
 from happysim.trace.render.diagram import diagram
 from happysim.trace.render.plot import plot
 from happysim.trace.replay import Replayed, replay
+from happysim.trace.searches import Effort, SharedResults
 from happysim.trace.timed.strict import ReplayedInTime, replay_trace
 
 _NO_TIMES = (
@@ -42,7 +44,7 @@ _NO_TIMES = (
 def add_traces(commands: Any) -> None:
     """The commands `replay`, `shrink` and `show`."""
     for name, run, text in (
-        ("replay", _replay, "take the choices of traces again"),
+        ("replay", _replay, "replay saved traces, and search near those that pass"),
         ("shrink", _shrink, "make a trace smaller, in a file of its own"),
         ("show", _show, "draw a trace"),
     ):
@@ -70,12 +72,13 @@ def _replay(options: argparse.Namespace, console: Console) -> int:
     if options.timer and not options.in_time:
         raise UsageError("--timer is of runs in time; add --in-time")
     codes = set()
+    shared: SharedResults = {}
     for path in options.traces:
         replayed: Replayed | ReplayedInTime
         if options.in_time:
-            replayed = _replay_in_time(path, dict(options.timer), console)
+            replayed = _replay_in_time(path, dict(options.timer), console, shared)
         else:
-            replayed = _replay_by_choice(path, console)
+            replayed = _replay_by_choice(path, console, shared)
         if replayed.prop.sort is Sort.REACHABLE:
             # A witness that leads nowhere proves nothing: another run may still reach it.
             codes.add(0 if replayed.broken else ResultStatus.UNDECIDED.value)
@@ -84,17 +87,16 @@ def _replay(options: argparse.Namespace, console: Console) -> int:
     return 1 if 1 in codes else max(codes)
 
 
-def _replay_by_choice(path: Path, console: Console) -> Replayed:
-    replayed = replay(read(path), Path.cwd())
-    replayed.check_end()
+def _replay_by_choice(path: Path, console: Console, shared: SharedResults) -> Replayed:
+    replayed = replay(read(path), Path.cwd(), Effort.FULL, shared)
     _print_replayed(path, replayed, console)
     return replayed
 
 
 def _print_replayed(path: Path, replayed: Replayed, console: Console) -> None:
     console.out(f"{path}: {summary_of(replayed)}", highlight=False)
-    if replayed.drift:
-        console.out(replayed.drift, highlight=False)
+    for line in details_of(replayed):
+        console.out(line, highlight=False)
     if replayed.broken:
         if isinstance(replayed.prop.scenario.bounds.by, Simulated) and not is_timed(
             verdict_of(replayed)
@@ -104,7 +106,7 @@ def _print_replayed(path: Path, replayed: Replayed, console: Console) -> None:
 
 
 def _replay_in_time(
-    path: Path, timers: dict[str, Range], console: Console
+    path: Path, timers: dict[str, Range], console: Console, shared: SharedResults
 ) -> Replayed | ReplayedInTime:
     trace = read(path)
     check_timers(timers, start_of(trace, resolve(trace, Path.cwd())))
@@ -114,49 +116,19 @@ def _replay_in_time(
     except TraceError:
         if timers or not trace.is_in_time:
             raise
-    if not timers and (replayed is None or replayed.broken):
+    if not timers:
         # The code may do otherwise at these times: then it is run among the same faults.
-        live = replay(trace, Path.cwd())
-        if replayed is None or not live.broken:
+        live = replay(trace, Path.cwd(), Effort.FULL, shared)
+        if replayed is None or not (replayed.broken and live.broken):
             _print_replayed(path, live, console)
             return live
     assert replayed is not None
     console.out(f"{path}: {_summary_in_time(replayed)}", highlight=False)
     if replayed.broken:
         print_run(console, _verdict_in_time(replayed), None)
+    else:
+        console.out("the schedule was followed exactly; with --timer nothing else is searched")
     return replayed
-
-
-def summary_of(replayed: Replayed) -> str:
-    """The outcome of a replay in a line."""
-    name, count = replayed.prop.name, len(replayed.run.schedule)
-    did = "reached" if replayed.prop.sort is Sort.REACHABLE else "broken"
-    if replayed.broken:
-        same = "as recorded" if replayed.exact else "though the run has drifted"
-        return f"{name} is {did} in {count} choice{'s' * (count != 1)}, {same}"
-    if replayed.mended_in_time:
-        return f"{name} is not {did} any more in time; only without a clock could this still happen"
-    why = ", though every world is as recorded" if replayed.exact else ""
-    return f"{name} is not {did} any more on this schedule{why}"
-
-
-def verdict_of(replayed: Replayed) -> Broken | Holds:
-    """The verdict that a replay that breaks, or reaches, its property comes to."""
-    prop, found = replayed.prop, replayed.trace.found
-    schedule, start = replayed.run.schedule, replayed.trace.start
-    if prop.sort is Sort.REACHABLE:
-        return Holds(prop, schedule=schedule, start=start)
-    return Broken(
-        prop,
-        reason=replayed.run.wrong or replayed.trace.reason * (prop.sort is Sort.EVENTUALLY),
-        schedule=schedule,
-        start=start,
-        shortest=replayed.exact and found == "shortest",
-        minimal=replayed.exact and found != "",
-        course=replayed.trace.course,
-        cycle=replayed.run.cycle,
-        hot=replayed.run.hot,
-    )
 
 
 def _summary_in_time(replayed: ReplayedInTime) -> str:

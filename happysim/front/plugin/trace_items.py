@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -10,10 +11,15 @@ import pytest
 
 from happysim.front.reporting.counterexamples import replay_command, show
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
+from happysim.front.reporting.replays import evidence_of, summary_of, verdict_of
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken
+from happysim.trace.file.resolve import resolve
 from happysim.trace.file.storage import is_trace, read
 from happysim.trace.replay import Replayed, replay
+from happysim.trace.searches import Effort, SharedResults
+
+_SHARED = pytest.StashKey[SharedResults]()
 
 
 def trace_file(path: Path, parent: pytest.Collector, given: bool) -> TraceFile | None:
@@ -41,31 +47,32 @@ class TraceItem(pytest.Item):
 
     def runtest(self) -> None:
         """Replay, and compare with what the property is meant to do."""
-        replayed = replay(read(Path(short_path(self.path))), self.config.rootpath)
-        replayed.check_end()
-        if replayed.prop.must_break or replayed.prop.sort is Sort.REACHABLE:
-            self._must_happen(replayed)
-        elif replayed.broken:
-            verdict = Broken(
-                replayed.prop,
-                reason=replayed.run.wrong or "",
-                schedule=replayed.run.schedule,
-                start=replayed.trace.start,
-            )
-            raise self._failure(show(verdict), replayed)
-        elif replayed.drift:
-            self.add_report_section("call", "drift", replayed.drift)
+        trace, root = read(Path(short_path(self.path))), self.config.rootpath
+        prop = resolve(trace, root)
+        if prop.must_break or prop.sort is Sort.REACHABLE:
+            self._must_happen(replay(trace, root))
+            return
+        replayed = replay(trace, root, Effort.FULL, self.config.stash.setdefault(_SHARED, {}))
+        if replayed.broken:
+            found = "" if replayed.searched.found is None else f"{summary_of(replayed)}\n"
+            verdict = verdict_of(replayed)
+            assert isinstance(verdict, Broken)
+            shown = show(replace(verdict, shortest=False, minimal=False))
+            raise self._failure(found + shown, replayed)
+        self.user_properties.append(("evidence", evidence_of(replayed)))
+        self.add_report_section("call", "drift", replayed.drift)
+        self.add_report_section("call", "evidence", evidence_of(replayed))
 
     def _must_happen(self, replayed: Replayed) -> None:
         name, witness = replayed.prop.name, replayed.prop.sort is Sort.REACHABLE
         if not replayed.broken:
             verb = "be reached" if witness else "break"
             raise self._failure(f"{name} must {verb} on this schedule, and does not", replayed)
-        if not replayed.exact and not witness:
+        if not replayed.as_recorded and not witness:
             raise self._failure(f"{name} is broken, but not as recorded", replayed)
 
     def _failure(self, what: str, replayed: Replayed) -> TraceFailure:
-        said = [what, replayed.drift, replay_command(self.path)]
+        said = [what, replayed.drift, replayed.stale, replay_command(self.path)]
         return TraceFailure("\n".join(each for each in said if each))
 
     def repr_failure(self, excinfo: pytest.ExceptionInfo[BaseException], style: Any = None) -> Any:

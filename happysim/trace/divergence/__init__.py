@@ -1,5 +1,5 @@
 """What to do if a replay diverges from its trace.
 
-The cause may be a fix, a harmless change or a damaged file. Each module handles one cause, so that
-only a fix makes a trace pass.
+`nearby` searches around the saved schedule, which `similarity` matches with today's choices. The
+other modules say what has changed, or reject a file that no run can have written.
 """

@@ -1,4 +1,4 @@
-"""Replays handlers that now read the clock more often than the trace recorded.
+"""Finds a saved step whose handler now reads the clock more often than the trace recorded.
 
 Each extra read returns the last recorded value, as if no time had passed.
 """
@@ -13,27 +13,23 @@ from happysim.worlds.lookup import find
 from happysim.worlds.rows import Move
 from happysim.worlds.world import World
 
-# So many looks more are tried for.
-_MORE_MAX = 4
+_EXTRA_READS_MAX = 4
 
 
-def with_more_looks(world: World, schedule: Iterable[str]) -> Iterator[Choice | str]:
-    """The choices of a schedule, each with as many readings as its handler takes now."""
+def latest_readings(schedule: Iterable[Choice]) -> Iterator[str]:
+    """Yield for each choice the last clock value that was read before it."""
     latest = "0"
-    for text in schedule:
-        choice = Choice.parse(text)
-        if choice is None or choice.kind.is_timed:
-            yield text
-            continue
-        found = None
-        for more in range(_MORE_MAX + 1):
-            shown = [*filter(None, [choice.reading]), *[latest] * more]
-            tried = replace(choice, reading=", ".join(shown))
-            found = find(world, tried)
-            if found is not None:
-                choice = tried
-                break
+    for choice in schedule:
+        yield latest
         latest = next(filter(str.isdecimal, reversed(choice.reading.split(", "))), latest)
-        if found is not None and not (isinstance(found[2], Move) and found[2].raised):
-            world = world.take(*found)
-        yield choice
+
+
+def find_with_extra_reads(
+    world: World, choice: Choice, latest: str
+) -> tuple[Choice, int, Move | int] | None:
+    """Find `choice` as `lookup.find` does, adding readings of `latest` until it has enough."""
+    for extra in range(_EXTRA_READS_MAX + 1):
+        readings = [*filter(None, [choice.reading]), *[latest] * extra]
+        if found := find(world, replace(choice, reading=", ".join(readings))):
+            return found
+    return None

@@ -23,10 +23,8 @@ def stale_name(text: str, world: World) -> str:
     choice = Choice.parse(text)
     if choice is None or choice.kind.is_timed:
         return ""
-    known = world.tables.names
-    for name in _processes(choice):
-        if name not in known:
-            return f"there is no {name} in this world any more, but {_listed(known)}"
+    if missing := missing_process(text, world):
+        return missing
     target, message = choice.node, choice.what
     if choice.kind is Kind.INVOKE:
         target, _, message = choice.what.partition(" ")
@@ -34,7 +32,7 @@ def stale_name(text: str, world: World) -> str:
     if not handlers:
         return ""
     if choice.kind in (*OF_MESSAGES, Kind.INVOKE):
-        return _message(target, re.sub(r" as call \d+$", "", message), handlers)
+        return _message(target, re.sub(r" as call \d+( of \S+)?$", "", message), handlers)
     names = {
         Kind.FIRE: ("timer", [name for each in handlers for name in each.timers]),
         Kind.ACT: ("action", [name for each in handlers for name in each.actions]),
@@ -45,10 +43,21 @@ def stale_name(text: str, world: World) -> str:
     return ""
 
 
+def missing_process(text: str, world: World) -> str:
+    """Say which process the choice `text` names that `world` lacks; return "" if there is none."""
+    choice, known = Choice.parse(text), world.tables.names
+    for name in () if choice is None else _processes(choice):
+        if name not in known:
+            return f"there is no {name} in this world any more, but {_listed(known)}"
+    return ""
+
+
 def _processes(choice: Choice) -> list[str]:
     """The processes that a choice names."""
     if choice.kind is Kind.PARTITION:
         return [name for name in choice.what.split() if name != "|"]
+    if choice.kind in (Kind.CLOG, Kind.RELEASE, Kind.LINK):
+        return choice.what.split()[:3:2]
     if choice.kind is Kind.INVOKE:
         return [choice.node, choice.what.partition(" ")[0]]
     return [name for name in (choice.source, choice.node) if name]
@@ -71,7 +80,8 @@ def _message(target: str, text: str, handlers: Iterable[Handlers]) -> str:
         declared = [kind.__name__ for kind in kinds if kind is not HostPing]
         return f"{target} takes no {name} any more, but {_listed(declared)}"
     named = _fields_in(text)
-    if named is None or named in fields:
+    # A message that has only gained fields can still be matched.
+    if named is None or any(set(named) <= set(each) for each in fields):
         return ""
     return f"{name} has other fields than {_listed(named)} now: {_listed(fields[0])}"
 

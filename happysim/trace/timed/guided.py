@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from happysim.errors import HandlerRaised
@@ -18,6 +17,7 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.verdict import Broken, Course
 from happysim.trace.changes import never_came, times_of_sending
 from happysim.trace.file.format import Trace
+from happysim.trace.timed.drawn_timers import WithDrawnTimers
 from happysim.worlds.world import World
 
 # A run may take so many steps, and so many times those of the one that it follows.
@@ -28,25 +28,37 @@ _STEPS_MIN, _LONGER_MAX = 20_000, 4
 class Again:
     """What came of a run: its schedule, and what the property said; None where nothing is wrong.
 
-    `coming` are the deliveries of what was on its way at the end.
+    `coming` are the deliveries of what was on its way at the end. `has_raised` says that an
+    exception ended the run.
     """
 
     schedule: tuple[Choice, ...]
     wrong: str | None
     now: int
     coming: tuple[Choice, ...]
+    has_raised: bool = False
 
 
-def again(world: World, prop: Property, guide: Guide, course: Course, seed: int = 0) -> Again:
+def again(
+    world: World,
+    prop: Property,
+    guide: Guide,
+    course: Course,
+    seed: int = 0,
+    *,
+    draws_timers: bool = False,
+) -> Again:
     """Let a run happen again up to a violation, or to the end of its course.
 
     Where a handler raises, and that is not what the property is about, the run ends there. So does
-    one that gets far longer than what it follows.
+    one that gets far longer than what it follows. With `draws_timers`, timers ignore the guide.
     """
     steps_max = _STEPS_MIN + _LONGER_MAX * len(guide.schedule)
-    simulation = GuidedSimulation(world, guide, [prop], seed, steps_max)
-    wrong = None
-    with suppress(HandlerRaised, TooLong, *noted_errors(simulation)):
+    kind = WithDrawnTimers if draws_timers else GuidedSimulation
+    simulation = kind(world, guide, [prop], seed, steps_max)
+    wrong, has_raised = None, False
+    endings: tuple[type[Exception], ...] = (HandlerRaised, TooLong, *noted_errors(simulation))
+    try:
         if prop.sort is Sort.EVENTUALLY:
             calm = course.until if course.calm is None else course.calm
             simulation.run((calm - simulation.now) / NS)
@@ -58,8 +70,10 @@ def again(world: World, prop: Property, guide: Guide, course: Course, seed: int 
             wrong = None if simulation.broken is None else simulation.broken[1]
             if prop.sort is Sort.REACHABLE and prop in simulation.reached:
                 wrong = ""
+    except endings as error:
+        has_raised = not isinstance(error, TooLong)
     record_last_step(simulation)
-    return Again(simulation.schedule, wrong, simulation.now, simulation.coming())
+    return Again(simulation.schedule, wrong, simulation.now, simulation.coming(), has_raised)
 
 
 def again_like(broken: Broken, world: World, guide: Guide, course: Course) -> Again:

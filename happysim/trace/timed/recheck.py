@@ -1,86 +1,110 @@
-"""Decides whether a timing bug is still there, if an untimed replay cannot tell.
+"""Runs today's code in virtual time, as the recorded run of a timed trace and near it.
 
 Without a clock any timer may fire at any moment, so an untimed replay still shows a timing bug
-after it is fixed, and misses one if a step's text has changed. Here the code runs in virtual time
-under the same faults.
+after it is fixed, and misses one if a step's text has changed.
 """
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from happysim.errors import ScheduleError
-from happysim.search.check import check
-from happysim.search.schedule import Run, first_world, follow
+from happysim.search.schedule import Run, follow
+from happysim.sim.nemesis import At
 from happysim.sim.policy import Simulated
-from happysim.sim.replay.guide import Guide
+from happysim.sim.replay.guide import Guide, ends_of, in_force
 from happysim.sim.scripted import replay_in_time
-from happysim.spec.property import Property, Sort
-from happysim.spec.scenario import Scenario
-from happysim.spec.verdict import Broken
+from happysim.spec.property import Property, Sort, no_handler_raises
+from happysim.spec.verdict import Course
 from happysim.trace.file.format import Trace
-from happysim.trace.timed.guided import again, course_of, guide_of, trips_of
+from happysim.trace.timed.guided import Again, again, course_of, guide_of, trips_of
+from happysim.trace.timed.variations import Variation
 
-# Where the code has changed, what is drawn anew may hide a mistake: so many runs are made.
-_RUNS_MAX = 5
+# Draws that the trace does not determine may hide a bug, so the recorded run has several seeds.
+_SEEDS = 5
+# Variations stop at the maximum, or after the minimum once all runs have taken so many steps.
+_VARIATIONS_MIN, _VARIATIONS_MAX, _STEPS_MAX = 4, 100, 30_000
 
 
-def judged_in_time(trace: Trace, prop: Property, run: Run, exact: bool) -> Run | None:
-    """The run of a trace if it breaks its property in time too, else another that does, or None.
+class TimedSearch:
+    """Looks for a violation of `prop` in guided runs, and counts `runs` and their `steps`.
 
-    `run` is what its choices do now without a clock, and `exact` whether that is as recorded. It is
-    returned as it is where time has no say in it, and for a witness.
+    `run` is what the choices of `trace` do without a clock, and `exact` whether that is as
+    recorded. With `any_failure`, a handler that raises counts too.
     """
-    policy = prop.scenario.bounds.by
-    is_simulated = type(policy) is Simulated
-    has_a_say = trace.is_in_time or (trace.loose and is_simulated)
-    # An error of a handler is one at any time.
-    if prop.sort is Sort.REACHABLE or prop.scenario.errors is not None or not has_a_say:
-        return run
-    if trace.is_in_time:
-        found = _again(trace, prop, run, exact)
-        if found is not None:
-            return run if exact and run.wrong is not None else found
-        if not is_simulated:
-            return run if run.wrong is None or (exact and _happens(trace, prop, run)) else None
-    if exact and run.wrong is None:
-        return run
-    # Without times, or with a fault of one's own, which no trace describes, the scenario's own runs
-    # in time decide.
-    found = _found(prop)
-    if found is None:
-        return run if run.wrong is None else None
-    return found if run.wrong is None else run
 
+    def __init__(
+        self, trace: Trace, prop: Property, run: Run, *, exact: bool, any_failure: bool
+    ) -> None:
+        self._trace, self._prop, self._run, self._exact = trace, prop, run, exact
+        self._world, self._any_failure = run.worlds[0], any_failure
+        self.runs = self.steps = 0
+        # How the variation that violates the property would have gone on.
+        self.course: Course | None = None
 
-def _again(trace: Trace, prop: Property, run: Run, exact: bool) -> Run | None:
-    """The recorded run again, with the code as it is now; None where nothing is wrong in it."""
-    world = run.worlds[0]
-    # A demand that may come true in time is met; so one run in which it does is enough.
-    for seed in range(1 if prop.sort is Sort.EVENTUALLY else _RUNS_MAX):
-        guide = guide_of(trace, world)
-        if exact and trace.course is None:
-            # An older trace does not say when messages were sent; what they do now does.
-            guide = Guide(run.schedule, trips_of(run))
-        made = again(world, prop, guide, trace.course or course_of(guide.schedule), seed)
-        if made.wrong is not None:
-            return follow(world, made.schedule, prop, skip_missing=True)
-    return None
-
-
-def _found(prop: Property) -> Run | None:
-    """A run in time of the scenario itself that breaks a property; None where it makes none."""
-    scenario = Scenario(prop.scenario.function, prop.scenario.arguments)
-    verdict = check(prop.over(scenario, prop.name))
-    if not isinstance(verdict, Broken) or verdict.schedule is None:
+    def as_recorded(self) -> tuple[Property, Run] | None:
+        """Repeat the recorded run, with its faults, delays and losses."""
+        # Timers that the trace does not know fire late here, which is unfair to liveness.
+        for seed in range(1 if self._prop.sort is Sort.EVENTUALLY else _SEEDS):
+            guide, course = self._recorded()
+            if found := self._violation(again(self._world, self._prop, guide, course, seed)):
+                return found
         return None
-    world = first_world(verdict.of.scenario, verdict.start)
-    return follow(world, verdict.schedule, verdict.of)
 
+    def varied(self) -> tuple[Property, Run] | None:
+        """Make runs near the recorded one: see `Variation`."""
+        policy = self._prop.scenario.bounds.by
+        plans = policy.faults if isinstance(policy, Simulated) else ()
+        is_scheduled = any(isinstance(plan, At) for plan in plans)
+        # An older trace does not say when its faults end.
+        may_move_faults = self._trace.course is not None and not is_scheduled
+        recorded, course = self._recorded()
+        for number in range(_VARIATIONS_MAX):
+            if number >= _VARIATIONS_MIN and self.steps >= _STEPS_MAX:
+                break
+            guide = Variation(recorded, course, number, may_move_faults)
+            draws_timers = number % 4 > 0 or self._prop.sort is Sort.EVENTUALLY
+            made = again(
+                self._world, self._prop, guide, guide.course, number, draws_timers=draws_timers
+            )
+            if found := self._violation(made):
+                ends = ends_of(
+                    in_force(made.schedule),
+                    [each for each, _ in guide.faults if (each.at or 0) > made.now],
+                )
+                coming = made.coming if course.calm is None else ()
+                self.course = replace(guide.course, ends=(*ends, *coming))
+                return found
+        return None
 
-def _happens(trace: Trace, prop: Property, run: Run) -> bool:
-    """True where a schedule can happen in time as it stands, and breaks its property there."""
-    complete = trace.course is not None
-    try:
-        made = replay_in_time(run.worlds[0], run.schedule, prop, complete=complete)
-    except ScheduleError:
-        return False
-    return made.broken is not None
+    def happens_as_saved(self) -> bool:
+        """Return whether the schedule is possible in time as it stands, and is a violation."""
+        complete = self._trace.course is not None
+        try:
+            made = replay_in_time(self._world, self._run.schedule, self._prop, complete=complete)
+        except ScheduleError:
+            return False
+        return made.broken is not None
+
+    def _recorded(self) -> tuple[Guide, Course]:
+        if self._exact and self._trace.course is None:
+            # An older trace does not say when messages were sent; what they do now does.
+            guide = Guide(self._run.schedule, trips_of(self._run))
+        else:
+            guide = guide_of(self._trace, self._world)
+        return guide, self._trace.course or course_of(guide.schedule)
+
+    def _violation(self, made: Again) -> tuple[Property, Run] | None:
+        self.runs += 1
+        self.steps += len(made.schedule)
+        if made.wrong is not None:
+            run = follow(self._world, made.schedule, self._prop, skip_missing=True)
+            # Some properties give their reason only in time.
+            return self._prop, run if run.wrong is not None else replace(run, wrong=made.wrong)
+        if made.has_raised:
+            no_raise = no_handler_raises(self._prop.scenario)
+            for prop in (self._prop, no_raise) if self._any_failure else (self._prop,):
+                run = follow(self._world, made.schedule, prop, skip_missing=True)
+                if run.wrong is not None and prop.sort is not Sort.EVENTUALLY:
+                    return prop, run
+        return None

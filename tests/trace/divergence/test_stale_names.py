@@ -46,7 +46,9 @@ WORLD = World.of(
     [
         ("deliver w -> q Take(job=7, by='?)=(') as call 1", ""),
         ("deliver w -> q Take(job=<a queue>) as call 1", ""),
-        ("deliver w -> q Take(job=1) as call 1", "Take has other fields than job now: job, by"),
+        ("deliver w -> q Take(job=1) as call 1", ""),
+        ("deliver w -> q Take(task=1) as call 1", "Take has other fields than task now: job, by"),
+        ("deliver w -> q Take(task=1) as call 2 of w~2", "Take has other fields than task now"),
         ("drop w -> q Grab(job=1, by='')", "q takes no Grab any more, but Take"),
         ("deliver v -> q Take(job=1, by='')", "there is no v in this world any more, but q, w"),
         ("deliver q -> w answer 1 to call 1", ""),

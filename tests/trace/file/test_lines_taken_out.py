@@ -10,10 +10,10 @@ import pytest
 
 from happysim import Host, Node, World, always, check, message, on
 from happysim.spec.property import Property
-from happysim.trace.file.format import TraceError
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read, save
 from happysim.trace.replay import replay
+from happysim.trace.searches import Effort
 
 ROOT = Path(__file__).parents[3]
 
@@ -62,15 +62,17 @@ EVERY = [gone for count in (1, 2, 3) for gone in combinations(range(3), count)]
 
 
 @pytest.mark.parametrize("gone", EVERY, ids=str)
-def test_choices_that_were_taken_out_are_missed(
+def test_choices_that_were_taken_out_are_found_again(
     lines: tuple[Path, list[str]], gone: tuple[int, ...]
 ) -> None:
     path, text = lines
     first = next(at for at, line in enumerate(text) if line.startswith("deliver"))
     cut = {first + 2 * each + more for each in gone for more in (0, 1)}
     path.write_text("".join(line for at, line in enumerate(text) if at not in cut))
-    with pytest.raises(TraceError, match=r"others are missing|lines are gone at the end"):
-        replay(read(path), ROOT).check_end()
+    replayed = replay(read(path), ROOT, Effort.FULL)
+    assert replayed.broken
+    assert not replayed.as_recorded
+    assert replayed.run.world["sum"].total == 6
 
 
 def test_a_property_that_was_mended_is_whole_though_the_file_was_changed(
@@ -81,6 +83,4 @@ def test_a_property_that_was_mended_is_whole_though_the_file_was_changed(
     path.write_text("".join([*text[:1], "# a comment\n", *text[1:]]))
     for name in (path, path.with_name("renamed.trace")):
         path = path.rename(name)
-        replayed = replay(read(path), ROOT)
-        replayed.check_end()
-        assert not replayed.broken
+        assert not replay(read(path), ROOT, Effort.FULL).broken

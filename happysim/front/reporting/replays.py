@@ -1,0 +1,78 @@
+"""Describes the result of a replay: its verdict, and what a pass rests on."""
+
+from __future__ import annotations
+
+from happysim.spec.property import Sort
+from happysim.spec.verdict import Broken, Holds
+from happysim.trace.replay import Replayed
+
+
+def summary_of(replayed: Replayed) -> str:
+    """Return the outcome of a replay in one line."""
+    name, searched = replayed.prop.name, replayed.searched
+    did = "reached" if replayed.prop.sort is Sort.REACHABLE else "broken"
+    if replayed.broken:
+        how = "as recorded" if replayed.exact else "though the run has drifted"
+        if searched.scenario.found is not None:
+            how = "on another schedule, found by searching the scenario"
+        elif searched.found is not None:
+            how = "on a schedule near the saved one"
+        return f"{name} is {did} in {_count(len(replayed.run.schedule), 'choice')}, {how}"
+    if searched.is_impossible:
+        return f"{name} is not {did} any more in time; only without a clock could this still happen"
+    why = ", though every world is as recorded" if replayed.exact else ""
+    return f"{name} is not {did} any more on this schedule{why}"
+
+
+def details_of(replayed: Replayed) -> list[str]:
+    """Return the lines below the summary: what has changed, and what a pass rests on."""
+    evidence = "" if replayed.broken else evidence_of(replayed)
+    return [line for line in (replayed.drift, replayed.stale, evidence) if line]
+
+
+def evidence_of(replayed: Replayed) -> str:
+    """Say how well the schedule was followed, and what else was searched without a result."""
+    searched, scenario = replayed.searched, replayed.searched.scenario
+    followed = "followed exactly" if replayed.exact else "followed, but its states differ"
+    if replayed.missing:
+        steps = _count(len(replayed.trace.steps), "step")
+        closest = f"; the closest run matches {searched.matched_steps}" * bool(
+            searched.nearby_worlds
+        )
+        followed = f"not followed exactly ({len(replayed.missing)} of {steps} differ{closest})"
+    tried = []
+    if searched.nearby_worlds:
+        tried.append(f"{_count(searched.nearby_worlds, 'state')} near it")
+    if searched.nearby_runs:
+        tried.append(f"{_count(searched.nearby_runs, 'simulated run')} near it")
+    own = [_count(n, noun) for n, noun in ((scenario.worlds, "state"), (scenario.runs, "run")) if n]
+    if own:
+        tried.append(f"{' and '.join(own)} of the scenario")
+    extent = "not exhaustive"
+    if scenario.is_complete:
+        extent = f"exhaustive within {scenario.bounds}" if scenario.bounds else "exhaustive"
+    return f"the schedule was {followed}; searched {', then '.join(tried) or 'nothing'}: {extent}"
+
+
+def verdict_of(replayed: Replayed) -> Broken | Holds:
+    """Return the verdict of a replay that violates, or reaches, its property."""
+    prop, trace, run = replayed.prop, replayed.trace, replayed.run
+    if replayed.searched.scenario.found is not None:
+        return replayed.searched.scenario.found
+    if prop.sort is Sort.REACHABLE:
+        return Holds(prop, schedule=run.schedule, start=trace.start)
+    return Broken(
+        prop,
+        reason=run.wrong or trace.reason * (prop.sort is Sort.EVENTUALLY),
+        schedule=run.schedule,
+        start=trace.start,
+        shortest=replayed.as_recorded and trace.found == "shortest",
+        minimal=replayed.as_recorded and trace.found != "",
+        course=replayed.searched.course or trace.course,
+        cycle=run.cycle,
+        hot=run.hot,
+    )
+
+
+def _count(number: int, noun: str) -> str:
+    return f"{number:,} {noun}{'s' * (number != 1)}"

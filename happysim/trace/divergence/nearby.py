@@ -1,0 +1,214 @@
+"""Best-first search for a violation near a saved schedule, by edit distance.
+
+A search state is a world and a position in the schedule. A move takes a choice that matches the
+saved step at that position, inserts another choice, or skips the saved step. Two queues take turns:
+one is ordered by the cost of the edits, and tries small changes anywhere; the other also rewards
+each match, and so gets through a long schedule that needs many edits.
+
+The budget counts states and all costs are integers, so the result is deterministic.
+
+Related: Scott et al., *Minimizing faulty executions of distributed systems*, NSDI 2016.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from heapq import heappop, heappush
+from itertools import count
+
+from happysim.errors import NoClock
+from happysim.model.choice import Choice, Kind
+from happysim.search.liveness.lassos import follow_lasso
+from happysim.search.run_judge import judge_of
+from happysim.search.schedule import Run, follow, stand_in
+from happysim.spec.property import Property, Sort, no_handler_raises
+from happysim.trace.divergence.changed_programs import programs_of
+from happysim.trace.divergence.extra_clock_reads import find_with_extra_reads, latest_readings
+from happysim.trace.divergence.similarity import Action, Matcher, action_of, saved_steps
+from happysim.trace.file.format import Trace
+from happysim.worlds.program_forms import stuck_in
+from happysim.worlds.rows import Move, is_ignored
+from happysim.worlds.world import World
+
+# Costs of edits, in the unit of `Matcher.distance`. `_RUN_ON` is that of the only possible event,
+# and of one event after the end of the schedule, so that runs reach their end.
+_RUN_ON, _INSERT, _SKIP, _INSERT_FAULT, _MATCH_REWARD = 4, 80, 100, 160, 240
+# A property of whole runs is evaluated from the start of each candidate, so on only so many.
+_WHOLE_RUNS_MAX, _LASSOS_MAX = 200, 20
+
+_Enabled = tuple[Choice, int, Move | int]
+
+
+@dataclass(slots=True)
+class _State:
+    """`world` is the one before `step`, until the state is visited; a skip has no `step`."""
+
+    parent: _State | None
+    world: World
+    step: _Enabled | None
+    position: int
+    cost: int
+    matched: int
+    is_visited: bool = False
+
+    def schedule(self) -> list[Choice]:
+        choices: list[Choice] = []
+        state: _State | None = self
+        while state is not None:
+            if state.step is not None:
+                choices.append(state.step[0])
+            state = state.parent
+        return choices[::-1]
+
+
+class NearbySearch:
+    """Searches from `world` for a run near `trace` that violates `prop`, or reaches it.
+
+    With `any_failure`, a handler that raises and a deadlocked program count too. A trace from a
+    simulation has no fault budgets and no clock here to rule out a choice, so none is inserted.
+    """
+
+    def __init__(self, trace: Trace, prop: Property, world: World, any_failure: bool) -> None:
+        self._trace, self._prop, self._first = trace, prop, world
+        self._no_raise = prop if prop.sort is Sort.NO_RAISE else None
+        if any_failure and self._no_raise is None:
+            self._no_raise = no_handler_raises(prop.scenario)
+        self._steps = list(saved_steps(trace, world))
+        self._latest = list(latest_readings(step.choice for step in self._steps))
+        self._matcher = Matcher(self._steps, world.tables.names)
+        self._programs = programs_of(world)
+        self._judge = judge_of(None if prop.sort.is_of_runs else prop)
+        self._queues: tuple[list[tuple[int, int, _State]], ...] = ([], [])
+        self._order = count()
+        self._seen: set[tuple[tuple[int, ...], int]] = set()
+        self._worlds: set[tuple[int, ...]] = set()
+        self._whole_runs_left = _WHOLE_RUNS_MAX if trace.cycle is None else _LASSOS_MAX
+        # The most saved steps that any one run has matched.
+        self.matched = 0
+        self._push(_State(None, world, None, 0, 0, 0))
+
+    @property
+    def worlds(self) -> int:
+        """The number of distinct worlds visited so far."""
+        return len(self._worlds)
+
+    def run(self, states_max: int) -> tuple[Property, Run] | None:
+        """Go on until `states_max` states are visited. Return a violated property and its run."""
+        while len(self._seen) < states_max and self._whole_runs_left:
+            queue = self._queues[len(self._seen) % 2]
+            if not queue:
+                break
+            state = heappop(queue)[2]
+            if not state.is_visited and (found := self._visit(state)):
+                return found
+        return None
+
+    def _push(self, state: _State) -> None:
+        order = next(self._order)
+        heappush(self._queues[0], (state.cost - _MATCH_REWARD * state.matched, order, state))
+        heappush(self._queues[1], (state.cost, order, state))
+
+    def _visit(self, state: _State) -> tuple[Property, Run] | None:
+        state.is_visited = True
+        before = world = state.world
+        if state.step is not None:
+            choice, _, move = state.step
+            if isinstance(move, Move) and move.raised is not None:
+                return self._confirm(self._no_raise, state)
+            state.world = world = before.take(*state.step)
+            within = self._prop.scenario.bounds.within
+            if within is not None and not self._trace.loose and not within(world):
+                return None
+            is_of_steps = self._prop.sort is Sort.STEP_ALWAYS
+            if is_of_steps and self._judge.step(before, choice, world) is not None:
+                return self._confirm(self._prop, state)
+        if (world.numbers, state.position) in self._seen:
+            return None
+        self._seen.add((world.numbers, state.position))
+        self.matched = max(self.matched, state.matched)
+        found = self._check(state)
+        if found is None:
+            self._expand(state)
+        return found
+
+    def _check(self, state: _State) -> tuple[Property, Run] | None:
+        world = state.world
+        if world.numbers not in self._worlds:
+            self._worlds.add(world.numbers)
+            if self._judge.first(world) is not None:
+                return self._confirm(self._prop, state)
+            if self._no_raise is not None and stuck_in(world) is not None:
+                return self._confirm(self._no_raise, state)
+        if self._prop.sort.is_of_runs and state.position == len(self._steps):
+            self._whole_runs_left -= 1
+            return self._confirm(self._prop, state)
+        return None
+
+    def _confirm(self, prop: Property | None, state: _State) -> tuple[Property, Run] | None:
+        """Follow the schedule that leads to `state` as any replay does, and check `prop` on it."""
+        if prop is None:
+            return None
+        schedule, cycle = state.schedule(), self._trace.cycle
+        if cycle is not None and prop is self._prop:
+            cycle = min(cycle, len(schedule))
+            run = follow_lasso(self._first, schedule, prop, cycle, self._trace.hot)
+        else:
+            run = follow(self._first, schedule, prop, skip_missing=True)
+        return None if run.wrong is None else (prop, run)
+
+    def _expand(self, state: _State) -> None:
+        def add(step: _Enabled | None, advance: int, cost: int, matched: int = 0) -> None:
+            position, matched = state.position + advance, state.matched + matched
+            self._push(_State(state, state.world, step, position, state.cost + cost, matched))
+
+        at = state.position
+        enabled = [(step, self._action(state.world, step[0])) for step in self._enabled(state)]
+        if at < len(self._steps):
+            for step, action in enabled:
+                distance = self._matcher.distance(at, action)
+                if distance and self._matcher.fits_another_better(at, action):
+                    add(step, 1, distance + _INSERT)
+                elif distance is not None:
+                    add(step, 1, distance, matched=1)
+            add(None, 1, _SKIP)
+        if not self._trace.loose:
+            others = [(step, action) for step, action in enabled if not is_ignored(step[2])]
+            default = self._default(state, others)
+            for step, _ in others:
+                cost = _INSERT_FAULT if step[0].is_fault else _INSERT
+                add(step, 0, _RUN_ON if step is default else cost)
+
+    def _default(self, state: _State, enabled: list[tuple[_Enabled, Action]]) -> _Enabled | None:
+        """Return the step by which the run goes on if the schedule says nothing."""
+        events: dict[tuple[str, str, str], _Enabled] = {}
+        is_over = state.position == len(self._steps)
+        for step, action in enabled:
+            # A program lists its earliest event first, and its faults last.
+            if not step[0].is_fault and not (is_over and action.position):
+                events.setdefault((action.node, action.source, action.text), step)
+        if not events or (len(events) > 1 and not is_over):
+            return None
+        # In rotation, so that a periodic timer starves nothing.
+        return list(events.values())[state.cost // _RUN_ON % len(events)]
+
+    def _action(self, world: World, choice: Choice) -> Action:
+        is_event = choice.kind is Kind.FIRE and choice.node in self._programs
+        return action_of(choice, world[choice.node].options if is_event else None)
+
+    def _enabled(self, state: _State) -> list[_Enabled]:
+        if not self._trace.loose:
+            try:
+                return list(state.world.enabled())
+            except NoClock:
+                pass  # Only the saved step says what the clock shows.
+        return list(self._saved_step(state))
+
+    def _saved_step(self, state: _State) -> Iterator[_Enabled]:
+        """Yield the saved step or its nearest substitute, without computing every other step."""
+        if state.position < len(self._steps):
+            wanted, latest = self._steps[state.position].choice, self._latest[state.position]
+            found = find_with_extra_reads(state.world, wanted, latest)
+            found = found or stand_in(state.world, wanted)
+            if found is not None:
+                yield found

@@ -1,0 +1,193 @@
+"""Looks for a saved bug beyond its schedule: near it first, then in the whole scenario."""
+
+from __future__ import annotations
+
+import enum
+from dataclasses import dataclass, replace
+from functools import partial
+
+from happysim.search.liveness.lassos import run_of
+from happysim.search.schedule import Run
+from happysim.sim.policy import Simulated
+from happysim.spec.property import Property, Sort
+from happysim.spec.verdict import Broken, Course, Holds
+from happysim.trace.divergence.nearby import NearbySearch
+from happysim.trace.divergence.stale_names import missing_process
+from happysim.trace.fallback import (
+    ScenarioSearch,
+    search_in_time,
+    search_worlds,
+    search_worlds_if_possible,
+)
+from happysim.trace.file.format import Trace
+from happysim.trace.timed.recheck import TimedSearch
+
+# Budgets of the nearby search, in states, beyond two for each saved step. It spends a tenth before
+# the scenario's search, and the rest only if that is not exhaustive.
+NEARBY_STATES, NEARBY_PROGRAM_STATES = 5_000, 3_000
+
+# Searches of whole scenarios that found nothing, for traces of one property to share.
+SharedResults = dict[tuple[object, ...], ScenarioSearch]
+
+
+class Effort(enum.Enum):
+    """How far a replay looks if its schedule shows no violation."""
+
+    # For drawing a run: search nearby only if the run has diverged, and only for its property.
+    MATCH = enum.auto()
+    # For a caller that searches the scenario itself afterwards.
+    NEARBY = enum.auto()
+    # For a replay that may pass.
+    FULL = enum.auto()
+
+
+@dataclass(frozen=True)
+class Searched:
+    """What was tried beyond the saved schedule, and what was found.
+
+    `found` is a violated property with its run; `scenario.found` is set too if it comes from the
+    scenario's search. `is_impossible` says that the schedule is a violation only without a clock.
+    `course` is that of a violation in a variation of a timed run.
+    """
+
+    found: tuple[Property, Run] | None = None
+    nearby_worlds: int = 0
+    nearby_runs: int = 0
+    matched_steps: int = 0
+    scenario: ScenarioSearch = ScenarioSearch()  # noqa: RUF009 - it is frozen
+    is_impossible: bool = False
+    course: Course | None = None
+
+
+@dataclass(frozen=True)
+class Searches:
+    """The searches for one trace. `run` is what its schedule does now; `exact` if as recorded."""
+
+    trace: Trace
+    prop: Property
+    run: Run
+    exact: bool
+    effort: Effort
+    shared: SharedResults
+
+    def result(self) -> Searched:
+        """Search as far as `effort` says. If nothing is found, `run` stands unless impossible."""
+        trace, prop = self.trace, self.prop
+        is_simulated = isinstance(prop.scenario.bounds.by, Simulated)
+        # A witness needs no clock, and an error of a handler is one at any time.
+        is_error = self.run.wrong in (prop.scenario.errors or {})
+        if prop.sort is not Sort.REACHABLE and not is_error:
+            if trace.is_in_time:
+                return self._in_time()
+            if trace.loose and is_simulated:
+                return self._simulated_without_times()
+        return self._without_time() if self.run.wrong is None else Searched()
+
+    @property
+    def _is_left_as_it_is(self) -> bool:
+        return self.effort is Effort.MATCH and self.exact and self.run.wrong is None
+
+    @property
+    def _has_fixed_runs(self) -> bool:
+        """Whether the scenario's runs may have faults of the user's own, which no trace holds."""
+        return type(self.prop.scenario.bounds.by) is Simulated
+
+    def _nearby(self) -> tuple[NearbySearch, int, int]:
+        """Return the search without time, and its budgets before and after the scenario's."""
+        world, any_failure = self.run.worlds[0], self.effort is not Effort.MATCH
+        budget = NEARBY_PROGRAM_STATES if world.tables.has_programs else NEARBY_STATES
+        if self.trace.loose:
+            budget //= 10  # It inserts no steps, so it has little to try.
+        along = 2 * len(self.trace.steps)
+        search = NearbySearch(self.trace, self.prop, world, any_failure)
+        return search, along + budget // 10, along + budget
+
+    def _without_time(self) -> Searched:
+        if self._is_left_as_it_is:
+            return Searched()
+        nearby, first_budget, budget = self._nearby()
+        found, scenario = nearby.run(first_budget), ScenarioSearch()
+        if found is None and self.effort is Effort.FULL and self.trace.loose:
+            scenario = self._scenario_of_simulation(len(self.trace.steps))
+        elif found is None and self.effort is Effort.FULL:
+            has_programs = self.run.worlds[0].tables.has_programs
+            scenario = self._shared(partial(search_worlds, self.prop, has_programs))
+        found = found or _violation(scenario.found)
+        if found is None and not (scenario.is_complete and not scenario.bounds):
+            found = nearby.run(budget)
+        return Searched(found, nearby.worlds, matched_steps=nearby.matched, scenario=scenario)
+
+    def _simulated_without_times(self) -> Searched:
+        """Decide on an older trace of a simulation, which kept only its choices."""
+        if not self._has_fixed_runs:
+            return self._without_time() if self.run.wrong is None else Searched()
+        if self._is_left_as_it_is:
+            return Searched()
+        return self._by_scenario(Searched(), len(self.trace.steps))
+
+    def _in_time(self) -> Searched:
+        trace, world = self.trace, self.run.worlds[0]
+        any_failure = self.effort is not Effort.MATCH
+        timed = TimedSearch(trace, self.prop, self.run, exact=self.exact, any_failure=any_failure)
+        later = () if trace.course is None else map(str, trace.course.ends)
+        found = None
+        if not any(missing_process(choice, world) for choice in (*trace.schedule, *later)):
+            found = timed.as_recorded()
+            if self._is_as_saved and (
+                found or (not self._has_fixed_runs and timed.happens_as_saved())
+            ):
+                return Searched()
+            if found is None and not self._is_left_as_it_is:
+                found = timed.varied()
+        searched = Searched(found, nearby_runs=timed.runs, course=timed.course)
+        if found is not None or self._is_left_as_it_is:
+            return searched
+        if self.effort is Effort.FULL or self._has_fixed_runs:
+            steps = timed.steps // timed.runs if timed.runs else len(trace.steps)
+            return self._by_scenario(searched, steps)
+        return replace(searched, is_impossible=self.run.wrong is not None)
+
+    @property
+    def _is_as_saved(self) -> bool:
+        return self.exact and self.run.wrong is not None
+
+    def _by_scenario(self, searched: Searched, steps_per_run: int) -> Searched:
+        """Let the scenario's own simulated runs decide."""
+        scenario = self._scenario_of_simulation(steps_per_run)
+        if scenario.found is None:
+            return replace(searched, scenario=scenario, is_impossible=self.run.wrong is not None)
+        if self._is_as_saved:
+            return Searched()
+        return replace(searched, found=_violation(scenario.found), scenario=scenario)
+
+    def _scenario_of_simulation(self, steps_per_run: int) -> ScenarioSearch:
+        prop = self.prop
+        timed = self._shared(partial(search_in_time, prop, self.trace.course, steps_per_run))
+        if timed.found is not None or isinstance(prop.scenario.bounds.by, Simulated):
+            return timed
+        # A search without time cannot see a fix of timing, and demands liveness of other runs.
+        if self.run.wrong is not None or prop.sort is Sort.EVENTUALLY:
+            return timed
+        has_programs = self.run.worlds[0].tables.has_programs
+        untimed = self._shared(partial(search_worlds_if_possible, prop, has_programs))
+        return replace(untimed, runs=timed.runs + untimed.runs)
+
+    def _shared(self, search: partial[ScenarioSearch]) -> ScenarioSearch:
+        trace, bounds = self.trace, self.prop.scenario.bounds
+        key: tuple[object, ...] = (trace.prop, trace.scenario, repr(trace.arguments), search.func)
+        if search.func is search_in_time and (
+            bounds.seconds is not None or not isinstance(bounds.by, Simulated)
+        ):
+            key += search.args[1:]  # The trace says how many runs there are, and how long.
+        result = self.shared.get(key) or search()
+        if result.found is None:
+            self.shared[key] = result
+        return result
+
+
+def _violation(verdict: Broken | Holds | None) -> tuple[Property, Run] | None:
+    if verdict is None:
+        return None
+    run = run_of(verdict)
+    reason = verdict.reason if isinstance(verdict, Broken) else ""
+    return verdict.of, replace(run, wrong=run.wrong or reason)

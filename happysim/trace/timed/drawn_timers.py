@@ -1,0 +1,32 @@
+"""A guided simulation whose timers are drawn as in any other run, and not taken from the guide."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from happysim.sim.replay.guided import GuidedCluster, GuidedSimulation, GuidedTimers
+from happysim.sim.runtime.cluster import Cluster
+from happysim.sim.runtime.event_queue import Agenda
+from happysim.sim.runtime.recorder import Recorder
+from happysim.sim.runtime.timers import Timers
+from happysim.worlds.world import World
+
+
+class _DrawnTimers(GuidedTimers):
+    __slots__ = ()
+
+    def set(self, name: str, low: int, span: int, now: int) -> None:
+        Timers.set(self, name, low, span, now)
+
+
+class _Cluster(GuidedCluster):
+    timers_class = _DrawnTimers
+
+
+class WithDrawnTimers(GuidedSimulation):
+    """Follows its guide in everything but the delays of timers."""
+
+    def _new_cluster(
+        self, world: World, agenda: Agenda, seed: int, link: Any, recorder: Recorder | None
+    ) -> Cluster:
+        return _Cluster(self._guide, world, agenda, seed, recorder)
