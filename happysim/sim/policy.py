@@ -407,7 +407,7 @@ class _Runs:
         start, world = start_of(self._scenario(knobs), knobs.seed)
         simulation, broken = run_once(world, self.properties, knobs, trace=True)
         reason = dict(broken).get(prop, reason)  # an error is noted by its text in this process
-        of = replace(prop, scenario=self._scenario(knobs).loosened())
+        of = replace(prop, scenario=self._scenario(knobs).loosened(), case_of=prop)
         drawn = f": {knobs.description}" if knobs.description else ""
         notes = (f"run {number}, seed {knobs.seed}{drawn}",)
         schedule = simulation.schedule
@@ -425,7 +425,7 @@ class _Runs:
         not_yet = Property(Sort.ALWAYS, prop.scenario, lambda now: prop.judge(now) is None)
         judged = [not_yet if each is prop else each for each in self.properties]
         simulation, _ = run_once(world, judged, knobs, trace=True)
-        of = replace(prop, scenario=self._scenario(knobs).loosened())
+        of = replace(prop, scenario=self._scenario(knobs).loosened(), case_of=prop)
         return Holds(of, schedule=simulation.schedule, start=start)
 
     def warnings(self) -> tuple[str, ...]:

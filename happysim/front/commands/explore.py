@@ -74,7 +74,7 @@ def subject_of(target: str, root: Path) -> Subject:
         replayed = replay(read(parsed.path), root)
         prop, schedule = replayed.prop, replayed.run.schedule
         judged = properties_over(prop.scenario, [prop])
-        return Subject(prop.scenario, judged, replayed.trace.start, [*map(str, schedule)])
+        return Subject(prop.scenario, judged, replayed.start, [*map(str, schedule)])
     if parsed.name is None:
         raise UsageError(f"{target}: name a property or a scenario of it: {target}::NAME")
     module = import_file(parsed.path, root)

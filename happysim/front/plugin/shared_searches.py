@@ -14,12 +14,12 @@ import pytest
 
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
-from happysim.front.commands.traces import verdict_of
 from happysim.front.plugin.settings import search_settings
 from happysim.front.policies import group_by_policy, policy_text
 from happysim.front.reporting.counterexamples import show
 from happysim.front.reporting.growth import growth_in
 from happysim.front.reporting.progress import ProgressLog
+from happysim.front.reporting.replays import verdict_of
 from happysim.front.turns import in_turn, in_turns
 from happysim.kernel.contract import Exploration
 from happysim.search.check import explore
@@ -31,6 +31,7 @@ from happysim.trace.file.format import Trace
 from happysim.trace.file.record import home_of
 from happysim.trace.file.storage import read, saved
 from happysim.trace.replay import replay
+from happysim.trace.searches import Effort
 
 # Seconds after which a counterexample is shown before its test has failed, and after which a search
 # has to say why it goes on.
@@ -250,7 +251,7 @@ class SharedSearches:
                 trace = read(path)
                 if not _is_of(trace, prop):
                     continue
-                replayed = replay(trace, self.session.config.rootpath)
+                replayed = replay(trace, self.session.config.rootpath, Effort.NEARBY)
             except HappysimError:
                 continue  # It is of code that is no more. The search that follows needs none.
             if replayed.broken:
