@@ -3,7 +3,7 @@
     python benchmarks/programs.py speed           round trips over streams, and tiny runs a second
     python benchmarks/programs.py find FOLDER     runs until each case is found, words that explain
     python benchmarks/programs.py hold FOLDER     the verdict on each repaired case
-    python benchmarks/programs.py saved FOLDER    saved failures, after a task was added
+    python benchmarks/programs.py saved FOLDER    saved failures, after tasks were added, and fixed
 
 A case is a file with `async def main(fixed=False)`; those of `FOLDER/must_hold` have no mistake.
 Peers that are not installed are left out: `pip install simloop simloom detangle`, on Python 3.13.
@@ -25,9 +25,11 @@ from functools import partial
 from pathlib import Path
 
 from happysim import World, bfs, program, run_programs, show
+from happysim.front.reporting.replays import evidence_of
 from happysim.search.until_raised import until_raised
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay
+from happysim.trace.searches import Effort
 
 PEERS = {
     name: importlib.import_module(name)
@@ -180,7 +182,7 @@ import asyncio
 from happysim import World, always, program
 from {} import main
 
-has_beat = False
+has_beat = is_fixed = False
 
 async def beat():
     while True:
@@ -192,7 +194,7 @@ async def chatter():
 
 async def with_others():
     others = [asyncio.create_task(each()) for each in (beat, chatter) if has_beat]
-    await main()
+    await main(is_fixed)
 
 def case():
     return World.of(program("main", with_others, overlaps={}))
@@ -213,9 +215,15 @@ def saved(case, options):
             return str(verdict)
         trace = trace_of(verdict)
         module.has_beat = True
-        again = replay(trace, path.parent)
+        again = replay(trace, path.parent, Effort.FULL)
         assert not again.exact
-        return "still fails" if again.broken else "LOST"
+        found = f"fails, {again.searched.nearby_worlds} states near it"
+        if again.searched.scenario.found is not None:
+            found = "fails, by the scenario's search"
+        module.has_beat, module.is_fixed = False, True
+        fixed = replay(trace, path.parent, Effort.FULL)
+        after = "STILL FAILS" if fixed.broken else evidence_of(fixed)
+        return f"{found if again.broken else 'LOST':32} fixed: {after}"
 
 
 def imported(path):

@@ -39,10 +39,11 @@ def test_what_is_mended_is_searched_again(
     project.count("properties/p.py", TWO)
     run().assert_outcomes(passed=1, failed=1)
     project.edit("properties/p.py", ("n < 2 or", "n < 3 or"))
-    run().assert_outcomes(passed=1, failed=1)  # broken by a run of three steps now
+    run().assert_outcomes(passed=1, failed=1)  # found one step beyond the saved run
     project.edit("properties/p.py", ("n < 3 or", "n < 4 or"))
     run().assert_outcomes(passed=2)
-    assert searches == 3 * [("counting()", ["two", "small"])]
+    both, rest = ("counting()", ["two", "small"]), ("counting()", ["small"])
+    assert searches == [both, rest, both]
 
 
 def test_a_counterexample_of_other_arguments_is_none(
