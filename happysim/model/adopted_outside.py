@@ -13,12 +13,13 @@ from happysim.content.describe import digest
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
+from happysim.model.unexplored import Unexplored
 from happysim.sandbox.intercept import Reach, Surroundings, here
 from happysim.sandbox.refusal import is_free
 from happysim.sandbox.virtual import FIRST_PID, OUTCOMES_MAX, WALL_START_NS, VirtualSystem
 
 CLOCK_ASSUMED = "the clocks of adopted objects moved only where a handler advanced them"
-CHANCE_ASSUMED = "of some draws of adopted objects one outcome was tried, not all"
+CHANCE_ASSUMED = Unexplored("of some draws of adopted objects one outcome was tried, not all")
 PID_ASSUMED = "all adopted objects had the same process id"
 
 

@@ -11,6 +11,7 @@ from typing import Any
 from happysim.content.freeze import Frozen, freeze
 from happysim.errors import FreezeError, ScenarioError
 from happysim.kernel.memory import machine_mib
+from happysim.model.unexplored import Unexplored
 from happysim.sandbox.watchdog import OutOfBudget, Watch
 from happysim.search.bfs import Bfs
 from happysim.search.covered import coverage_of, handlers_run, tracing_handlers
@@ -27,7 +28,7 @@ from happysim.spec.property import Property, PropertyError, Sort, check_property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario, scenario_of
 from happysim.spec.stopped import INTERRUPTED, stop_in
-from happysim.spec.verdict import Unknown, Verdict
+from happysim.spec.verdict import Holds, Unknown, Verdict
 from happysim.worlds.tables import Tables
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
@@ -45,7 +46,10 @@ def check(prop: Property, **options: Any) -> Verdict:
         for other, found in report.verdicts.items():
             if other.sort is Sort.NO_RAISE and found.broken:
                 return found
-    return replace(verdict, notes=(*verdict.notes, *report.notes))
+    notes = (*verdict.notes, *report.notes)
+    if isinstance(verdict, Holds) and (gaps := [n for n in notes if isinstance(n, Unexplored)]):
+        verdict = replace(verdict, assumed=", ".join(filter(None, [verdict.assumed, *gaps])))
+    return replace(verdict, notes=notes)
 
 
 def group_by_scenario(

@@ -77,6 +77,8 @@ class RunResult:
     # Which budget ended it before its time, and during what; see `Watch`.
     ended: tuple[str, str] | None = None
     covered: RunCoverage | None = None
+    # Names of the monitors that keep a node or a field without copying it.
+    aliasing: tuple[str, ...] = ()
 
     def agrees_with(self, other: RunResult) -> bool:
         """True where both can be of one run."""
@@ -276,6 +278,7 @@ class _Runs:
         self.broken: dict[int, tuple[int, str]] = {}
         self.stopped: str | None = None
         self.covered = RunCoverage()
+        self.aliasing: list[str] = []
         self.began = time.perf_counter()
         self.memory_mib = bounds.memory_mib
 
@@ -317,6 +320,7 @@ class _Runs:
             tuple(simulation.judged.get(each, 0) for each in self.properties),
             world.tables.allows,
             covered=covered,
+            aliasing=() if number else tuple(p.name for p in simulation.keeping_live_state()),
         )
 
     def _scenario(self, knobs: Knobs) -> Scenario:
@@ -377,6 +381,7 @@ class _Runs:
         self.handled += result.handled
         self.faults += result.faults
         self.allows.update(result.allows)
+        self.aliasing += result.aliasing
         if result.covered is not None:
             self.covered.add(result.covered)
         for at in result.reached:
@@ -436,6 +441,11 @@ class _Runs:
             f"{prop.name} had nothing to judge"
             for at, prop in enumerate(self.properties)
             if prop.sort in _WARNED and not self.judged[at] and self.made
+        ]
+        found += [
+            f"{name} keeps a node or a field that changes with the run; to remember an earlier "
+            "state, keep copy.deepcopy(...) of it"
+            for name in self.aliasing
         ]
         if self.policy.faults and not self.faults:
             found.append("no fault ever happened, though some were asked for")

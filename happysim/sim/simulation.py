@@ -311,6 +311,10 @@ class FullyRecorded(Simulation):
 
     _keeps_losses = True
 
+    def keeping_live_state(self) -> list[Property]:
+        """See `StepChecker.keeping_live_state`."""
+        return [] if self._checker is None else self._checker.keeping_live_state()
+
     def coming(self) -> tuple[Choice, ...]:
         """The deliveries of the messages that arrive next, each with its time."""
         found: list[Choice] = []

@@ -8,16 +8,22 @@ At the end of a run every property is asked once more, whatever was noted.
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Sequence
+from itertools import islice
 from typing import Any
 
 from happysim.model.choice import Kind
+from happysim.sandbox.cpython import attributes_of
 from happysim.sandbox.intercept import here
 from happysim.sandbox.refusal import refusal_of_judges, surrounds
 from happysim.sim.runtime.changed_fields import ChangedFields
 from happysim.sim.runtime.cluster import Cluster
-from happysim.sim.runtime.view import HISTORY, KIND, WIDE, LiveWorld, Reads
+from happysim.sim.runtime.view import HISTORY, KIND, WIDE, LiveView, LiveWorld, Reads
 from happysim.spec.property import Property, PropertyError, Sort
+
+# How many of the values in a monitor's memory are looked at.
+_PARTS_MAX = 200
 
 
 class CheckedProperty:
@@ -116,6 +122,10 @@ class StepChecker:
     def judged(self) -> dict[Property, int]:
         """How often each property was asked."""
         return {**self._judged, **{prop: self._steps_watched for _, prop in self._monitors}}
+
+    def keeping_live_state(self) -> list[Property]:
+        """Return the monitors that remember a reference where a search would give them a copy."""
+        return [prop for each, prop in self._monitors if _keeps_live_state(each, self._cluster)]
 
     def after(self, kind: Kind, process: Any) -> None:
         """Ask what may have changed by a step of a process."""
@@ -239,3 +249,20 @@ _ALWAYS_STEPS = {Kind.FIRE, Kind.ACT, Kind.INVOKE, Kind.START, Kind.CRASH, Kind.
 _EVERY_STEP = frozenset({Sort.ALWAYS, Sort.REACHABLE})
 # A history that cannot be explained stays so however it goes on, so it is enough to ask at the end.
 _AT_END = frozenset({Sort.LINEARIZABLE, Sort.CONSISTENT, Sort.ISOLATED, Sort.QUIESCENT})
+
+
+def _keeps_live_state(monitor: object, cluster: Cluster) -> bool:
+    """Return whether `monitor` holds a node or a mutable field that later steps will change."""
+    fields = [value for live in cluster.nodes for value in live.values.values()]
+    inner = (each for value in fields if isinstance(value, dict) for each in value.values())
+    mutable = {id(each) for each in (*fields, *inner) if isinstance(each, list | dict | set)}
+    waiting = [*attributes_of(monitor).values()]
+    for value in islice(waiting, _PARTS_MAX):
+        if isinstance(value, LiveView):
+            if value._happysim_values is value._happysim_live.values:
+                return True
+        elif id(value) in mutable:
+            return True
+        elif isinstance(value, dict | list | tuple | deque):
+            waiting += islice(value.values() if isinstance(value, dict) else value, _PARTS_MAX)
+    return False

@@ -206,3 +206,22 @@ def test_time_based_uuids_of_a_program_have_its_time_and_grow() -> None:
         assert (made[2].node, made[2].clock_seq) == (7, 9)
 
     assert check(always(World.of(program("p", main)))(lambda world: True)).holds
+
+
+class Picker:
+    def __init__(self):
+        self.source = random.SystemRandom()
+
+
+def test_an_adopted_system_random_draws_one_outcome_and_the_verdict_says_so() -> None:
+    class Holder(Node):
+        picker: Picker
+        got: int = -1
+
+        @action(when=lambda self: self.got < 0)
+        def pick(self, host):
+            self.got = self.picker.source.randrange(3)
+
+    verdict = check(always(World.of(Holder("a", adopt(Picker))))(lambda world: world["a"].got < 3))
+    assert verdict.holds
+    assert "one outcome was tried, not all" in str(verdict)

@@ -8,6 +8,7 @@ import enum
 import gc
 import io
 import itertools
+import random  # noqa: TID251 - only to recognize a class
 import struct
 import sys
 import types
@@ -273,6 +274,8 @@ def _reduce(value: Any) -> Any:
     if kind is itertools.count and sys.version_info >= (3, 14):  # which pickles none
         with suppress(ValueError):  # it counts in other numbers than the built-in ones
             return kind, literal_eval(f"({repr(value)[6:-1]},)")
+    if isinstance(value, random.SystemRandom):
+        return kind, ()  # It has no state, and raises if asked for one.
     if kind is struct.Struct:
         return kind, (value.format,)
     if isinstance(value, BaseException):
