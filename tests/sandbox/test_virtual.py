@@ -212,6 +212,9 @@ class Picker:
     def __init__(self):
         self.source = random.SystemRandom()
 
+    def pick(self):
+        return self.source.randrange(3)
+
 
 def test_an_adopted_system_random_draws_one_outcome_and_the_verdict_says_so() -> None:
     class Holder(Node):
@@ -220,7 +223,7 @@ def test_an_adopted_system_random_draws_one_outcome_and_the_verdict_says_so() ->
 
         @action(when=lambda self: self.got < 0)
         def pick(self, host):
-            self.got = self.picker.source.randrange(3)
+            self.got = self.picker.pick()
 
     verdict = check(always(World.of(Holder("a", adopt(Picker))))(lambda world: world["a"].got < 3))
     assert verdict.holds

@@ -269,13 +269,12 @@ def _reduce(value: Any) -> Any:
     kind: Any = type(value)
     if kind is _thread.LockType:
         return restoring.lock, (value.locked(),)
-    if kind is _thread.RLock and not value._is_owned():
+    # Neither has a state, and `SystemRandom` raises if asked for one.
+    if isinstance(value, random.SystemRandom) or (kind is _thread.RLock and not value._is_owned()):
         return kind, ()
     if kind is itertools.count and sys.version_info >= (3, 14):  # which pickles none
         with suppress(ValueError):  # it counts in other numbers than the built-in ones
             return kind, literal_eval(f"({repr(value)[6:-1]},)")
-    if isinstance(value, random.SystemRandom):
-        return kind, ()  # It has no state, and raises if asked for one.
     if kind is struct.Struct:
         return kind, (value.format,)
     if isinstance(value, BaseException):
