@@ -92,6 +92,22 @@ def test_a_policy_can_be_written_with_public_names_alone(monkeypatch) -> None:
     assert happysim.check(prop, by=POLICIES["shallow"]()).bounds == "depth 3"
 
 
+@pytest.mark.parametrize("name", ["bfs", "dfs", "portfolio", "uniform"])
+def test_a_policy_that_delegates_checks_monitors_too(name) -> None:
+    inner = happysim.uniform(1) if name == "uniform" else getattr(happysim, name)()
+
+    class Delegating(happysim.Policy):
+        def explore(self, *given):
+            return inner.explore(*given)
+
+    @happysim.monitor(ticking)
+    class Slow:
+        def __call__(self, world, name):
+            return world["n"].ticks < 2
+
+    assert happysim.check(Slow, by=Delegating(), max_depth=5).broken
+
+
 def test_results_and_exceptions_can_be_named() -> None:
     async def waits():
         await asyncio.Event().wait()

@@ -19,6 +19,7 @@ from happysim.search.checkpoint import (
     read,
 )
 from happysim.search.checkpoint_file import check_writable
+from happysim.search.delegated import also_of_runs
 from happysim.search.distributed import Distributed
 from happysim.search.exhaustive import Exhaustive, Memory, check_memory, check_reduce
 from happysim.spec.policy import register_policy
@@ -48,6 +49,7 @@ class Bfs:
 
     judges_runs: ClassVar[bool] = False
 
+    @also_of_runs
     def explore(
         self,
         scenario: Scenario,

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from typing import Any, ClassVar
 
 from happysim.kernel.contract import Exploration, Plan
+from happysim.search.delegated import also_of_runs
 from happysim.search.exhaustive import Exhaustive, Memory, check_memory, check_reduce
 from happysim.spec.policy import register_policy
 from happysim.spec.property import Property
@@ -26,6 +27,7 @@ class Dfs:
 
     judges_runs: ClassVar[bool] = False
 
+    @also_of_runs
     def explore(
         self,
         scenario: Scenario,

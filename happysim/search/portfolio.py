@@ -18,6 +18,7 @@ from typing import Any
 from happysim.errors import ScenarioError
 from happysim.kernel.contract import Exploration
 from happysim.search.bfs import Bfs
+from happysim.search.delegated import also_of_runs
 from happysim.search.exhaustive import Exhaustive
 from happysim.search.judged_search import JudgedSearch, Progress
 from happysim.search.mixed_runs import MixedRuns
@@ -46,6 +47,7 @@ class Portfolio(Bfs):
     seed: int = 1
     head_start: int = HEAD_START
 
+    @also_of_runs
     def explore(
         self,
         scenario: Scenario,

@@ -16,6 +16,7 @@ from happysim.errors import ScenarioError
 from happysim.kernel.contract import Exploration
 from happysim.kernel.switch import kernel
 from happysim.model.choice import Choice
+from happysim.search.delegated import also_of_runs
 from happysim.search.judged_search import JudgedSearch, Progress
 from happysim.search.walk import Picker, PlainWalks, Walks, choices_at
 from happysim.spec.property import Property, Sort
@@ -49,6 +50,7 @@ class RandomRuns:
         """Name and depth of what picks the same in the native library; None where nothing does."""
         return None
 
+    @also_of_runs
     def explore(
         self,
         scenario: Scenario,

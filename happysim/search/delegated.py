@@ -1,0 +1,39 @@
+"""Lets a user's policy hand any property to the `explore` of a built-in search."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from functools import wraps
+from importlib import import_module
+from typing import Any, TypeVar, cast
+
+from happysim.spec.property import Property
+from happysim.spec.report import Report
+from happysim.spec.scenario import Bounds, Scenario
+
+_Explore = TypeVar("_Explore", bound=Callable[..., Report])
+
+
+def also_of_runs(explore: _Explore) -> _Explore:
+    """Decorate a search of states, which by itself would ignore monitors and liveness."""
+
+    @wraps(explore)
+    def routed(
+        self: Any,
+        scenario: Scenario,
+        properties: Sequence[Property],
+        bounds: Bounds,
+        progress: Callable[[Any], None] | None = None,
+    ) -> Report:
+        if not any(prop.sort.is_of_runs for prop in properties):
+            return explore(self, scenario, properties, bounds, progress)
+
+        def search(some: Sequence[Property], given: Bounds) -> Report:
+            return cast(Report, given.by.explore(scenario, some, given, progress))
+
+        # That module imports the searches.
+        with_runs = import_module("happysim.search.liveness.policies").with_runs
+        return cast(Report, with_runs(properties, replace(bounds, by=self), search))
+
+    return cast(_Explore, routed)
