@@ -164,6 +164,10 @@ def _may_hold(value: Any, defining: ModuleType) -> bool:
     kind = type(value)
     if kind is FunctionType:
         return bool(value.__module__ == defining.__name__)
+    if kind is staticmethod:
+        return _may_hold(value.__func__, defining)
+    if issubclass(kind, type) and any(base.__name__ == "TestCase" for base in value.__mro__):
+        return _may_hold(dict(vars(value)), defining)
     members = value.values() if kind is dict else value if kind in (list, tuple) else [value]
     return any(issubclass(type(each), defining.Property) for each in members)
 

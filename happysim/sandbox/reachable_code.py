@@ -7,11 +7,14 @@ the result is an over-approximation. Computed names, as in `getattr(x, text)`, a
 
 from __future__ import annotations
 
+import dis
 import sys
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from functools import cached_property, partial
-from types import FunctionType, MethodType, ModuleType
+from importlib import import_module
+from importlib.util import find_spec, resolve_name
+from types import CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
 
 from happysim.sandbox.cpython import names_in
@@ -20,6 +23,7 @@ from happysim.sandbox.ownership import Owner, Ownership
 _FOLLOWED = (Owner.USER, Owner.GENERATED)
 # A larger container is data, and not a table of functions.
 _ITEMS_MAX = 256
+_IMPORT_NAME = dis.opmap["IMPORT_NAME"]
 
 
 class ReachableCode:
@@ -84,11 +88,31 @@ class ReachableCode:
         self._names |= names
         found += [function.__globals__[name] for name in names & function.__globals__.keys()]
         # What `import helpers` inside the function binds.
+        found += self._imported_by(function.__code__, function.__globals__.get("__package__"))
         found += [sys.modules[name] for name in names & sys.modules.keys()]
         found += [*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()]
         for cell in function.__closure__ or ():
             with suppress(ValueError):  # The variable is not assigned yet.
                 found.append(cell.cell_contents)
+        return found
+
+    def _imported_by(self, code: CodeType, package: str | None) -> list[ModuleType]:
+        """Import the user's modules that `code` imports, which it may not have done yet."""
+        found = []
+        for inner in code.co_consts:
+            found += self._imported_by(inner, package) if type(inner) is CodeType else []
+        if _IMPORT_NAME not in code.co_code[::2]:
+            return found
+        steps = [each for each in dis.get_instructions(code) if each.opname != "EXTENDED_ARG"]
+        for level, each in zip(steps, steps[2:], strict=False):
+            if each.opcode == _IMPORT_NAME:
+                # An import that fails raises again in the function, if that gets there.
+                with suppress(Exception):
+                    name = resolve_name("." * level.argval + each.argval, package)
+                    spec = find_spec(name.partition(".")[0])
+                    places = [spec.origin, *(spec.submodule_search_locations or ())] if spec else []
+                    if any(at and self._ownership.of_file(at) is Owner.USER for at in places):
+                        found.append(import_module(name))
         return found
 
     def _of_object(self, value: Any) -> list[object]:

@@ -69,11 +69,17 @@ def with_redirected_calls(code: CodeType) -> CodeType:
 
 
 def _calls_in(code: CodeType) -> list[int]:
-    """Return the offsets that load `type` to call it: `type(x)` and `map(type, xs)`."""
-    found, previous = [], None
-    for each in dis.get_instructions(code):
-        name = each.argval if each.opcode == _LOAD_GLOBAL else None
-        if name == "type" and ((each.arg or 0) & 1 or previous == "map"):
+    """Return the offsets that load `type` to call it: `type(x)`, `map(type, xs)`, `key=type`."""
+    steps = [each for each in dis.get_instructions(code) if each.opname != "EXTENDED_ARG"]
+    found = []
+    for before, each, after in zip(steps, steps[1:], steps[2:], strict=False):
+        if each.opcode != _LOAD_GLOBAL or each.argval != "type":
+            continue
+        # The names of a call's keywords follow its last argument.
+        has_constant = after.opname in ("KW_NAMES", "LOAD_CONST")
+        keywords = code.co_consts[after.arg or 0] if has_constant else ()
+        is_key = type(keywords) is tuple and keywords[-1:] == ("key",)
+        is_mapped = before.opcode == _LOAD_GLOBAL and before.argval == "map"
+        if (each.arg or 0) & 1 or is_key or is_mapped:
             found.append(each.offset)
-        previous = name
     return found

@@ -4,6 +4,7 @@ import abc
 import copy
 import dataclasses
 import functools
+import itertools
 from collections.abc import Iterable, Sized
 from typing import ClassVar, Protocol, runtime_checkable
 
@@ -142,6 +143,7 @@ EXPRESSIONS = {
     "type is": lambda n: (type(n) is Lamp, type(n) is not Switch, type(type(n)) is type),
     "type in a helper": lambda n: is_exactly(n, Lamp),
     "type mapped": lambda n: list(map(type, [n])),
+    "type as a key": lambda n: [kind for kind, _ in itertools.groupby([n], key=type)],
     "type in a method": lambda n: n.is_plain(),
     "__class__": lambda n: n.__class__,
     "len": len,
@@ -325,3 +327,16 @@ def test_a_redundant_dataclass_decorator_leaves_views_hashable():
 
     view = World.of(Plain("a"))["a"]
     assert (view in {view}, view == Plain("a"), view == Plain("a", 1)) == (True, True, False)
+
+
+def test_type_works_in_a_helper_that_the_property_imports_itself(tmp_path, monkeypatch):
+    (tmp_path / "late_helpers.py").write_text("def is_a(node, kind): return type(node) is kind")
+    monkeypatch.syspath_prepend(tmp_path)
+
+    @always(World.of(Node("n")))
+    def nothing_is_plain(world):
+        from late_helpers import is_a  # noqa: PLC0415 - the case under test
+
+        return not is_a(world["n"], Node)
+
+    assert check(nothing_is_plain).broken

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import dis
+import inspect
 import re
 import warnings
 from collections.abc import Container, Iterator
@@ -43,7 +44,7 @@ def names_of(source: str, properties: Container[str]) -> ModuleNames:
     waiting = ["pytestmark"]
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")  # Importing the module has given them once.
-        for statement in _statements(ast.parse(source).body):
+        for statement in _statements(_WithoutGenerated().visit(ast.parse(source)).body):
             if isinstance(statement, ast.Import | ast.ImportFrom):
                 imported.update(each.asname or each.name for each in statement.names)
                 continue
@@ -58,6 +59,20 @@ def names_of(source: str, properties: Container[str]) -> ModuleNames:
             used.add(name)
             waiting += reads.get(name, ())
     return ModuleNames(frozenset(imported), frozenset(used))
+
+
+class _WithoutGenerated(ast.NodeTransformer):
+    """Drops the statements that define globals by a computed name: `globals()[name] = ...`."""
+
+    def visit_Assign(self, node: ast.Assign) -> ast.stmt:
+        return self._unless(node, ast.unparse(node.targets[0]).startswith("globals()["))
+
+    def visit_Expr(self, node: ast.Expr) -> ast.stmt:
+        starts = ("globals().update(", "setattr(sys.modules[__name__],")
+        return self._unless(node, ast.unparse(node).startswith(starts))
+
+    def _unless(self, node: ast.stmt, is_dropped: bool) -> ast.stmt:
+        return ast.copy_location(ast.Pass(), node) if is_dropped else node
 
 
 def _statements(body: list[ast.stmt]) -> Iterator[ast.stmt]:
@@ -113,6 +128,20 @@ def _read_by(statement: ast.stmt) -> set[str]:
     texts = (each.value for each in ast.walk(statement) if isinstance(each, ast.Constant))
     named = (_NAMED.search(each) for each in texts if isinstance(each, str))
     return {*_loaded(code), *(match[1] for match in named if match)}
+
+
+def attributes_read_by(kind: type) -> set[str]:
+    """Return the attributes that the methods of a class read, inherited ones included."""
+    members = (each for base in kind.__mro__[:-1] for each in vars(base).values())
+    functions = (
+        inspect.unwrap(getattr(each, "fget", each)) for each in members if _is_method(each)
+    )
+    codes = (getattr(each, "__code__", None) for each in functions)
+    return {name[1:] for code in codes if code for name in _loaded(code) if name[0] == "."}
+
+
+def _is_method(member: object) -> bool:
+    return callable(member) or isinstance(member, property | classmethod)
 
 
 def _loaded(code: CodeType) -> Iterator[str]:

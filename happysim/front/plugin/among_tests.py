@@ -9,7 +9,7 @@ from types import ModuleType
 import pytest
 
 from happysim.errors import HappysimError
-from happysim.front.discovery.module_names import ModuleNames, names_of
+from happysim.front.discovery.module_names import ModuleNames, attributes_read_by, names_of
 from happysim.front.discovery.property_files import check_has_scenario, is_imported, members_of
 from happysim.front.plugin.property_items import PropertyFile, PropertyItem, items_of, wish_of
 from happysim.front.reporting.errors_as_text import error_as_text
@@ -39,29 +39,53 @@ def items_in(
     if isinstance(parent, PropertyFile):
         return None
     module = parent.module
+    value = value.__func__ if isinstance(value, staticmethod) else value
     try:
         check_has_scenario(name, value, module)
     except HappysimError as error:
         raise parent.CollectError(error_as_text(error)) from error
+    seen = parent.config.stash.setdefault(_SEEN, _Seen())
+    if isinstance(value, type):
+        _check_test_case(value, parent, _names_in(module, seen))
+        return None
     found = [value] if isinstance(value, Property) else [*members_of(name, value, module)]
     if not found:
         return None
-    seen = parent.config.stash.setdefault(_SEEN, _Seen())
     names = _names_in(module, seen)
     items: list[PropertyItem] = []
     for prop in found:
-        if name in names.imported or is_imported(prop, module):
-            continue
         title = name if prop is value else prop.name
         place, wish = f"{parent.nodeid}::{title}", wish_of(prop, parent)
-        if wish is False or (wish is None and name.startswith("_")):
+        if wish is None and prop is value and parent.funcnamefilter(name):
+            wish = True  # It has the name of a test.
+        is_foreign = name in names.imported or is_imported(prop, module)
+        if wish is False or (wish is None and (is_foreign or name.startswith("_"))):
             continue
-        if wish is None and names.uses(name, isinstance(parent, pytest.Class)):
+        if wish is None and _is_used(name, names, parent.cls):
             seen.left.setdefault(prop, place)
-        elif prop not in seen.left and seen.collected.setdefault(prop, place) == place:
+        elif (wish or prop not in seen.left) and seen.collected.setdefault(prop, place) == place:
             prop.name = title
             items += items_of(prop, parent)
     return items
+
+
+def _is_used(name: str, names: ModuleNames, kind: type | None) -> bool:
+    """Return whether tests use a global, or an attribute of the test class `kind`."""
+    if kind is None:
+        return names.uses(name)
+    return names.uses(name, in_class=True) or name in attributes_read_by(kind)
+
+
+def _check_test_case(kind: type, parent: pytest.Collector, names: ModuleNames) -> None:
+    """Raise `CollectError` for a property that a `unittest.TestCase` has and does not use."""
+    for name, value in vars(kind).items():
+        if isinstance(value, Property) and wish_of(value, parent) is not False:
+            if name[0] == "_" or (not name.startswith("test") and _is_used(name, names, kind)):
+                continue
+            raise parent.CollectError(
+                f"{kind.__name__}.{name}: pytest cannot collect a property from a "
+                "unittest.TestCase; move it to the module, or to a plain class Test..."
+            )
 
 
 def left_to_tests(config: pytest.Config) -> list[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Sequence
 
 from happysim.spec.coverage import Coverage
@@ -36,6 +37,8 @@ def coverage_text(reports: Sequence[Report]) -> str:
         lines.append(f"more may happen in what was not searched to its end: {_some(early)}")
     if others:
         lines.append(f"coverage is of searches and runs, so it leaves out {_some(others)}")
+    if "coverage" in sys.modules and sys.gettrace() is not None:
+        lines.append("coverage.py does not see handlers while --coverage traces them")
     return "\n".join(lines)
 
 

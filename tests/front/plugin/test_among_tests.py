@@ -49,6 +49,15 @@ COLLECTED = {
     "variants in a list": ("b = [small.over(counting) for _ in 'ab']", ["small", "b[0]", "b[1]"]),
     "variants in a dict": ("many = {'x': small.over(counting)}", ["small", "many[x]"]),
     "a name like a test's": ("test_b = small.over(counting)", ["small", "test_b"]),
+    "a test's name, though used": (
+        "test_b = small.over(counting)\ndef helper():\n    return test_b, small", ["test_b"]
+    ),
+    "generated globals": (
+        "for n in 'bc':\n    globals()[n * 2] = small.over(counting)", ["small", "bb", "cc"]
+    ),
+    "a static method": (
+        "class TestC:\n    b = staticmethod(small.over(counting))", ["small", "TestC::b"]
+    ),
     "a private variant": ("_b = small.over(counting)", ["small"]),
     "in a test class": ("class TestC:\n    b = small.over(counting)", ["small", "TestC::b"]),
     "a monitor": (
@@ -110,6 +119,10 @@ def test_marks_and_fixtures_apply(project, run):
     ("text", "said"),
     [
         ("@always\ndef bare(world):\n    return False", "*bare: a property is stated over a*"),
+        (
+            f"import unittest{BROKEN}class Case(unittest.TestCase):\n    b = small.over(counting)",
+            "Case.b: pytest cannot collect a property from a unittest.TestCase*",
+        ),
         ("@pytest.mark.happysim" + BROKEN, "small: write @pytest.mark.happysim(collect=True)*"),
     ],
 )
@@ -149,4 +162,18 @@ def small(world):
 def test_parameters_of_the_tests_of_a_module_are_not_given_to_a_scenario(project, run):
     marks = "import pytest\npytestmark = pytest.mark.parametrize('size', [1])"
     project.count("test_p.py", marks + BROKEN.replace("< 2", "< 9"))
+    run().assert_outcomes(passed=1)
+
+
+def test_an_imported_property_with_the_name_of_a_test_is_collected(project, run):
+    project.count("shared.py", BROKEN.replace("small", "test_small"))
+    project.write("test_p.py", "from shared import test_small")
+    run().assert_outcomes(failed=1)
+
+
+def test_an_attribute_that_an_inherited_test_uses_is_left_to_it(project, run):
+    test = "class Caught:\n    def test_it(self):\n        assert check(self.prop).broken"
+    project.count("shared.py", f"from happysim import check{BROKEN}{test}")
+    text = "from shared import *\nclass TestIt(Caught):\n    prop = small.over(counting)"
+    project.write("test_p.py", text)
     run().assert_outcomes(passed=1)
