@@ -66,7 +66,7 @@ def _take(worlds: list[World], beginning: str) -> None:
 def _talk(worlds: list[World], sources: list[str], targets: list[str], done: set[Choice]) -> None:
     while True:
         for choice in worlds[-1].choices():
-            is_theirs = choice.source in sources and choice.node in targets
+            is_theirs = choice.source in sources and choice.node in targets and not choice.crashing
             if choice.kind is Kind.DELIVER and is_theirs and choice not in done:
                 done.add(choice)
                 if (after := worlds[-1].step(choice)) != worlds[-1]:
@@ -105,7 +105,7 @@ def ignores(is_old: Callable[[Any, Any], bool]) -> Rule:
 
     def rule(choice: Choice, before: World, after: World) -> Iterator[str]:
         message, old, new = arriving(choice, before), before[choice.node], after[choice.node]
-        if message is not None and is_old(old, message):
+        if message is not None and is_old(old, message) and not choice.crashing:
             for field in ("timers", *old.happysim_fields):
                 if getattr(old, field) != getattr(new, field):
                     yield f"what is out of date changes the {field} of {choice.node}"
@@ -128,7 +128,7 @@ def keeps(*invariants: Callable[[World], bool | str]) -> Rule:
     """They hold after the step."""
 
     def rule(choice: Choice, before: World, after: World) -> Iterator[str]:
-        for invariant in invariants if choice.kind is not Kind.CRASH else ():
+        for invariant in invariants if not choice.is_crash else ():
             if (verdict := invariant(after)) is not True:
                 yield verdict or f"{invariant} is broken"
 

@@ -23,9 +23,10 @@ NETWORKS = {"unordered": unordered, "ordered": ordered, "duplicating": duplicati
 
 
 def along(world: World, *beginnings: str) -> World:
-    """The world after several choices, each named by how its text begins."""
+    """The world after several choices, each named by how its text begins. Handlers finish."""
     for beginning in beginnings:
-        fitting = [choice for choice in world.choices() if str(choice).startswith(beginning)]
+        whole = (choice for choice in world.choices() if not choice.crashing)
+        fitting = [choice for choice in whole if str(choice).startswith(beginning)]
         if len(fitting) != 1:
             raise ScheduleError(f"{len(fitting)} choices begin with {beginning!r}; name one")
         world = world.step(fitting[0])
@@ -38,7 +39,7 @@ def after_first(world: World, fits: Callable[[Choice], bool]) -> World | None:
     For properties that do not read its history: `World.step` would note that they may.
     """
     for choice, slot, move in world.enabled():
-        if fits(choice) and not is_ignored(move):
+        if fits(choice) and not is_ignored(move) and not choice.crashing:
             return world.take(choice, slot, move)
     return None
 

@@ -85,8 +85,12 @@ def start(
     )
     state = State(setup, locals_, (), faults.budgets)
     for node in nodes:
-        started = list(acted(state, node.name, lambda node, host: node.on_start(host)))
-        # Where a node chooses as it starts, its start is left as a first step.
+        started = list(
+            acted(state, node.name, lambda node, host: node.on_start(host), budget=False)
+        )
+        if not faults.partial_sends:
+            started = [(own, after) for own, after in started if own]
+        # A start is left as a first step if it chooses, or may crash with partial sends.
         if len(started) == 1 and isinstance(started[0][1], State):
             state = started[0][1]
     return state

@@ -19,7 +19,7 @@ _ATOMS = frozenset({int, str, bytes, type(None)})
 _SHARED = _ATOMS | {bool, float}
 BUDGETS = (
     *("drops", "duplicates", "crashes", "restarts", "partitions", "heals"),
-    *("wipes", "stales", "tears", "rots", "misdirects", "lies", "fills", "frees"),
+    *("wipes", "stales", "tears", "rots", "misdirects", "lies", "fills", "frees", "partial_sends"),
 )
 
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from enum import Enum
-from typing import Any
+from itertools import product
+from typing import Any, NamedTuple
 
 from benchmarks.naive.state import (
     BUDGETS,
@@ -50,6 +51,8 @@ class NaiveHost:
         self.sent: list[Packet] = []
         self.records: list[tuple[str, Any]] = []
         self.on_sync: Callable[[], None] = lambda: None
+        # What had been sent and recorded at each sync, and what a crash there may leave on disk.
+        self.syncs: list[tuple[list[Packet], list[tuple[str, Any]], list[Disk]]] = []
 
     def send(self, to: str, message: Any) -> None:
         self.sent.append(Packet(self.name, to, content(message), None, message))
@@ -141,7 +144,7 @@ def runs(
         node = clone(before.node)
         host = NaiveHost(state.setup, name, before.timers - {fired}, picks, packet)
         saved: list[Node] = []
-        host.on_sync = syncing(before.full, node, saved)
+        host.on_sync = syncing(state, before, node, host, saved)
         status = UP
         try:
             call(node, host)
@@ -163,12 +166,16 @@ def runs(
         picks[-1] += 1
 
 
-def syncing(full: bool, node: Node, saved: list[Node]) -> Callable[[], None]:
+def syncing(
+    state: State, before: Local, node: Node, host: NaiveHost, saved: list[Node]
+) -> Callable[[], None]:
     """What a sync does: it keeps the node as it is, where there is room."""
 
     def sync() -> None:
-        if full:
+        if before.full:
             raise DiskFull
+        versions = disk_after(state, before, node, [durable(each) for each in saved])
+        host.syncs.append(([*host.sent], [*host.records], versions or [durable(node)]))
         saved.append(clone(node))
 
     return sync
@@ -222,7 +229,7 @@ def deliveries(state: State) -> Iterator[Successor]:
             continue
         if not blocked(state, packet):
             yield from made
-        elif next(made, None) is not None:
+        elif any(own for own, _ in made):
             # It may not happen now, but the protocol is not at its end either.
             yield True, Instead.HELD_BACK
 
@@ -267,7 +274,9 @@ def handled(state: State, packet: Packet) -> Iterator[Successor]:
 
     stays = state.setup.network == "duplicating"
     flight = state.flight if stays else state.without(packet)
-    for run in runs(state, name, call, packet=packet):
+    made = list(runs(state, name, call, packet=packet))
+    yield from crashes_inside(state, name, made, flight)
+    for run in made:
         if run is None:
             yield True, Instead.RAISED
             continue
@@ -313,9 +322,15 @@ def own_steps(state: State, name: str, local: Local) -> Iterator[Successor]:
 
 
 def acted(
-    state: State, name: str, call: Callable[[Node, NaiveHost], None], fired: str = ""
+    state: State,
+    name: str,
+    call: Callable[[Node, NaiveHost], None],
+    fired: str = "",
+    budget: bool = True,
 ) -> Iterator[Successor]:
-    for run in runs(state, name, call, fired):
+    made = list(runs(state, name, call, fired))
+    yield from crashes_inside(state, name, made, state.flight, budget)
+    for run in made:
         if run is None:
             yield True, Instead.RAISED
         else:
@@ -446,6 +461,99 @@ def crashed(state: State, name: str, version: Disk) -> State:
     history = state.history.abandon(name)
     full = state.local(name).full
     return changed(state, name, Local(node, DOWN, frozenset(), disk, full), flight, history)
+
+
+class Wreck(NamedTuple):
+    """What a crash inside a handler leaves. `is_partial` if it pays `partial_sends`."""
+
+    version: Disk
+    sent: list[Packet]
+    records: list[tuple[str, Any]]
+    is_partial: bool
+
+
+def crashes_inside(
+    state: State,
+    name: str,
+    made: list[tuple[Local, NaiveHost] | None],
+    flight: tuple[Packet, ...],
+    budget: bool = True,
+) -> Iterator[Successor]:
+    """Yield the crashes inside these runs of one handler, each outcome once.
+
+    Without `budget`, yield them even if `down_max` allows no crash now.
+    """
+    faults = state.setup.faults
+    others = (state.local(each) for each in state.setup.names if each != name)
+    down = sum(isinstance(each, Local) and each.status == DOWN for each in others)
+    if (faults.crashable and name not in faults.crashable) or not state.can_pay("crashes"):
+        return
+    if budget and down >= faults.down_max:
+        return
+    seen = set()
+    for run in made:
+        for wreck in wrecks(state, name, *run) if run and run[0].status == UP else ():
+            # The order of messages to different receivers is no part of a state.
+            sent = tuple(sorted(wreck.sent, key=lambda packet: packet.target))
+            key = wreck.version.content, sent, content(wreck.records), wreck.is_partial
+            if key in seen or (wreck.is_partial and not state.can_pay("partial_sends")):
+                continue
+            seen.add(key)
+            after = paid(wrecked(state, name, flight, wreck), "crashes")
+            yield False, paid(after, "partial_sends") if wreck.is_partial else after
+
+
+def wrecks(state: State, name: str, after: Local, host: NaiveHost) -> Iterator[Wreck]:
+    """Yield what crashes inside one run leave, unless an earlier or a later crash does as well."""
+    before: Local = state.local(name)
+    is_ordered, faults = state.setup.network == "ordered", state.setup.faults
+    at_first = [each.content for each in before.disk or [durable(before.node)]]
+    stops = [*host.syncs, (host.sent, host.records, after.disk or [durable(after.node)])]
+    for at, (sent, records, versions) in enumerate(stops):
+        later = [each.content for _, _, some in stops[at + 1 :] for each in some]
+        has_returned = at == len(host.syncs)
+        sent = [each for each in sent if not (is_ordered and each.target == name)]  # noqa: PLW2901
+        for version, kept in product(versions, prefixes(sent)):
+            is_whole = len(kept) == len(sent)
+            if is_ordered:
+                is_possible = not has_returned
+            else:
+                is_possible = not has_returned if is_whole else faults.partial_sends > 0
+            is_new = version.content not in later and bool(
+                kept or records or version.content not in at_first
+            )
+            if is_possible and is_new:
+                yield Wreck(version, kept, records, not (is_whole or is_ordered))
+
+
+def prefixes(sent: list[Packet]) -> list[list[Packet]]:
+    """Return each selection of `sent` in which every receiver gets its first so many."""
+    found = []
+    for keeps in product([True, False], repeat=len(sent)):
+        pairs = list(zip(sent, keeps, strict=True))
+        has_gap = any(
+            keep and not kept and packet.target == earlier.target
+            for at, (packet, keep) in enumerate(pairs)
+            for earlier, kept in pairs[:at]
+        )
+        if not has_gap:
+            found.append([packet for packet, keep in pairs if keep])
+    return found
+
+
+def wrecked(state: State, name: str, flight: tuple[Packet, ...], wreck: Wreck) -> State:
+    """Return the state after a crash inside a handler. `flight` lacks the handler's message."""
+    history = state.history
+    for what, value in wreck.records:
+        history = (history.invoke if what == "invoke" else history.complete)(name, value)
+    flight = state.with_sent(flight, wreck.sent)
+    down = crashed(changed(state, name, state.local(name), flight, history), name, wreck.version)
+    if state.setup.network != "ordered":
+        return down
+    # The links that carry a message of this handler stay.
+    kept = {(name, each.target) for each in wreck.sent}
+    stays = [e for e in flight if name not in (e.source, e.target) or (e.source, e.target) in kept]
+    return replace(down, flight=tuple(stays))
 
 
 def filled(state: State, name: str, full: bool) -> State:

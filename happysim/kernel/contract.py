@@ -15,7 +15,7 @@ Numbers = tuple[int, ...]
 
 # Raised with each change of this file, or of what else Python uses of the native library: one that
 # was built for another version is refused.
-VERSION = 15
+VERSION = 16
 
 
 class Move(Protocol):
@@ -31,6 +31,8 @@ class Move(Protocol):
     def cost(self) -> int: ...
     @property
     def source(self) -> int: ...
+    @property
+    def is_ignored(self) -> bool: ...
 
 
 class Model(Protocol):
@@ -82,6 +84,8 @@ class Effect(Protocol):
     def record(self) -> int: ...
     @property
     def cost(self) -> int: ...
+    @property
+    def idle(self) -> bool: ...
 
 
 class KernelView(Protocol):
@@ -118,7 +122,8 @@ class KernelView(Protocol):
     def delivery(self, slot: int, state: int, envelope: int) -> Sequence[Effect]:
         """What the delivery of a message does; nothing where that is no step.
 
-        One that has a cost only uses the message up, and does not lead on.
+        One that has a cost and is `idle` only uses the message up, and does not lead on. In any
+        other one with a cost the node crashes inside the handler, which breaks its links.
         """
 
     def own(

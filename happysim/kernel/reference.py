@@ -353,7 +353,7 @@ class _Search:
             for target, batch in sends:
                 after += self.puts[target][cells[target]][batch]
             # That a message is ignored, and used up, is no step for properties of steps.
-            is_judged = not (move.cost and move.source >= 0)
+            is_judged = not (move.cost and move.source >= 0 and move.is_ignored)
             self.arrive(key, local, index, depth, after, local + local_change + recorded, is_judged)
 
     def arrive(

@@ -10,6 +10,7 @@ from functools import cached_property
 from typing import Any
 
 from happysim.errors import ScenarioError
+from happysim.model.crash_point import PATTERN, CrashPoint
 from happysim.model.disk import LIES_KEPT, Atlas, budget_of
 
 unlimited = math.inf
@@ -73,14 +74,21 @@ BUDGETS = {
     "lies": Kind.CRASH,
     "fills": Kind.FILL,
     "frees": Kind.FREE,
+    "partial_sends": Kind.CRASH,
 }
 BUDGET_OF = {kind: name for name, kind in reversed(BUDGETS.items())}
 # What befalls a disk, with the budget of the crash or the restart in which it does.
-DISK_BUDGETS = {name: BUDGET_OF[kind] for name, kind in BUDGETS.items() if BUDGET_OF[kind] != name}
+DISK_BUDGETS = {
+    name: BUDGET_OF[kind]
+    for name, kind in BUDGETS.items()
+    if name not in (BUDGET_OF[kind], "partial_sends")
+}
 # Budgets that a world shows by name, where it has any of them.
-NAMED_BUDGETS = frozenset({*DISK_BUDGETS, "fills", "frees"})
+NAMED_BUDGETS = frozenset({*DISK_BUDGETS, "fills", "frees", "partial_sends"})
 # Kinds whose text is about a message between two processes, and those that name one process.
 OF_MESSAGES = frozenset({Kind.DELIVER, Kind.DROP, Kind.DUPLICATE})
+# Kinds in which a node runs a handler.
+OF_HANDLERS = frozenset({Kind.DELIVER, Kind.FIRE, Kind.ACT, Kind.START, Kind.RESTART})
 _TIMED_AT_A_PROCESS = frozenset({Kind.PAUSE, Kind.RESUME, Kind.SLOW, Kind.CLOCK, Kind.DISK})
 _FAULTS_OF_PROCESSES = frozenset({Kind.CRASH, Kind.RESTART, Kind.FILL, Kind.FREE})
 _OF_PROCESSES = _TIMED_AT_A_PROCESS | _FAULTS_OF_PROCESSES | {Kind.FIRE, Kind.ACT, Kind.START}
@@ -89,6 +97,7 @@ _KINDS = {kind.value: kind for kind in Kind}
 # What stands at the end of a text. Text in quotes is passed over: a message may hold anything.
 _QUOTED = r"'(?:[^'\\]|\\.)*'|\"(?:[^\"\\]|\\.)*\""
 _READING = re.compile(_QUOTED + r"| reading (?P<text>(?:-?\d+|full)(?:, (?:-?\d+|full))*)$")
+_CRASHING = re.compile(_QUOTED + rf"| crashing (?P<text>{PATTERN})$")
 _CHOOSING = re.compile(_QUOTED + r"| choosing (?P<text>.*)$")
 
 
@@ -100,7 +109,8 @@ class Choice:
     timer, action or split, `choosing` what the handler draws, `reading` what it finds on its clock,
     in nanoseconds, where there is one. Two choices of one world differ in their text, so the text
     of a choice names it, in another process and after a change of code. `at` is the nanosecond at
-    which a simulation took it; it is no part of the choice.
+    which a simulation took it; it is no part of the choice. `crashing` says where the node crashes
+    inside the handler, if it does: `at sync 2 losing 1`.
     """
 
     kind: Kind
@@ -110,6 +120,7 @@ class Choice:
     choosing: str = ""
     reading: str = ""
     at: int | None = field(default=None, compare=False)
+    crashing: str = ""
 
     @classmethod
     def parse(cls, text: str, at: int | None = None) -> Choice | None:
@@ -118,7 +129,9 @@ class Choice:
         kind = _KINDS.get(word)
         if kind is None:
             return None
-        choosing = reading = ""
+        choosing = reading = crashing = ""
+        if kind in OF_HANDLERS and " crashing " in body:
+            body, crashing = _split(body, _CRASHING)
         if not kind.is_timed:
             body, reading = _split(body, _READING)
             body, choosing = _split(body, _CHOOSING)
@@ -131,13 +144,18 @@ class Choice:
             node, _, what = body.partition(" -> ")
         elif kind in _OF_PROCESSES:
             node, _, what = body.partition(" ")
-        made = cls(kind, node, source, what, choosing, reading, at)
+        made = cls(kind, node, source, what, choosing, reading, at, crashing)
         return made if str(made) == text else None
 
     @property
     def is_fault(self) -> bool:
         """True where the choice costs budget."""
-        return self.kind.is_fault
+        return self.kind.is_fault or bool(self.crashing)
+
+    @property
+    def is_crash(self) -> bool:
+        """True if its node crashes, between handlers or inside this one."""
+        return self.kind is Kind.CRASH or bool(self.crashing)
 
     @cached_property
     def budgets(self) -> tuple[str, ...]:
@@ -145,6 +163,8 @@ class Choice:
         paid = [BUDGET_OF.get(self.kind, "")]
         if self.kind in (Kind.CRASH, Kind.RESTART):
             paid.append(budget_of(self.what))
+        if point := CrashPoint.parse(self.crashing):
+            paid += point.budgets
         return tuple(name for name in paid if name)
 
     def __str__(self) -> str:
@@ -167,6 +187,8 @@ class Choice:
             words.append(f"choosing {self.choosing}")
         if self.reading:
             words.append(f"reading {self.reading}")
+        if self.crashing:
+            words.append(f"crashing {self.crashing}")
         return " ".join(word for word in words if word)
 
 
@@ -192,7 +214,12 @@ class Faults:
     a time. `crashable` names the nodes that may crash (default: all nodes). `splits` lists the
     partitions to try, each by the names on one side (default: every way to split the nodes in two);
     client scripts reach both sides. With `unsynced_loss` a crash may lose any suffix of the durable
-    writes that a node made since its last `host.sync()`; a handler's writes count as one.
+    writes that a node made since its last `host.sync()`; a handler's writes up to each sync count
+    as one.
+
+    A node may crash between handlers, and inside one at each `host.sync()`. `partial_sends` is how
+    many crashes may also keep some of a handler's messages from leaving, as in a partial broadcast.
+    See `happysim.model.crash_point` for the model.
 
     The other budgets are of disks (see `happysim.model.disk` for the model): a crash may tear the
     first write that it loses (`tears`), or lose what was synced too (`lies`); at a restart the disk
@@ -235,6 +262,7 @@ class Faults:
     atlas: Atlas | None = None
     upgrades: tuple[tuple[str, type], ...] = ()
     ignores_unknown: bool = False
+    partial_sends: float = 0
 
     def __post_init__(self) -> None:
         for name in ("crashes", "fills"):
@@ -247,7 +275,7 @@ class Faults:
             object.__setattr__(self, "frees", self.fills)
         for name in (*BUDGETS, "down_max"):
             self._check_budget(name)
-        for name, base in DISK_BUDGETS.items():
+        for name, base in (*DISK_BUDGETS.items(), ("partial_sends", "crashes")):
             if getattr(self, name) and not getattr(self, base):
                 raise ScenarioError(
                     f"Faults({name}={getattr(self, name)!r}) takes {base} that it can happen in; "

@@ -4,8 +4,9 @@ The model:
 
 1. The disk holds records: of a durable field that is a list, one for each element (`log[3]`); of
    any other durable field, one (`term`). Each record has a checksum, and knows its own address.
-2. The writes of one handler are one write. It touches the records whose content it changes, in
-   order: fields as declared, a list from its front. `host.sync()` confirms all writes so far.
+2. The writes of a handler up to its next sync, or to its end, are one write. It touches the records
+   whose content it changes, in order: fields as declared, a list from its front. `host.sync()`
+   confirms all writes so far, unless the node crashes there (`crash_point.py`).
 3. *Loss*: a crash loses the last so many writes that were not synced.
 4. *A torn write*: of the first write lost, some records are there, up to the one that was being
    written. Where that is an element of a list, it is there and damaged. A record outside of a list

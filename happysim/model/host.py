@@ -350,7 +350,8 @@ class Host:
         """Wait until every durable field is on disk as it is now.
 
         Needed where a world's faults have `unsynced_loss`: a crash may then lose what was written
-        after the last sync. Raises `DiskFull` where a fault has filled the disk.
+        after the last sync. The node may crash here, with the messages sent so far in flight.
+        Raises `DiskFull` where a fault has filled the disk.
         """
         where = self._use("sync")
         is_full = bool(self._readings) and self._readings[0] == FULL

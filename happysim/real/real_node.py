@@ -1,7 +1,8 @@
 """One life of a node, from its start to its crash.
 
 A step is as in a search: one handler runs to its end, its durable fields reach the disk, and only
-then does anything that it sent leave.
+then does anything that it sent leave. A search also lets messages leave before a sync, so it covers
+every crash that can happen here.
 """
 
 from __future__ import annotations

@@ -183,7 +183,9 @@ class _Shrinker:
         self.shorten()
         improved = True
         while improved:
-            improved = self.delete_faults() or self.delete() or self.reorder()
+            improved = (
+                self.delete_faults() or self.finish_handlers() or self.delete() or self.reorder()
+            )
 
     def shorten(self) -> None:
         """Get a schedule down fast that is long although runs of choices have been left out.
@@ -236,6 +238,15 @@ class _Shrinker:
                     at += size
             size //= 2
         return improved
+
+    def finish_handlers(self) -> bool:
+        """Let a handler in which its node crashes run to its end instead."""
+        schedule = self.best.schedule
+        return any(
+            self.attempt(at, [*schedule[:at], replace(choice, crashing=""), *schedule[at + 1 :]])
+            for at, choice in enumerate(schedule)
+            if choice.crashing
+        )
 
     def delete(self, least: int = 1) -> bool:
         """Leave out runs of choices, long ones first, the last ones first."""

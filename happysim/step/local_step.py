@@ -85,11 +85,28 @@ class ScriptState(NamedTuple):
     waiting: bool = False
 
 
+class Sync(NamedTuple):
+    """A handler's fields at a `host.sync()`, and how many effects of each kind it had by then."""
+
+    fields: tuple[Frozen, ...]
+    sends: int
+    records: int
+    forged: int
+
+
+class Progress(NamedTuple):
+    """The state in which a handler began, and its syncs."""
+
+    before: NodeState
+    syncs: tuple[Sync, ...]
+
+
 class Outcome(NamedTuple):
     """What one local step does. `sends` are (receiver, frozen message, operation), in order.
 
     `forged` are (pretended sender, receiver, frozen message). `delays` are the timers that it sets,
-    by name, each with its range of seconds; a search takes no notice of them.
+    by name, each with its range of seconds; a search takes no notice of them. `progress` is set if
+    the node may crash inside this handler; see `interrupted.py`.
     """
 
     state: Any
@@ -99,6 +116,7 @@ class Outcome(NamedTuple):
     raised: Raised | None = None
     delays: tuple[tuple[str, float, float], ...] = ()
     forged: tuple[tuple[str, str, Frozen], ...] = ()
+    progress: Progress | None = None
 
 
 # The modules that call handlers. If the call itself fails, the innermost frame is in one of them.

@@ -39,14 +39,14 @@ class NodeDisk:
         self.made_with, self.site, self.faults = made_with, site, faults
         self.durable = kind.happysim_durable
         self.names = tuple(compress(kind.happysim_fields, self.durable))
-        self.made = Image(self._values(made_with))
+        self.made = Image(self.values(made_with))
         self.budgets = [name for name in AT_RESTART if getattr(faults, name)]
         # No fault looks at what was on the disk before: it is what the fields hold.
         self.is_plain = not (faults.tracks_writes or faults.images_kept or faults.damages)
 
     def image(self, state: NodeState) -> Image:
         """What is on the disk, if nothing written is lost."""
-        return Image(self._values(state.fields), state.bad_records)
+        return Image(self.values(state.fields), state.bad_records)
 
     def tracked(self, state: NodeState) -> NodeState:
         """The state with what faults need to know of its disk: it holds what it holds, synced."""
@@ -114,7 +114,7 @@ class NodeDisk:
         return in_atlas(self.faults.atlas, self.site, fault)
 
     def _image_after(self, before: Image, fields: tuple[Frozen, ...]) -> Image:
-        values = self._values(fields)
+        values = self.values(fields)
         return Image(values, still_bad(self.names, before, values))
 
     def _holding(self, state: NodeState, image: Image) -> NodeState:
@@ -126,7 +126,8 @@ class NodeDisk:
         )
         return state._replace(fields=fields, unsynced=(), bad_records=image.bad_records)
 
-    def _values(self, fields: tuple[Frozen, ...]) -> tuple[Frozen, ...]:
+    def values(self, fields: tuple[Frozen, ...]) -> tuple[Frozen, ...]:
+        """Return the durable ones of `fields`."""
         return tuple(compress(fields, self.durable))
 
 

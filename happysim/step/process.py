@@ -41,6 +41,8 @@ from happysim.step.local_step import (
     Event,
     NodeState,
     Outcome,
+    Progress,
+    Sync,
     Version,
     raised_by,
 )
@@ -73,6 +75,10 @@ class NodeProcess:
         self.site.timers = handlers.timers
         self._messages = handlers.receives
         self.disk = NodeDisk(self.kind, self.made_with, self.site, self.faults)
+        # A program crashes at its own awaits, not at the syncs of the node that runs it.
+        self._has_crash_points = (
+            self.faults.crashes > 0 and self._may_crash and not self.kind.happysim_is_program
+        )
         kinds = [kind for name, kind in self.faults.upgrades if name == self.name]
         plain = replace(self.faults, upgrades=()) if kinds else self.faults
         self.upgrades = tuple(
@@ -304,8 +310,8 @@ class NodeProcess:
         carried = self._take_timer(host, what, timers) if kind == "fire" else ()
         host._readings, host._bad_records, host._disk_is_full = readings, bad_records, is_full
         node = self._thaw(before)
-        synced: list[tuple[Frozen, ...]] = []
-        host._on_sync = lambda: synced.append(freeze_fields(node, self.name, where, before))
+        syncs: list[Sync] = []
+        host._on_sync = lambda: syncs.append(_sync(host, node, self.name, before))
         raised, fails = None, False
         try:
             if kind == "deliver":
@@ -330,7 +336,7 @@ class NodeProcess:
         # What a handler that let out DiskFull has not synced is undone; a crash follows.
         fields = freeze_fields(node, self.name, where, before)
         if fails:
-            fields = synced[-1] if synced else before
+            fields = syncs[-1].fields if syncs else before
         set_timers = tuple(sorted(host._timers)) if host._timers and not fails else ()
         status = FAILING if fails else UP
         if self.disk.is_plain:
@@ -339,13 +345,15 @@ class NodeProcess:
                 parts = status, fields, set_timers, (), (), (), version, is_full
                 after = _new(NodeState, parts)
         else:
-            after = self.disk.written(state, fields, synced)
+            after = self.disk.written(state, fields, [each.fields for each in syncs])
             if status != was or set_timers != timers:
                 after = after._replace(status=status, timers=set_timers)
         delays = _in_order(host._delays) if host._delays else ()
-        content = after, tuple(host._sends), host._events, chosen, None, delays, host._forged
-        outcome = _new(Outcome, content)
-        return outcome, host._options, used
+        sends = tuple(host._sends)
+        may_stop = self._has_crash_points and (syncs or (sends and self.faults.partial_sends))
+        progress = _new(Progress, (state, tuple(syncs))) if may_stop and not fails else None
+        content = after, sends, host._events, chosen, None, delays, host._forged, progress
+        return _new(Outcome, content), host._options, used
 
     def _take_timer(self, host: Host, timer: Any, timers: tuple[str, ...]) -> tuple[Any, ...]:
         """The timer that fires is set no more; returns its data, if it carries any."""
@@ -372,7 +380,14 @@ class NodeProcess:
                 return f"{where}: field `{path}` became {shown} in two equal runs; {ADVICE}"
         timers = (first.state, first.delays) != (second.state, second.delays)
         part = "its timers" if timers else "what it sent"
+        if first._replace(progress=None) == second._replace(progress=None):
+            part = "what it synced"
         return f"{where}: {part} differed in two equal runs; {ADVICE}"
+
+
+def _sync(host: Host, node: Node, name: str, before: tuple[Frozen, ...]) -> Sync:
+    fields = freeze_fields(node, name, host._where, before)
+    return _new(Sync, (fields, len(host._sends), len(host._events), len(host._forged)))
 
 
 def _in_order(delays: dict[str, tuple[float, float]]) -> tuple[tuple[str, float, float], ...]:

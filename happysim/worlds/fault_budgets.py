@@ -6,14 +6,14 @@ from collections.abc import Sequence
 from itertools import combinations
 
 from happysim.errors import ScenarioError
-from happysim.model.choice import Choice, Faults, Kind
+from happysim.model.choice import BUDGETS, Choice, Faults, Kind
 from happysim.step.process import NodeProcess, Process
 from happysim.worlds.rows import (
-    BASE,
     CRASHES,
     FAIL,
     HEAL,
     IGNORED,
+    PAID,
     PARTITION,
     RESTARTS,
     Ledger,
@@ -47,20 +47,17 @@ class FaultBudgets(Numbering):
         if cost == FAIL:
             return self.number(ledger._replace(down=ledger.down + 1))
         down = ledger.down + (cost in CRASHES) - (cost in RESTARTS)
-        if not ledger.budgets[cost - 1] or down > max(self.faults.down_max, ledger.down):
+        left = zip(BUDGETS, ledger.budgets, strict=True)
+        budgets = tuple(budget - (name in PAID[cost]) for name, budget in left)
+        if min(budgets) < 0 or (cost in CRASHES and down > self.faults.down_max):
             return -1
-        budgets = _less(ledger.budgets, cost)
-        if cost in BASE:
-            if not budgets[BASE[cost] - 1]:
-                return -1
-            budgets = _less(budgets, BASE[cost])
         return self.number(ledger._replace(budgets=budgets, down=down))
 
     def was_paid(self, budget: int) -> bool:
         """True where some fault of that index in `Faults.budgets` was ever taken."""
+        name = list(BUDGETS)[budget]
         return any(
-            budget + 1 in (cost, BASE.get(cost)) and after >= 0
-            for (_, cost), after in self.paid.items()
+            name in PAID.get(cost, ()) and after >= 0 for (_, cost), after in self.paid.items()
         ) or (
             budget + 1 in (PARTITION, HEAL)
             and any(ledger.budgets[budget] != self.faults.budgets[budget] for ledger in self.values)

@@ -19,7 +19,7 @@ from happysim.model.host import Host, picks_text
 from happysim.step.local_step import DOWN, UP, Event, NodeState, Outcome, raised_by
 from happysim.step.process import NodeProcess, Process, _other_picks
 from happysim.worlds.fault_budgets import FaultBudgets
-from happysim.worlds.rows import FREE, IGNORED, Cell, Effect, Ledger, Numbering
+from happysim.worlds.rows import FREE, IGNORED, PAID, Cell, Effect, Ledger, Numbering
 from happysim.worlds.tables import Tables
 
 _Side = frozenset[int]
@@ -103,7 +103,7 @@ class JointProcess(NodeProcess):
 
 
 class _JointBudgets(FaultBudgets):
-    """Costs beyond `IGNORED` are those of programs: several budgets, and the partition after."""
+    """Programs have costs of their own, beyond `IGNORED`: budgets, and the partition after."""
 
     def __init__(self, processes: Sequence[Process], faults: Faults, programs: _Side) -> None:
         super().__init__(processes, faults)
@@ -112,7 +112,7 @@ class _JointBudgets(FaultBudgets):
         self.between = [each for each in self.splits if programs & each and programs - each]
 
     def _pay(self, ledger: Ledger, cost: int) -> int:
-        if cost <= IGNORED:
+        if cost <= IGNORED or cost in PAID:
             return super()._pay(ledger, cost)
         paid, cut = self.costs.values[cost]
         left = [n - paid.count(name) for name, n in zip(BUDGETS, ledger.budgets, strict=True)]
@@ -123,6 +123,7 @@ class _JointBudgets(FaultBudgets):
 
     def was_paid(self, budget: int) -> bool:
         costs = {cost for (_, cost), after in self.paid.items() if cost > IGNORED and after >= 0}
+        costs -= PAID.keys()
         name = list(BUDGETS)[budget]
         return super().was_paid(budget) or any(name in self.costs.values[n][0] for n in costs)
 

@@ -133,6 +133,8 @@ def ledgers_from_data(tables: Tables, data: dict[str, Any]) -> None:
     ledgers = tables.fault_budgets
     for number, (budgets, down, cut) in enumerate(data["values"]):
         left = tuple(math.inf if each is None else each for each in budgets)
+        # A checkpoint of an earlier release lacks the budgets that were added since.
+        left += (0,) * (len(tables.budgets) - len(left))
         if ledgers.number(Ledger(left, down, frozenset(cut))) != number:
             raise CheckpointError("the faults of the scenario are not those of the checkpoint")
     for ledger, cost, after in data["paid"]:

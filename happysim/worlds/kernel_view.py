@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from happysim.model.choice import Kind
 from happysim.model.network import Inbox
 from happysim.worlds.rows import DROP, DUPLICATE, FREE, Cell, Effect
 
@@ -77,4 +76,4 @@ class KernelView:
     def own(self, slot: int, state: int) -> tuple[list[Effect], list[Effect], tuple[bool, ...]]:
         """The steps of a process by itself, the faults, and which of those break its links."""
         own, faults = self.tables.own_effects(slot, state)
-        return own, faults, tuple([effect.choice.kind is Kind.CRASH for effect in faults])
+        return own, faults, tuple([effect.choice.is_crash for effect in faults])

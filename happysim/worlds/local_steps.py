@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from typing import Any
 
 from happysim.content.freeze import Frozen
@@ -21,11 +22,13 @@ from happysim.model.network import Delivery
 from happysim.model.raised import Misused
 from happysim.model.script import Operation
 from happysim.step.guard_error import GuardError
+from happysim.step.interrupted import interrupted
 from happysim.step.local_step import FAILING, UP, Event, NodeState, Outcome
 from happysim.step.process import NodeProcess, Process
 from happysim.worlds.envelopes import Envelopes
 from happysim.worlds.journal import DELIVER, OWN, Entry
 from happysim.worlds.rows import (
+    COST_OF,
     COSTS,
     CRASH,
     FAIL,
@@ -90,9 +93,21 @@ class LocalSteps:
 
     @property
     def held_fixed(self) -> tuple[str, ...]:
-        """Within which bounds its programs were varied."""
+        """Within which bounds its programs were varied, and which crashes were left out."""
         nodes = [each for each in self.processes if isinstance(each, NodeProcess)]
-        return tuple(text for each in nodes for text in each.kind.happysim_held_fixed())
+        found = [text for each in nodes for text in each.kind.happysim_held_fixed()]
+        if names := [name for slot, name in enumerate(self.names) if self._hides_crashes(slot)]:
+            found.append(
+                f"crashes inside the first on_start of {', '.join(names)} were not explored, "
+                "because it runs before the initial state; those of a restart were"
+            )
+        return tuple(found)
+
+    def _hides_crashes(self, slot: int) -> bool:
+        """Return whether `World.of` has run an `on_start` of this node that has crash points."""
+        own, faults = self._own[slot].get(0, ([], []))
+        starts = [each for each in faults if each.choice.kind is Kind.START]
+        return len(own) == 1 and bool(starts) and not self.faults.partial_sends
 
     @property
     def gap(self) -> str:
@@ -166,7 +181,10 @@ class LocalSteps:
         return not isinstance(value, NodeState) or value.status == UP
 
     def delivery_effects(self, slot: int, state: int, number: int) -> list[Effect]:
-        """What the delivery of a message does, where it does something; remembered."""
+        """What the delivery of a message does, where it does something; remembered.
+
+        Effects with a cost are crashes inside the handler.
+        """
         known = self._deliveries[slot].get((state, number))
         if known is None:
             event, choice = self._arrivals.get(number) or self._arrival(number)
@@ -202,7 +220,7 @@ class LocalSteps:
         """
         for known in (self._deliveries[slot], self._ignored[slot]):
             for (state, envelope), effects in known.items():
-                yield from ((state, envelope, effect) for effect in effects)
+                yield from ((state, envelope, e) for e in effects if not e.choice.crashing)
         for state, (own, _) in self._own[slot].items():
             yield from ((state, NOWHERE, effect) for effect in own)
 
@@ -216,6 +234,8 @@ class LocalSteps:
                 own += self.event_effects(slot, state, event)
             faults: list[Effect] = []
             if self._has_faults or getattr(value, "status", UP) == FAILING:
+                faults += [each for each in own if each.cost]
+                own = [each for each in own if not each.cost] if faults else own
                 faults += self.crash_effects(slot, state)
                 befalling = (*self.restarts(slot, value), *self.disk_fills(slot, value))
                 for event, choice, cost in befalling:
@@ -254,10 +274,15 @@ class LocalSteps:
     def effects_of(
         self, slot: int, state: int, event: Event, choice: Choice, cost: int
     ) -> list[Effect]:
-        """Run the process, and number what it does."""
+        """Run the process, and number what it does. Crashes inside its handler come last.
+
+        Those are the ones with a new outcome, or only the one that `choice.crashing` names.
+        """
         self.misses += 1
         before = self.states[slot].values[state]
-        made = []
+        made, crashes, wanted = [], list[Effect](), choice.crashing
+        if wanted:
+            choice = replace(choice, crashing="")
         try:
             outcomes = self.processes[slot].run(before, event)
         except ProtocolError as error:
@@ -272,7 +297,32 @@ class LocalSteps:
                 what = choice.what
                 taken = Choice(choice.kind, choice.node, choice.source, what, outcome.choosing)
             made.append(self._numbered(slot, state, outcome, taken, cost))
-        return made
+            if outcome.progress is not None:
+                crashes += self._crashes_inside(slot, state, outcome, taken, wanted)
+        if crashes and not wanted:
+            # Runs that differ only in what the handler chose after the crash are one.
+            made += reversed({each[:5]: each for each in reversed(crashes)}.values())
+        return crashes if wanted else made
+
+    def _crashes_inside(
+        self, slot: int, state: int, outcome: Outcome, choice: Choice, wanted: str
+    ) -> Iterator[Effect]:
+        process = self.processes[slot]
+        assert isinstance(process, NodeProcess)
+        disk, is_ordered = process.at(outcome.state).disk, self.network.kind == "ordered"
+        for point, left in interrupted(disk, outcome, is_ordered, wanted):
+            crash = replace(choice, crashing=point.text)
+            effect = self._numbered(slot, state, left, crash, COST_OF[crash.budgets])
+            if is_ordered:
+                # A link stays if it carries a message of this handler, so that this can arrive.
+                sends = {**dict(self._cuts(slot)), **dict(effect.sends)}
+                effect = effect._replace(sends=tuple(sends.items()))
+            yield effect
+
+    def _cuts(self, slot: int) -> tuple[tuple[int, int], ...]:
+        """Return the sends that empty the links from `slot` on an ordered network."""
+        cut = self.batches.number(("cut", slot))
+        return tuple([(other, cut) for other in range(len(self.names)) if other != slot])
 
     def _misused(self, error: ProtocolError) -> Outcome:
         """What ends a run where errors of protocols are kept; raises it where they are not."""
@@ -286,7 +336,7 @@ class LocalSteps:
     ) -> Effect:
         """An outcome in numbers; `before` is that of the state in which it came about."""
         # Taken apart at once, and effects made from all parts at once: many have no other cost.
-        value, sent, records, _, raised, _, forged = outcome
+        value, sent, records, _, raised, _, forged, _ = outcome
         if raised is not None:
             return Effect(-1, (), (), 0, cost, choice, raised, False)
         states = self.states[slot]
@@ -296,8 +346,7 @@ class LocalSteps:
             return _new(Effect, (state, (), (), 0, cost, choice, None, state == before))
         own, sends = self._posted[slot].get((sent, forged)) or self._post(slot, sent, forged)
         if choice.kind is _CRASH and self.network.kind == "ordered":
-            cut = self.batches.number(("cut", slot))
-            sends = tuple([(other, cut) for other in range(len(self.names)) if other != slot])
+            sends = self._cuts(slot)
         record = self.record_batches.number(records) if records else 0
         return _new(Effect, (state, own, sends, record, cost, choice, None, False))
 

@@ -116,7 +116,7 @@ def _effects(
             envelope: Envelope = tables.envelopes.values[number]
             source = envelope.source
             rest = tables.network.take(inbox, number, source)
-            if not wanted.reading:
+            if not (wanted.reading or wanted.crashing):
                 yield tables.delivery_effects(slot, state, number), rest, source
                 rest = tables.network.drop(inbox, number, source)
                 yield tables.ignored_effects(slot, state, number), rest, source
@@ -125,13 +125,17 @@ def _effects(
             yield tables.effects_of(slot, state, event, _bare(wanted), FREE), rest, source
     elif wanted.kind in (Kind.FIRE, Kind.ACT, Kind.START, Kind.INVOKE):
         event = event_of(process, value, wanted)
-        if event._replace(readings=()) in tables.events(slot, state):
+        if event._replace(readings=()) not in tables.events(slot, state):
+            return
+        if wanted.crashing:
+            yield tables.effects_of(slot, state, event, _bare(wanted), FREE), inbox, NOWHERE
+        else:
             yield tables.event_effects(slot, state, event), inbox, NOWHERE
     elif wanted.kind in (Kind.RESTART, Kind.FILL, Kind.FREE):
         bare = _bare(wanted)
         ways = tables.restarts if wanted.kind is Kind.RESTART else tables.disk_fills
         for event, choice, cost in ways(slot, value):
-            if choice == bare:
+            if choice.what == bare.what and choice.kind is bare.kind:
                 timed = event._replace(readings=readings_of(wanted))
                 yield tables.effects_of(slot, state, timed, bare, cost), inbox, NOWHERE
 

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from itertools import product
 from typing import Any, NamedTuple
 
 from happysim.content.freeze import Frozen
-from happysim.model.choice import BUDGETS, DISK_BUDGETS, Choice, Kind
+from happysim.model.choice import BUDGETS, DISK_BUDGETS, Choice
 from happysim.model.network import Inbox
 from happysim.model.raised import Raised
 from happysim.model.script import Operation
@@ -19,18 +20,38 @@ DAMAGE, SYNCED = "(damage)", "(synced)"
 
 # What a move costs: the index of a budget in Faults.budgets, plus one.
 FREE, DROP, DUPLICATE, CRASH, RESTART, PARTITION, HEAL = range(7)
-COSTS = {name: at for at, name in enumerate(BUDGETS, 1)}
-# What else a cost pays: the crash or the restart in which a disk fault happens.
-BASE = {COSTS[name]: COSTS[base] for name, base in DISK_BUDGETS.items()}
+# `partial_sends` is only paid together with others. Checkpoints hold these numbers: keep them.
+COSTS = {name: at for at, name in enumerate(BUDGETS, 1) if name != "partial_sends"}
 # The crash of a node that lets out that its disk is full: no budget pays for it.
-FAIL = len(BUDGETS) + 1
+FAIL = len(COSTS) + 1
 # The delivery of a message that is ignored: it costs nothing, and leads on nowhere by itself.
 IGNORED = FAIL + 1
-CRASHES, RESTARTS = (
-    frozenset(COSTS[name] for name, kind in BUDGETS.items() if kind is befalling)
-    for befalling in (Kind.CRASH, Kind.RESTART)
-)
+# The first of the costs that combine others. The costs of programs lie below it (`joint.py`).
+_COMBINED = 1 << 24
 NOWHERE = -1
+
+
+def _budgets_by_cost() -> dict[int, tuple[str, ...]]:
+    """List what each cost pays, as in `Choice.budgets`."""
+    paid: dict[int, tuple[str, ...]] = {
+        cost: (DISK_BUDGETS[name], name) if name in DISK_BUDGETS else (name,)
+        for name, cost in COSTS.items()
+    }
+    restarts, crashes = (
+        [each for each in paid.values() if base in each] for base in ("restarts", "crashes")
+    )
+    # A crash inside a handler may be partial, and the handler may be that of a restart.
+    parts = product([(), *restarts], crashes, [(), ("partial_sends",)])
+    combined = [(*one, *two, *three) for one, two, three in parts if one or three]
+    return paid | dict(enumerate(combined, _COMBINED))
+
+
+PAID = _budgets_by_cost()
+COST_OF = {budgets: cost for cost, budgets in PAID.items()}
+CRASHES, RESTARTS = (
+    frozenset(cost for cost, budgets in PAID.items() if base in budgets)
+    for base in ("crashes", "restarts")
+)
 
 
 class Envelope(NamedTuple):
@@ -58,6 +79,11 @@ class Move(NamedTuple):
     source: int
     choice: Choice
     raised: Raised | None = None
+
+    @property
+    def is_ignored(self) -> bool:
+        """True for a delivery that only uses its message up."""
+        return self.cost == IGNORED
 
 
 def is_ignored(move: Move | int) -> bool:

@@ -145,7 +145,8 @@ class Tables(LocalSteps):
         state, inbox = self.cells[slot].values[number]
         network = self.network
         free: list[Move] = []
-        ignored: list[Move] = []
+        # Deliveries with a cost: the node crashes in the handler, or ignores the message.
+        costly: list[Move] = []
         if self.receives(slot, state):
             known = self._deliveries[slot]
             for envelope in network.heads(inbox):
@@ -155,19 +156,23 @@ class Tables(LocalSteps):
                 if effects:
                     source = self.envelopes.values[envelope].source
                     rest = network.take(inbox, envelope, source)
-                    free += [self.move(slot, rest, effect, source) for effect in effects]
+                    for effect in effects:
+                        move = self.move(slot, rest, effect, source)
+                        (costly if effect.cost else free).append(move)
                 if self.uses_up and (unused := self.ignored_effects(slot, state, envelope)):
                     source = self.envelopes.values[envelope].source
                     rest = network.drop(inbox, envelope, source)
-                    ignored += [self.move(slot, rest, effect, source) for effect in unused]
+                    costly += [self.move(slot, rest, effect, source) for effect in unused]
         own, faults = self.own_effects(slot, state)
         free += [self.move(slot, inbox, effect) for effect in own]
-        return tuple(free), (*ignored, *self.faults_of(slot, state, inbox, faults))
+        return tuple(free), (*costly, *self.faults_of(slot, state, inbox, faults))
 
     def move(self, slot: int, inbox: Inbox, effect: Effect, source: int = NOWHERE) -> Move:
         """An effect on one cell. `inbox` is what waits there once the event has happened."""
         if effect.raised is not None:
             return Move(-1, (), 0, effect.cost, source, effect.choice, effect.raised)
+        if effect.cost and effect.choice.is_crash:
+            inbox = self.network.cut(inbox, None)
         for number in effect.own:
             inbox = self.network.put(inbox, number, slot, self.envelopes.rank)
         after = self.cells[slot].number(Cell(effect.state, inbox))
@@ -200,8 +205,7 @@ class Tables(LocalSteps):
                 choice = Choice(Kind.DUPLICATE, *about)
                 yield Move(cells.number(Cell(state, more)), (), 0, DUPLICATE, NOWHERE, choice)
         for effect in own:
-            crash = effect.choice.kind is Kind.CRASH
-            yield self.move(slot, network.cut(inbox, None) if crash else inbox, effect)
+            yield self.move(slot, inbox, effect)
 
     # -- the rest of a world ---------------------------------------------------------------------
 

@@ -2,8 +2,8 @@
 
 This file holds the theory that everything else searches, times, shrinks and draws:
 
-1. A step runs one handler to its end, on one node. The handler sees its own fields, its message and
-   its host, and nothing else.
+1. A step runs one handler on one node, to its end or to a crash inside it (`model/crash_point.py`).
+   The handler sees its own fields, its message and its host, and nothing else.
 2. What may happen next is a *choice*: deliver a message, fire a timer that is set, let a client
    ask, run an action whose guard holds, or, while its budget lasts, a fault. There is nothing else.
 3. Delay is not a choice. Not choosing a message is its delay, never choosing it is its loss.
@@ -393,16 +393,18 @@ class World(WorldParts, NodesByName):
 def _started(world: World) -> World:
     """Run every `on_start` that makes no choice; one that does is left as a choice.
 
-    So is one that reads a clock: only where time passes can it run.
+    So is one that reads a clock: only where time passes can it run. With `partial_sends`, so is one
+    in which the node may crash.
     """
     for slot in range(len(world.cells)):
         state = world.tables.states[slot].values[world._cell(slot).state]
         if not isinstance(state, NodeState) or state.status != NEW:
             continue
         try:
-            free, _ = world.tables.moves(slot, world.cells[slot])
+            free, faults = world.tables.moves(slot, world.cells[slot])
         except NoClock:
             continue
-        if len(free) == 1:
+        may_crash = world.tables.faults.partial_sends and any(e.choice.crashing for e in faults)
+        if len(free) == 1 and not may_crash:
             world = world.take(free[0].choice, slot, free[0])
     return world

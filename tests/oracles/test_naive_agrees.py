@@ -67,7 +67,7 @@ TRIGGERS = ["start", "act", "act too", "tick", "tock"]
 NAMES = ("n1", "n2", "n3")
 
 # What a case is mostly about. A rare fault is found by looking for it.
-THEMES = ("mixed", "links", "disk", "clients")
+THEMES = ("mixed", "links", "disk", "clients", "crash points")
 
 
 def steps_of(theme: str, states: int, sent: Any) -> st.SearchStrategy[Any]:
@@ -100,6 +100,7 @@ def steps_of(theme: str, states: int, sent: Any) -> st.SearchStrategy[Any]:
             "mixed": [go, go, *sends, *others, *writes, *records],
             "links": [go, *sends, *sends, *others[:1]],
             "disk": [go, *writes, *writes, *writes[:1], *syncs, sends[0], others[1], *records],
+            "crash points": [go, *writes, *writes, *syncs, *sends, *sends, others[0], *records],
             "clients": [go, *answers, *answers[:1], sends[0], *others[:1], *records],
         }[theme]
     )
@@ -110,12 +111,16 @@ def some_faults(draw: Any, theme: str) -> Faults:
     few = st.sampled_from([0, 0, 0, 1])
     likely = st.sampled_from([0, 1])
     links = theme == "links"
+    crashes = draw(
+        st.integers(1, 2) if theme in ("disk", "crash points") else st.sampled_from([0, 0, 0, 1, 2])
+    )
     return Faults(
         drops=draw(st.sampled_from([0, 0, 1, unlimited])),
         duplicates=draw(likely if links else few),
-        crashes=draw(st.integers(1, 2) if theme == "disk" else st.sampled_from([0, 0, 0, 1, 2])),
+        crashes=crashes,
+        partial_sends=draw(likely if theme == "crash points" else few) if crashes else 0,
         restarts=draw(st.sampled_from([None, 0, 1])),
-        partitions=draw(few if theme in ("mixed", "disk") else st.integers(0, 2)),
+        partitions=draw(st.integers(0, 2) if theme in ("links", "clients") else few),
         heals=draw(st.sampled_from([None, 0, 1])),
         down_max=draw(st.sampled_from([unlimited, 1])),
         crashable=draw(st.sampled_from([(), ("n1",)])),
@@ -135,6 +140,14 @@ def favourites(theme: str, effect: Any, sent: Any) -> st.SearchStrategy[tuple[Ru
         syncing = st.tuples(write, sync, write, sync, write)
         acts = st.builds(Rule, st.just("act"), st.just(0), st.one_of(effect, syncing))
         return st.tuples(acts)
+    if theme == "crash points":
+        # Sends and writes before a sync, in each kind of handler.
+        write = st.tuples(st.just("keep"), st.integers(1, 3))
+        part = st.tuples(write | st.tuples(st.just("tell all"), sent), write, st.just(("sync",)))
+        parts = st.lists(part, min_size=1, max_size=2).map(lambda some: sum(some, ()))
+        trigger = st.sampled_from(["start", "act"]) | sent.map(repr)
+        rule = st.builds(Rule, trigger, st.just(0), parts)
+        return st.tuples(rule, rule)
     if theme == "links":
         # Two messages on one link, whose order may matter.
         two = st.tuples(*[st.tuples(st.just("send"), st.just(0), sent) for _ in range(2)])
@@ -257,6 +270,16 @@ IDLE = (Tabled("n1", ()), Tabled("n2", ()))
 ONE_DOWN = Case(IDLE, Faults(crashes=2, down_max=1), unordered(), (1, 1, 1, 1), False)
 
 
+def torn_handlers(network: Any, **faults: Any) -> Case:
+    """Return a case with crash points in a restart, an action and a delivery."""
+    twice = ("keep", 1), ("sync",), ("tell all", Red(0)), ("keep", 2), ("sync",), ("go", 1)
+    eager = ("reply", Blue(0)), ("send", 1, Red(1)), ("append", 1), ("sync",), ("go", 1)
+    starts = ("append", 0), ("sync",), ("append", 1), ("sync",)
+    one = Tabled("n1", (Rule("act", 0, twice), Rule("Blue(kind=0)", 1, twice)))
+    other = Tabled("n2", (Rule("Red(kind=0)", 0, eager), Rule("start", 0, starts)))
+    return Case((one, other), Faults(crashes=2, **faults), network, (1, 0, 1, 1), False)
+
+
 # Without the phase that explains a failure: it runs for a minute.
 @one_kernel
 @settings(
@@ -270,6 +293,10 @@ ONE_DOWN = Case(IDLE, Faults(crashes=2, down_max=1), unordered(), (1, 1, 1, 1), 
 @example(RELEASED)
 @example(FULL)
 @example(ONE_DOWN)
+@example(torn_handlers(unordered(), down_max=1))
+@example(torn_handlers(unordered(), unsynced_loss=True, partial_sends=1, partitions=1))
+@example(torn_handlers(ordered(), unsynced_loss=True))
+@example(torn_handlers(duplicating(), unsynced_loss=True, partial_sends=1))
 def test_engine_and_naive_search_agree_on_random_protocols(case: Case) -> None:
     first = case.scenario()
     options: dict[str, Any] = {"history": case.history, "within": BOUNDS[case.bound]}

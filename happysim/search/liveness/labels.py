@@ -70,6 +70,9 @@ class Labels:
 
     def of(self, choice: Choice, move: Move | int | None = None, is_optional: bool = False) -> int:
         """The label of an enabled choice."""
+        if choice.crashing:
+            # It is a fault: it neither is owed nor pays what is owed to the handler's event.
+            choice, is_optional = Choice(Kind.CRASH, choice.node), False
         fails = isinstance(move, Move) and move.cost == FAIL
         if choice.kind is Kind.FIRE and isinstance(move, Move) and move.cost > IGNORED:
             is_optional = True  # a fault inside a program

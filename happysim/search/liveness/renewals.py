@@ -33,6 +33,8 @@ class Renewals:
         fired = choice.what if choice.kind is Kind.FIRE else None
         if timers in ((), (fired,)) or choice.kind not in _OF_HANDLERS or move.raised is not None:
             return ()
+        if choice.crashing:
+            return ()
         key = slot, state, choice.kind, choice.source, choice.what
         if key not in self._known:
             pending = [timer for timer in timers if timer != fired]

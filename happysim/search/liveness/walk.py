@@ -215,7 +215,7 @@ class Walk:
                 continue
             if offer.is_held:
                 parts.append(f"`{offer.choice}` is patient, and messages never cease")
-            elif offer.choice.kind in _REPAIRS:
+            elif offer.choice.kind in _REPAIRS and not offer.choice.crashing:
                 word = offer.choice.kind.value
                 parts.append(f"no {word} has to happen, unless fair=weakly_fair({word!r})")
         return "; ".join(dict.fromkeys(parts))

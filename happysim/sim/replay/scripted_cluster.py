@@ -14,7 +14,7 @@ from happysim.sim.replay.scripted_route import ScriptedRoute
 from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.cluster import Cluster, Process
 from happysim.sim.runtime.route import Route
-from happysim.step.local_step import NEW, UP, Event, NodeState, Outcome
+from happysim.step.local_step import NEW, UP, Event, NodeState
 
 
 class ScriptedCluster(Cluster):
@@ -112,4 +112,4 @@ class ScriptedCluster(Cluster):
             outcomes = process.run(state, event)
         except HappysimError:
             return False
-        return all(each._replace(choosing="", delays=()) == Outcome(state) for each in outcomes)
+        return all(each[:3] == (state, (), ()) and not each.forged for each in outcomes)

@@ -6,8 +6,9 @@ import math
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
+from happysim.model.choice import BUDGETS
 from happysim.smt.local.closure import counted_faults_max
-from happysim.worlds.rows import BASE, COSTS, CRASH, CRASHES, RESTART
+from happysim.worlds.rows import CRASHES, PAID
 
 if TYPE_CHECKING:
     from happysim.smt.runs.encoding import Encoding, PossibleStep
@@ -16,14 +17,8 @@ if TYPE_CHECKING:
 def bound_faults(encoding: Encoding) -> None:
     """No more faults than there is budget for, and no more processes down at once than allowed."""
     z3, closure = encoding.z3, encoding.closure
-    for cost in (CRASH, RESTART, *BASE, COSTS["fills"], COSTS["frees"]):
-        # What befalls a disk is paid for, and so is the crash or the restart it happens in.
-        paid = [
-            step.taken
-            for step in encoding.steps
-            if cost in (step.arc.edge.cost, BASE.get(step.arc.edge.cost))
-        ]
-        budget = closure.ledger.budgets[cost - 1]
+    for name, budget in zip(BUDGETS, closure.ledger.budgets, strict=True):
+        paid = [step.taken for step in encoding.steps if name in PAID.get(step.arc.edge.cost, ())]
         if len(paid) > budget:
             encoding.solver.add(z3.AtMost(*paid, int(budget)))
     down_max = closure.tables.faults.down_max

@@ -50,7 +50,7 @@ class _Precedence:
         self.sent: dict[MessageContent, list[int]] = {}
 
     def add(self, number: int, step: ScheduleStep, *, last: bool) -> None:
-        is_fault = step.choice.kind.is_fault
+        is_fault = step.choice.is_fault
         before = {self.newest.get(step.node, self.fence)}
         if last or (is_fault and not self._is_local(step)):
             before = {self.fence, *self.newest.values()}
@@ -70,4 +70,5 @@ class _Precedence:
         self.pairs += [(one, number) for one in sorted(before)]
 
     def _is_local(self, step: ScheduleStep) -> bool:
-        return step.choice.kind in _OF_PROCESSES and not self.links_keep_order
+        is_of_process = step.choice.kind in _OF_PROCESSES or step.choice.is_crash
+        return is_of_process and not self.links_keep_order

@@ -16,6 +16,7 @@ from happysim.content.freeze import Frozen
 from happysim.errors import HappysimError, ScheduleError
 from happysim.model.choice import Choice, Kind
 from happysim.model.script import Operation
+from happysim.step.interrupted import interrupted
 from happysim.step.local_step import UP, NodeState, Outcome, ScriptState
 from happysim.step.local_step import Event as LocalEvent
 from happysim.step.process import NodeProcess
@@ -185,6 +186,10 @@ def _schedule_step(world: World, after: World, choice: Choice, slot: int) -> Sch
     process = tables.processes[slot]
     event = event_of(process, state, choice, envelope)
     outcome = outcome_of(process.run(state, event), choice)
+    if choice.crashing:
+        assert isinstance(process, NodeProcess)
+        disk, is_ordered = process.at(outcome.state).disk, tables.network.kind == "ordered"
+        [(_, outcome)] = interrupted(disk, outcome, is_ordered, choice.crashing)
     left = tables.states[slot].values[after.state_number(slot)]
     if isinstance(process, ScriptProcess):
         delays = script_delays(process, left)

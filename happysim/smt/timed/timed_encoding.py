@@ -284,7 +284,7 @@ def _state(closure: Closure, slot: int, vertex: int) -> Any:
 def _delays(closure: Closure, slot: int, edge: Edge) -> Delays:
     """The timers that a step sets, each with its range of seconds."""
     tables, process = closure.tables, closure.tables.processes[slot]
-    if edge.target == RAISED or edge.choice.kind is Kind.CRASH:
+    if edge.target == RAISED or edge.choice.is_crash:
         return {}
     if isinstance(process, ScriptProcess):
         return script_delays(process, _state(closure, slot, edge.target))

@@ -74,9 +74,11 @@ def captions(
             continue
         drawn = f", choosing {choice.choosing}" if choice.choosing else ""
         drawn += f", reading {choice.reading}" if choice.reading else ""
+        drawn += f", crashing {choice.crashing}" if choice.crashing else ""
         found = changes(before, after) if after is not None else ()
+        sets_timers = choice.at is not None and after is not None and not choice.crashing
         # Without time it does not matter when a timer was set.
-        timers = set_anew(before, choice) if choice.at is not None and after is not None else ()
+        timers = set_anew(before, choice) if sets_timers else ()
         anew = [f"{timer} set anew" for timer in timers]
         yield Caption(
             number,
@@ -124,7 +126,7 @@ def _notes(
 
 def _timer_notes(choice: Choice, before: list[str], after: list[str]) -> Iterator[str]:
     yield from (f"{timer} set" for timer in after if timer not in before)
-    if choice.kind is not Kind.CRASH:
+    if not choice.is_crash:
         fired = choice.what if choice.kind is Kind.FIRE else None
         gone = [timer for timer in before if timer not in after and timer != fired]
         yield from (f"{timer} cancelled" for timer in gone)

@@ -259,7 +259,7 @@ class _Picture:
 
     def _rows_of(self, caption: Caption) -> list[list[Span]]:
         kind = caption.choice.kind
-        style, flag = "fault" if kind.is_fault or kind.is_timed else "", " "
+        style, flag = "fault" if caption.choice.is_fault or kind.is_timed else "", " "
         ends_here = caption.number == self.last and not self.run.cycle
         if ends_here and (self.run.wrong is not None or self.error):
             style, flag = self._end_style, self.glyphs.flags[self._is_bad]
@@ -323,7 +323,9 @@ class _Picture:
             cells[self.at[target] + (1 if left else -1)] = head
         if choice.kind not in STRAY:
             fails = self.error is not None and caption.number == self.last
-            cells[self.at[target]] = glyphs.marks[Kind.CRASH if fails else choice.kind]
+            cells[self.at[target]] = glyphs.marks[
+                Kind.CRASH if fails or choice.crashing else choice.kind
+            ]
         elif source == target:
             cells[self.at[target]] = head
         return "".join(cells)

@@ -120,6 +120,8 @@ def timeline(run: Run) -> Timeline:
             made.messages.append(Message(begin, places[choice.source], time, lane, choice.what))
         elif choice.kind is not Kind.DELIVER:
             lanes[lane].moments.append(Moment(time, choice.kind, _text_of(choice)))
+        if lane is not None and choice.crashing:
+            lanes[lane].moments.append(Moment(time, Kind.CRASH, f"crash {choice.crashing}"))
     made.environment = _together(network)
     for at, name in enumerate(names):
         lanes[at].down = _spans(run, times, end, lambda world, name=name: _is_down(world, name))

@@ -154,7 +154,6 @@ impl<const W: usize> Batch<W> {
             let cell = self.numbers[slot];
             let row = tables.row(slot, cell)?;
             for step in &tables.moves[row.other as usize..row.end as usize] {
-                let ignored = step.cost != 0 && step.source != NONE;
                 let (mut after, mut mix) = (*key, mix);
                 if step.source != NONE && tables.blocked(ledger, step.source, slot)? {
                     continue;
@@ -181,7 +180,7 @@ impl<const W: usize> Batch<W> {
                 // All plain steps are done by now.
                 let asleep = if step.cost == 0 || tables.faults_commute() { EVERYBODY } else { NOBODY };
                 let asleep = asleep & !bit(slot) & !step.reached;
-                self.send(on, start, after, mix, step, asleep, (false, ignored))?;
+                self.send(on, start, after, mix, step, asleep, (false, step.ignored))?;
             }
         }
         Ok(())

@@ -47,6 +47,8 @@ pub struct Move {
     pub place: u32,
     /// The local state changes, and not just the inbox.
     pub changes: bool,
+    /// A message is ignored, and used up: no step for properties of steps.
+    pub ignored: bool,
     /// The processes that it sends to.
     pub reached: SleepSet,
     /// What the change of the cell adds to a fingerprint.

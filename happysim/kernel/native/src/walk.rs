@@ -35,7 +35,7 @@ impl Step {
 
     /// True where a message is ignored, and used up.
     fn is_ignored(&self) -> bool {
-        matches!(self, Step::Of { made, .. } if made.cost != 0 && made.source != NONE)
+        matches!(self, Step::Of { made, .. } if made.ignored)
     }
 }
 

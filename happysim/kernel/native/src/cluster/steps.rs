@@ -24,7 +24,7 @@ pub struct Steps {
     pub missing: Vec<Name>,
 }
 
-/// A row as a fact. A move is six words, then a target and a batch for each that it sends to.
+/// A row as a fact. A move is seven words, then a target and a batch for each that it sends to.
 pub fn words_of(tables: &Tables, row: Row) -> Vec<u32> {
     let mut words = vec![(row.plain != row.faults) as u32, 0];
     for at in row.plain..row.end {
@@ -32,7 +32,7 @@ pub fn words_of(tables: &Tables, row: Row) -> Vec<u32> {
         let record = if tables.histories { step.record } else { 0 };
         let source = if at < row.other { NONE } else { step.source };
         let sends = &tables.sends[step.sends as usize..step.sends_end as usize];
-        words.extend([step.cell, record, step.cost, source, step.object, sends.len() as u32]);
+        words.extend([step.cell, record, step.cost, source, step.object, step.ignored as u32, sends.len() as u32]);
         words.extend(sends.iter().flat_map(|&(target, batch)| [target, batch]));
         if at < row.other {
             words[1] = words.len() as u32 - 2;
@@ -101,7 +101,7 @@ impl Steps {
     #[inline(always)]
     fn moves(&mut self, facts: &Facts, world: &[u32], slot: u32, mut words: &[u32]) {
         let (ledger, history) = (world[facts.slots], world[facts.slots + 1]);
-        while let [cell, record, cost, source, object, targets, ref rest @ ..] = *words {
+        while let [cell, record, cost, source, object, ignored, targets, ref rest @ ..] = *words {
             let sends;
             (sends, words) = rest.split_at(2 * targets as usize);
             if source != NONE && self.number(facts, (BLOCKED, slot, ledger, source)) != 0 {
@@ -117,7 +117,7 @@ impl Steps {
             }
             let recorded = if record == 0 { history } else { self.number(facts, (RECORD, 0, history, record)) };
             let at = self.worlds.len();
-            let after = self.push(if cost != 0 && source != NONE { Step::Unjudged } else { Step::Judged }, world);
+            let after = self.push(if ignored != 0 { Step::Unjudged } else { Step::Judged }, world);
             (after[slot as usize], after[facts.slots], after[facts.slots + 1]) = (cell, paid, recorded);
             for sent in sends.chunks_exact(2) {
                 let target = sent[0] as usize;

@@ -61,6 +61,12 @@ pub(super) fn number(value: &Bound<'_, PyAny>) -> PyResult<u32> {
     Err(PyOverflowError::new_err(format!("{number} is no number of a cell, ledger or history")))
 }
 
+/// True for a delivery whose node crashes inside the handler: it has a cost, and does something.
+fn is_crash(effect: &Bound<'_, PyAny>) -> PyResult<bool> {
+    let py = effect.py();
+    Ok(effect.getattr(intern!(py, "cost"))?.is_truthy()? && !effect.getattr(intern!(py, "idle"))?.is_truthy()?)
+}
+
 impl Tables {
     /// Whom to ask.
     fn model(&self, py: Python<'_>) -> Model {
@@ -88,7 +94,8 @@ impl Tables {
                 *at(&mut self.processes[slot].receives, state, None) = Some(made.is_truthy()?);
             }
             Question::Delivery { slot, state, envelope } => {
-                let span = self.add_effects(slot, view, made, &[])?;
+                let crashes: Vec<bool> = made.try_iter()?.map(|each| is_crash(&each?)).collect::<PyResult<_>>()?;
+                let span = self.add_effects(slot, view, made, &crashes)?;
                 let process = &mut self.processes[slot];
                 process.deliveries.insert(pair(state, envelope), process.lists.len() as u32);
                 process.lists.push(span);

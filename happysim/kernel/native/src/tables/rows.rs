@@ -114,6 +114,13 @@ impl Tables {
                 let mut source = NONE;
                 if let Some(envelope) = envelope {
                     source = self.envelopes.get(envelope).source;
+                    if self.effects[at as usize].cuts {
+                        // The node crashes inside the handler.
+                        kind.take(after, envelope, source);
+                        kind.cut(after, None);
+                        faults.push(self.make_move(slot, cell, at, after, source)?);
+                        continue;
+                    }
                     if self.effects[at as usize].cost != 0 {
                         // The message is ignored: that uses it up, and leads on nowhere.
                         kind.lose(after, envelope, source);
@@ -186,6 +193,7 @@ impl Tables {
             object: made.object,
             place: 0,
             changes: made.state != after[0],
+            ignored: source != NONE && made.cost != 0 && !made.cuts,
             reached: made.sends.iter().fold(NOBODY, |reached, &(to, _)| reached | bit(to as usize)),
             mix: 0,
         };
@@ -214,6 +222,7 @@ impl Tables {
             object: NONE,
             place: 0,
             changes: false,
+            ignored: false,
             reached: NOBODY,
             mix: 0,
         };

@@ -1,0 +1,165 @@
+"""Crash points: the places inside a handler at which its node may crash.
+
+A handler's syncs divide it into parts. The writes of one part are one write (see `disk.py`).
+
+1. A node may crash at each `host.sync()`, before it returns. What the handler sent up to there is
+   in flight. The write that was being synced is not confirmed, so the crash may lose or tear it if
+   the world's faults allow that.
+2. With `Faults(partial_sends=...)`, a crash at a sync or at the handler's return may also keep
+   messages from leaving. Each receiver gets a prefix of what was sent to it. Links are independent,
+   so this is more than a prefix of the sends, and it treats symmetric nodes alike.
+3. On an ordered network every crash breaks links, so each receiver gets a prefix in any case.
+
+Only crashes with a new outcome are explored. A crash is not new if it leaves the same as a crash
+before the handler, or the same disk as a crash later in or after the handler: those differ only in
+messages, and the network may never deliver them.
+
+Searches and simulations both use this module. Each describes its disks in its own values.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from itertools import chain, product
+from typing import NamedTuple
+
+from happysim.model.disk import budget_of
+
+# The number of the stop at the end of a handler. Syncs count from 1.
+RETURN = 0
+PATTERN = (
+    r"at (?:sync (?P<sync>[1-9]\d*)|return)"
+    r"(?: (?P<disk>losing \d+(?: tearing \S+| synced)?))?"
+    r"(?: (?P<how>without|severing) send (?P<unsent>[1-9]\d*(?:, [1-9]\d*)*))?"
+)
+_TEXT = re.compile(PATTERN)
+
+# What each way to crash leaves on a disk, by the text of its `DiskFault`.
+Disks = Mapping[str, Hashable]
+# Given the numbers of the sends to each receiver, returns sets of sends that do not arrive.
+Omissions = Callable[[Sequence[Sequence[int]]], Iterable[tuple[int, ...]]]
+
+
+class CrashPoint(NamedTuple):
+    """One crash inside a handler.
+
+    `disk` is the text of a `DiskFault`. `unsent` numbers the handler's sends, from 1, that do not
+    arrive. If `severs`, they are lost with the links of an ordered network, which costs no budget.
+    """
+
+    sync: int
+    disk: str = ""
+    unsent: tuple[int, ...] = ()
+    severs: bool = False
+
+    @classmethod
+    def parse(cls, text: str) -> CrashPoint | None:
+        """Return the crash point that `text` describes, or None."""
+        found = _TEXT.fullmatch(text)
+        if found is None:
+            return None
+        unsent = tuple(map(int, found["unsent"].split(", "))) if found["unsent"] else ()
+        sync = int(found["sync"] or RETURN)
+        return cls(sync, found["disk"] or "", unsent, found["how"] == "severing")
+
+    @property
+    def text(self) -> str:
+        """The text that follows `crashing` in a choice."""
+        words = [f"at sync {self.sync}" if self.sync else "at return", self.disk]
+        if self.unsent:
+            how = "severing" if self.severs else "without"
+            words.append(f"{how} send {', '.join(map(str, self.unsent))}")
+        return " ".join(filter(None, words))
+
+    @property
+    def budgets(self) -> tuple[str, ...]:
+        """The names of the budgets that pay for it."""
+        is_partial = bool(self.unsent) and not self.severs
+        return tuple(filter(None, ("crashes", budget_of(self.disk), "partial_sends" * is_partial)))
+
+
+class Stop(NamedTuple):
+    """How far a handler had come at a sync or at its return, and what a crash there may leave.
+
+    `has_effects` is true if it had done something visible other than its `sends` first sends.
+    """
+
+    sends: int
+    has_effects: bool
+    disks: Disks
+
+
+class HandlerRun(NamedTuple):
+    """One run of a handler of the node `name`. `stops` are its syncs, then its return.
+
+    `before` is what a crash before the handler may leave. `receivers` has one name for each send.
+    """
+
+    name: str
+    before: Disks
+    stops: Sequence[Stop]
+    receivers: Sequence[str]
+    is_ordered: bool
+
+    def new_crashes(self, partial: bool, omissions: Omissions) -> list[CrashPoint]:
+        """Return the crashes with a new outcome, in the order of the handler."""
+        found: list[CrashPoint] = []
+        before = {(left, budget_of(text)) for text, left in self.before.items()}
+        later: set[tuple[Hashable, str]] = set()
+        for sync in (RETURN, *range(len(self.stops) - 1, 0, -1)):
+            stop, here = self.stops[sync - 1], []
+            links = self._links(stop)
+            sent = sum(map(len, links))
+            for text, left in stop.disks.items():
+                # A crash that needs no disk fault makes an equal one that does redundant.
+                same = {(left, ""), (left, budget_of(text))}
+                if same & later:
+                    continue
+                later.add((left, budget_of(text)))
+                is_visible = stop.has_effects or not same & before
+                ways: list[tuple[int, ...]] = [()] if sync != RETURN else []
+                if (sync != RETURN) if self.is_ordered else partial:
+                    ways += filter(None, omissions(links))
+                here += [
+                    CrashPoint(sync, text, unsent, self.is_ordered and bool(unsent))
+                    for unsent in ways
+                    if is_visible or len(unsent) < sent
+                ]
+            found[:0] = here
+        return found
+
+    def allows(self, point: CrashPoint) -> bool:
+        """Return whether the handler can crash at `point`, with a new outcome or not."""
+        if point.sync >= len(self.stops) or point.severs != (
+            self.is_ordered and bool(point.unsent)
+        ):
+            return False
+        stop = self.stops[point.sync - 1]
+        tails = (_tail(link, point.unsent) for link in self._links(stop))
+        return point.disk in stop.disks and tuple(sorted(chain(*tails))) == point.unsent
+
+    def surviving(self, point: CrashPoint) -> list[int]:
+        """Return the indexes, from 0, of the sends that are in flight after a crash at `point`."""
+        numbers = chain(*self._links(self.stops[point.sync - 1]))
+        return sorted(number - 1 for number in numbers if number not in point.unsent)
+
+    def _links(self, stop: Stop) -> list[list[int]]:
+        """Group the numbers of the sends before `stop` by receiver."""
+        links: dict[str, list[int]] = {}
+        for number, receiver in enumerate(self.receivers[: stop.sends], 1):
+            # On an ordered network a crash empties the node's own inbox.
+            if not (self.is_ordered and receiver == self.name):
+                links.setdefault(receiver, []).append(number)
+        return list(links.values())
+
+
+def all_omissions(links: Sequence[Sequence[int]]) -> Iterator[tuple[int, ...]]:
+    """Yield every way to leave out a suffix of each link's sends."""
+    suffixes = [[link[at:] for at in range(len(link), -1, -1)] for link in links]
+    return (tuple(sorted(chain(*each))) for each in product(*suffixes))
+
+
+def _tail(link: Sequence[int], unsent: Sequence[int]) -> Sequence[int]:
+    """Return the sends of a link from the first one that is in `unsent`."""
+    return next((link[at:] for at, number in enumerate(link) if number in unsent), ())

@@ -1,0 +1,66 @@
+"""Crashes inside a handler, as local steps. `happysim.model.crash_point` has the model.
+
+The handler runs once, to its end. Each crash is derived from what it had done at each sync.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from happysim.model.crash_point import CrashPoint, HandlerRun, Stop, all_omissions
+from happysim.step.local_step import NodeState, Outcome, Sync
+from happysim.step.node_disk import NodeDisk
+
+
+def interrupted(
+    disk: NodeDisk, outcome: Outcome, is_ordered: bool, wanted: str = ""
+) -> Iterator[tuple[CrashPoint, Outcome]]:
+    """Yield each crash inside the handler of `outcome` that has a new outcome, with that outcome.
+
+    With `wanted`, yield only the crash of that text, new or not, if it is possible.
+    """
+    assert outcome.progress is not None
+    before, syncs = outcome.progress
+    if not wanted and _syncs_first(disk, outcome):
+        return
+    synced = [each.fields for each in syncs]
+    states = [disk.written(before, fields, synced[:at]) for at, fields in enumerate(synced)]
+    end = Sync(outcome.state.fields, *map(len, (outcome.sends, outcome.records, outcome.forged)))
+    marks = (*syncs, end)
+    stops = [
+        Stop(mark.sends, bool(mark.records or mark.forged), _after_crashes(disk, state))
+        for mark, state in zip(marks, (*states, outcome.state), strict=True)
+    ]
+    name, receivers = disk.site.name, [to for to, _, _ in outcome.sends]
+    run = HandlerRun(name, _after_crashes(disk, before), stops, receivers, is_ordered)
+    if wanted:
+        point = CrashPoint.parse(wanted)
+        points = [point] if point is not None and run.allows(point) else []
+    else:
+        points = run.new_crashes(disk.faults.partial_sends > 0, all_omissions)
+    for point in points:
+        mark = marks[point.sync - 1]
+        yield (
+            point,
+            Outcome(
+                stops[point.sync - 1].disks[point.disk],
+                tuple(outcome.sends[at] for at in run.surviving(point)),
+                (*outcome.records[: mark.records], ("abandon", name, None)),
+                outcome.choosing,
+                forged=outcome.forged[: mark.forged],
+            ),
+        )
+
+
+def _syncs_first(disk: NodeDisk, outcome: Outcome) -> bool:
+    """Recognise the usual handler cheaply: it writes, syncs once, and only then sends."""
+    assert outcome.progress is not None
+    faults, syncs = disk.faults, outcome.progress.syncs
+    if len(syncs) != 1 or faults.partial_sends or faults.spoil_disks:
+        return False
+    fields, *effects = syncs[0]
+    return not any(effects) and disk.values(fields) == disk.values(outcome.state.fields)
+
+
+def _after_crashes(disk: NodeDisk, state: NodeState) -> dict[str, NodeState]:
+    return {fault.text: disk.crashed(state, fault) for fault in disk.crashes(state)}
