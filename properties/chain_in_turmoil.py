@@ -40,6 +40,11 @@ class what_servers_believe_is_true(turmoil.Audit):
             return next(self.of_master(world), True)
         if name == "c" and not self.stable.startswith(told := world[name].told[2]):
             return f"c is told {told!r}, which no tail has had"
+        if name[0] == "n" and not (server := world[name]).is_up and server.is_full:
+            # It may have synced and acknowledged an update in the handler in which it crashed.
+            self.reached[name, server.chain.epoch] = server.last
+            if server.chain.after(name) is None:
+                self.stable = max(self.stable, server.state, key=len)
         return super().__call__(world, name)
 
     def of_master(self, world: World) -> Iterator[str]:

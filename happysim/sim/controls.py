@@ -7,13 +7,14 @@ from fractions import Fraction
 
 from happysim.errors import ScenarioError
 from happysim.model.choice import Kind
+from happysim.model.crash_point import CrashPoint, HandlerRun
 from happysim.model.disk import DiskFault
 from happysim.model.link import Link
 from happysim.model.node import Node
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.disk import LiveDisk
 from happysim.sim.runtime.event_queue import seconds_text
-from happysim.sim.runtime.node import LiveNode
+from happysim.sim.runtime.node import CutShort, Interrupt, LiveNode
 from happysim.sim.runtime.recorder import Recorder
 from happysim.sim.runtime.route import Route
 from happysim.sim.timed_text import wall_text
@@ -78,8 +79,47 @@ class Controls:
                 route.reset()
         live.crash()
         own = live.host.disk
-        taken = own.crash(disk) if own is not None else None
+        taken = own.crash(None if live.borrows_disk else disk) if own is not None else None
         self._observe_fault(Kind.CRASH, live, taken.text if taken is not None else "")
+
+    def watch(self, live: LiveNode, interrupt: Interrupt | None) -> None:
+        """For the engine: let `interrupt` crash a node inside its handlers; None ends that."""
+        live.watch(interrupt, self.cluster.delivery == "ordered")
+
+    def crash_inside(
+        self, live: LiveNode, step: CutShort, run: HandlerRun, point: CrashPoint
+    ) -> None:
+        """For the engine: crash a watched node at `point` of the handler that it has just run."""
+        kind, source, what, operation = step
+        name, held, disk = live.name, live.host.held, live.host.disk
+        assert held is not None
+        assert disk is not None
+        surviving = run.surviving(point)
+        held.release_until(point, surviving)
+        self.cluster.history.add("abandon", name, None)
+        if run.is_ordered:
+            if kind is Kind.DELIVER and self.recorder is not None:
+                self.recorder.drop_before(source, name)
+            kept = {run.receivers[at] for at in surviving}
+            for route in self._ends_at(name):
+                if route.target.name not in kept:
+                    route.reset()
+        disk.stop_at(point.sync)
+        live.crash()
+        disk.crash(point.disk)
+        if live.observe is not None:
+            live.crashing = point.text
+            live.observe(kind, live, source, what, operation)
+            live.crashing = ""
+
+    def crash_at(self, live: LiveNode, step: CutShort, crashing: str) -> bool:
+        """For the engine: as `crash_inside`, at the point of that text; False if there is none."""
+        assert live.host.held is not None
+        point, run = CrashPoint.parse(crashing), live.host.held.run(self.disk(live.name), True)
+        if point is None or not run.allows(point):
+            return False
+        self.crash_inside(live, step, run, point)
+        return True
 
     def upgrade(self, name: str, to: type[Node]) -> None:
         """A node that is down comes up as one of another class, with its durable fields.
@@ -132,8 +172,9 @@ class Controls:
 
     def disk(self, name: str) -> LiveDisk:
         """The disk of a node. Raises `ScenarioError` where the disks of this run cannot fail."""
-        disk = self.node(name, "disk").host.disk
-        if disk is None:
+        live = self.node(name, "disk")
+        disk = live.host.disk
+        if disk is None or live.borrows_disk:
             raise ScenarioError(
                 "no disk of this run can fail; make it with Simulation(..., disks=Disk())"
             )

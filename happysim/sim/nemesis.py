@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from happysim.content.prng import Random
 from happysim.errors import ScenarioError
 from happysim.model.latency import Latency, exponential
 from happysim.sim.faults import End, Fault, FaultTarget, aimed
+from happysim.sim.faults.early_crashes import EarlyCrashes
 from happysim.sim.runtime.event_queue import ns_of, seconds_text
+from happysim.sim.runtime.node import LiveNode
 from happysim.sim.runtime.random_streams import floats
 
 
@@ -102,6 +105,17 @@ def plans_of(faults: object, until: float = float("inf")) -> tuple[At | Randomly
     return plans
 
 
+def _may_interrupt(plan: Randomly, live: LiveNode) -> bool:
+    """Return whether `plan` may crash a node inside a handler, with a new outcome."""
+    fault: Any = plan.fault
+    if not getattr(fault, "interrupts", False):
+        return False
+    process = live.first_process
+    has_disk = any(each.disk.names for each in (process, *process.upgrades))
+    is_exposed = has_disk or process.faults.partial_sends > 0
+    return is_exposed and fault.node in ("", live.name) and not live.kind.happysim_is_program
+
+
 def _check_fault(fault: object, what: str) -> None:
     if isinstance(fault, type):
         raise ScenarioError(f"{what}: {fault.__name__} is a class; write {fault.__name__}(...)")
@@ -115,6 +129,10 @@ def _check_seconds(seconds: object, what: str) -> None:
     number = isinstance(seconds, int | float) and not isinstance(seconds, bool)
     if not number or not 0 <= seconds < float("inf"):  # type: ignore[operator]
         raise ScenarioError(f"{what}: {seconds!r} is no time; give a finite number of seconds")
+
+
+def _call(call: Callable[[], None], *_: Any) -> None:
+    call()
 
 
 # A fault, what draws it, how long it lasts, and what plans the next one where they come in turn.
@@ -132,6 +150,7 @@ class Nemesis:
         # Faults that wait for the next step of a node, in order.
         self._waiting: list[_Waiting] = []
         self.watches_steps = any(isinstance(each, Randomly) and each.at_work for each in plans)
+        self._early = EarlyCrashes(target, Random(seed, "crashes inside handlers"))
         for plan in plans:
             plan.fault.check(target)
         for number, plan in enumerate(plans):
@@ -152,25 +171,35 @@ class Nemesis:
                 if plan.lasting is not None:
                     lasts: Latency = exponential(plan.lasting)
                     spell = lasts.sampler(draw)
-                self._agenda.at(self._agenda.now + gap(), self._again, plan, (gap, spell), random)
+                self._plan(gap(), plan, (gap, spell), random)
 
-    def _again(self, plan: Randomly, draws: Any, random: Random) -> None:
+    def _plan(self, wait: int, plan: Randomly, draws: Any, random: Random, rest: int = 0) -> None:
+        """Plan the next fault in `wait` nanoseconds. A crash may come early, but not for `rest`."""
+        now = self._agenda.now
+        again: Callable[[], None] = partial(self._again, plan, draws, random)
+        nodes = [live for live in self._target.nodes if _may_interrupt(plan, live)]
+        if nodes and not self._stopped:
+            again = self._early.offer(plan.fault, nodes, now + rest, again)
+        self._agenda.at(now + wait, _call, again)
+
+    def _again(
+        self, plan: Randomly, draws: Any, random: Random, early: Fault | None = None
+    ) -> None:
+        """Begin a fault and plan the next. `early` is a crash that has just happened instead."""
         gap, spell = draws
         lasting = None if spell is None else spell()
         if self._stopped:
             return
-        agenda = self._agenda
-        wait = gap() + (lasting or 0 if plan.in_turn else 0)
-
-        def go_on() -> None:
-            agenda.at(agenda.now + wait, self._again, plan, draws, random)
-
-        if plan.at_work:
+        rest = lasting or 0 if plan.in_turn else 0
+        go_on = partial(self._plan, gap() + rest, plan, draws, random, rest)
+        if early is not None:
+            self._hold(early, lasting)
+        elif plan.at_work:
             # The next in turn counts from when this one has found somebody.
             self._waiting.append((plan.fault, random, lasting, go_on if plan.in_turn else None))
         else:
             self._begin(plan.fault, random, lasting)
-        if not (plan.at_work and plan.in_turn):
+        if early is not None or not (plan.at_work and plan.in_turn):
             go_on()
 
     def after_step(self, name: str) -> None:
@@ -191,9 +220,11 @@ class Nemesis:
             return
         target = self._target
         drawn = aimed(fault, target, random, at) if at else fault.drawn(target, random)
-        if drawn is None:
-            return
-        end = drawn.begin(target)
+        if drawn is not None:
+            self._hold(drawn, lasting)
+
+    def _hold(self, drawn: Fault, lasting: int | None) -> None:
+        end = drawn.begin(self._target)
         self.count += 1
         entry = (drawn, end)
         self.active.append(entry)
@@ -202,6 +233,7 @@ class Nemesis:
 
     def _expire(self, entry: tuple[Fault, End], *_: Any) -> None:
         if not self._stopped:
+            self._early.watch()
             self._end(entry)
 
     def _end(self, entry: tuple[Fault, End]) -> None:
@@ -212,6 +244,7 @@ class Nemesis:
     def stop(self) -> None:
         """Begin no more faults; those that are active last until someone ends them by hand."""
         self._stopped = True
+        self._early.stop()
 
     def end_where(self, wanted: Callable[[Fault], bool]) -> None:
         """End the active faults for which `wanted(fault)` is true, the last first."""

@@ -17,6 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from happysim.content.prng import Random
@@ -138,7 +139,10 @@ class ScriptedSimulation(Simulation):
         self.agenda.run_until(wanted.at)
         try:
             self._check_due(wanted.at)
-            self._do(wanted)
+            if wanted.crashing:
+                self._do_and_crash(wanted)
+            else:
+                self._do(wanted)
         except Impossible as error:
             raise ScheduleError(f"{where}, cannot happen: {error}{self._possible()}") from None
         self._note_end()
@@ -164,6 +168,16 @@ class ScriptedSimulation(Simulation):
         return "\n  possible were:" + "".join(lines)
 
     # -- one choice ------------------------------------------------------------------------------
+
+    def _do_and_crash(self, wanted: Choice) -> None:
+        live = self._process(wanted.node)
+        if not isinstance(live, ScriptedNode):
+            raise Impossible(f"{wanted.node} is a client script")
+        self.watch(live, partial(self.crash_at, crashing=wanted.crashing))
+        try:
+            self._do(wanted)
+        finally:
+            self.watch(live, None)
 
     def _do(self, wanted: Choice) -> None:
         kind = wanted.kind

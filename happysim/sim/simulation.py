@@ -180,7 +180,8 @@ class Simulation(Controls):
             self._checker.after(kind, process)
             if self._checker.wrong is not None:
                 self.agenda.stopped = True
-        if self._nemesis_watches and isinstance(process, LiveNode) and not kind.is_fault:
+        is_watched = self._nemesis_watches and isinstance(process, LiveNode)
+        if is_watched and not (kind.is_fault or process.crashing):
             self.nemesis.after_step(process.name)
 
     def _note_end(self) -> None:

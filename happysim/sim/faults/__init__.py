@@ -18,12 +18,13 @@ from typing import Any, ClassVar, Protocol
 from happysim.content.prng import Random
 from happysim.errors import ScenarioError
 from happysim.model.choice import Kind
+from happysim.model.crash_point import CrashPoint, HandlerRun
 from happysim.model.disk import DiskFault
 from happysim.model.link import Link
 from happysim.model.node import Node
 from happysim.sim.runtime.disk import LiveDisk
 from happysim.sim.runtime.event_queue import Agenda
-from happysim.sim.runtime.node import LiveNode
+from happysim.sim.runtime.node import CutShort, Interrupt, LiveNode
 
 End = Callable[[], None]
 Amount = float | Fraction | tuple[float, float]
@@ -58,6 +59,10 @@ class FaultTarget(Protocol):
     def set_wall_clock(self, name: str, jump_ns: int) -> None: ...
     def disk(self, name: str) -> LiveDisk: ...
 
+    def watch(self, live: LiveNode, interrupt: Interrupt | None) -> None: ...
+    def crash_inside(
+        self, live: LiveNode, step: CutShort, run: HandlerRun, point: CrashPoint
+    ) -> None: ...
     def cut(self, pairs: Sequence[tuple[str, str]], text: str, /) -> None: ...
     def mend(self, pairs: Sequence[tuple[str, str]], text: str, /) -> None: ...
     def clog(self, source: str, target: str) -> None: ...
@@ -73,7 +78,8 @@ class Fault(Protocol):
 
     A fault may have more: `aimed(simulation, random, name)` draws one that befalls this node, for
     `randomly(..., at_work=True)`; `outlast(simulation, core)` lets one that was ended for the sake
-    of a healthy core go on for all others; and `needs_disk` is true where nodes must have disks.
+    of a healthy core go on for all others; `needs_disk` is true where nodes must have disks; and
+    `interrupts` is true for a crash of its `node` that may fall inside a handler.
     """
 
     def check(self, simulation: FaultTarget) -> None:

@@ -10,6 +10,7 @@ from bisect import bisect_left, insort
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from fractions import Fraction
+from itertools import pairwise
 
 from happysim.model.choice import Choice, Kind
 from happysim.sim.runtime.event_queue import NS
@@ -63,7 +64,14 @@ class Guide:
     # How long messages took: of a text, of a class, on a link, anywhere.
     _like: dict[tuple[str, ...], list[tuple[int, int]]] = field(default_factory=dict)
 
+    # By node and time: each step with a crash inside it that is still to come, and that crash.
+    _inside: dict[tuple[str, int], list[tuple[Choice, Choice]]] = field(default_factory=dict)
+
     def __post_init__(self) -> None:
+        self.schedule, self.later = crashes_apart(self.schedule), crashes_apart(self.later)
+        for step, crash in pairwise((*self.schedule, *self.later)):
+            if crash.crashing and (step.node, step.at) == (crash.node, crash.at):
+                self._inside.setdefault((crash.node, crash.at or 0), []).append((step, crash))
         for choice in self.schedule:
             at = choice.at or 0
             if choice.kind in (Kind.FIRE, Kind.ACT):
@@ -95,6 +103,10 @@ class Guide:
                 yield choice, before
             else:
                 before += 1
+
+    def crashes_inside(self, node: str, now: int) -> list[tuple[Choice, Choice]]:
+        """Return the steps of this nanosecond in which `node` crashed, each with its crash."""
+        return self._inside.get((node, now), [])
 
     def next_ring(self, node: str, what: str, now: int) -> int | None:
         """When that timer rings next, or that action is taken; None where that is not known."""
@@ -133,6 +145,21 @@ class Guide:
     def copies(self, source: str, target: str, text: str, now: int) -> int:
         """How many copies the network made of a message that was sent at this moment."""
         return self._copies.get((source, target, text, now), 0)
+
+
+def crashes_apart(choices: Iterable[Choice]) -> tuple[Choice, ...]:
+    """Split each step with a crash inside it into the step and a crash that keeps `crashing`.
+
+    The crash is then a fault like any other, which a restart ends and shrinking can remove.
+    """
+    found: list[Choice] = []
+    for choice in choices:
+        if choice.crashing and choice.kind is not Kind.CRASH:
+            crash = Choice(Kind.CRASH, choice.node, at=choice.at, crashing=choice.crashing)
+            found += [replace(choice, crashing=""), crash]
+        else:
+            found.append(choice)
+    return tuple(found)
 
 
 def _likes(source: str, target: str, text: str, sort: str) -> tuple[tuple[str, ...], ...]:
@@ -200,7 +227,7 @@ def _held_up(schedule: Iterable[Choice]) -> Iterator[tuple[str, str, int, int]]:
 def in_force(choices: Iterable[Choice]) -> list[Choice]:
     """Of what has befallen a run, what has not ended yet, in order."""
     found: list[Choice] = []
-    for choice in choices:
+    for choice in crashes_apart(choices):
         if choice.kind in STATES:
             found = [each for each in found if not _is_same_state(each, choice)]
             found.append(choice)

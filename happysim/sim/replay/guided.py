@@ -28,7 +28,7 @@ from happysim.sim.runtime.cluster import Cluster, Process
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.runtime.event_queue import NS, Agenda
 from happysim.sim.runtime.host import LiveHost
-from happysim.sim.runtime.node import LiveNode
+from happysim.sim.runtime.node import CutShort, LiveNode
 from happysim.sim.runtime.recorder import Recorder
 from happysim.sim.runtime.route import Route
 from happysim.sim.runtime.timers import Timers
@@ -247,6 +247,8 @@ class GuidedSimulation(FullyRecorded):
         self._guide, self._steps_max = guide, steps_max
         # The routes across a partition of the world.
         self._split: list[Route] = []
+        # The `id` of each crash that has happened inside its handler.
+        self._interrupted: set[int] = set()
         super().__init__(world, seed=seed, properties=properties, trace=True)
 
     def _new_cluster(
@@ -261,6 +263,20 @@ class GuidedSimulation(FullyRecorded):
             live.mount(Disk(), Random(self.seed, f"disk of {live.name}"))
         for choice, before in self._guide.faults:
             self.agenda.at(choice.at or 0, self._befall, choice, min(before, _BEHIND_MAX))
+            if choice.crashing:
+                self.watch(self.node(choice.node, "crash"), self._interrupt)
+
+    def _interrupt(self, live: LiveNode, step: CutShort) -> bool:
+        """Crash a node inside the handler that it has just run, if it crashed there then."""
+        kind, source, what, operation = step
+        for then, crash in self._guide.crashes_inside(live.name, self.now):
+            text = message_text(freeze(what), operation) if kind is Kind.DELIVER else what
+            is_same = (then.kind, then.source, then.what) == (kind, source, text)
+            is_due = is_same and id(crash) not in self._interrupted
+            if is_due and self.crash_at(live, step, crash.crashing):
+                self._interrupted.add(id(crash))
+                return True
+        return False
 
     def _step(self, kind: Any, process: Any, source: str, what: Any, operation: Any) -> None:
         super()._step(kind, process, source, what, operation)
@@ -272,6 +288,9 @@ class GuidedSimulation(FullyRecorded):
         if before:
             self.agenda.at(self.now, self._befall, choice, before - 1)
             return
+        if id(choice) in self._interrupted:
+            return
+        # If its handler has no such crash point any more, the node crashes after it.
         if choice.node:
             self._befall_node(choice)
         else:

@@ -11,6 +11,7 @@ free and nothing is tracked.
 from __future__ import annotations
 
 from collections.abc import Callable
+from copy import copy
 from dataclasses import dataclass
 from operator import is_
 from typing import Any, get_args, get_origin
@@ -18,6 +19,7 @@ from typing import Any, get_args, get_origin
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.content.prng import Random
 from happysim.errors import ScenarioError
+from happysim.model.crash_point import RETURN
 from happysim.model.disk import (
     LIES_KEPT,
     DiskFault,
@@ -137,8 +139,28 @@ class LiveDisk:
 
     def written(self) -> None:
         """A handler is done: note what it has written."""
-        before, pending = self._now, self._pending
-        now = self._read()
+        self._write(self._pending, self._read())
+
+    def stop_at(self, sync: int) -> None:
+        """The handler gets no further than its sync of that number, which confirms nothing."""
+        self._write_until(sync)
+        self._put(self._now)
+
+    def copy_at(self, sync: int) -> LiveDisk:
+        """Return a copy of this disk as it was at a sync of the handler, or at its `RETURN`."""
+        made = copy(self)
+        made._write_until(sync)
+        return made
+
+    def _write_until(self, sync: int) -> None:
+        pending = self._pending
+        if sync == RETURN:
+            self.written()
+        else:
+            self._write(pending[: sync - 1], pending[sync - 1])
+
+    def _write(self, pending: list[Image], now: Image) -> None:
+        before = self._now
         if now.values == before.values and not pending:
             return
         self._unsynced = unsynced_after(self._unsynced, before, pending, now)
@@ -167,6 +189,26 @@ class LiveDisk:
     def is_syncing(self) -> bool:
         """True from a sync to the end of its handler."""
         return bool(self._pending)
+
+    @property
+    def wrote_since_sync(self) -> bool:
+        """True if the handler, which has synced, has changed a durable field since."""
+        return self._read() != self._pending[-1]
+
+    @property
+    def has_lied(self) -> bool:
+        """True if the next crash may have to lose what was synced."""
+        return bool(self.lying or self._lied)
+
+    def after_crashes(self, any_fault: bool) -> dict[str, Image]:
+        """Return what a crash may leave, by the text of its fault.
+
+        Unless `any_fault`, these are only the faults that this disk would draw now.
+        """
+        drawn = {"crashes": self.losing, "tears": self.tearing, "lies": 0}
+        faults = [each for each in self.crashes() if any_fault or drawn[each.budget]]
+        state = self._names, self._unsynced, self._synced, self._now
+        return {"": self._now, **{each.text: crashed(*state, each) for each in faults}}
 
     def crashes(self) -> list[DiskFault]:
         """What a crash may take, by what was written and synced."""

@@ -14,6 +14,7 @@ from happysim.model.script import Operation, Response
 from happysim.model.timer import named
 from happysim.sim.runtime.disk import LiveDisk
 from happysim.sim.runtime.event_queue import Agenda, ns_of
+from happysim.sim.runtime.held_effects import TIMER, VISIBLE, HeldEffects
 from happysim.sim.runtime.route import Route
 from happysim.sim.runtime.timers import Timers
 from happysim.sim.runtime.values import NOTHING, Check, parcel, stable
@@ -44,6 +45,7 @@ class LiveHost(Host):
         "_routes",
         "_ticket",
         "disk",
+        "held",
         "is_open",
         "is_slow",
         "lag",
@@ -79,6 +81,8 @@ class LiveHost(Host):
         self.is_slow = False
         # Its simulated disk; None where no disk of the run can fail, and a sync costs nothing.
         self.disk: LiveDisk | None = None
+        # Set while the node may crash inside a handler. It then has a disk, and `is_slow` is true.
+        self.held: HeldEffects | None = None
         # What the handler drew and read from its clock, as a trace keeps it.
         self.picks: list[str] = []
         self.readings: list[int | str] = []
@@ -179,7 +183,20 @@ class LiveHost(Host):
             raise AssertionError("a route and a site do not agree")
         route.checks[kind] = self._known[kind]
         self._met[to] = route
-        route.send(message, None, self._agenda.now + self.spent + self.lag)
+        self._post(to, route, message)
+
+    def _post(self, to: str, route: Route, message: Any) -> None:
+        at = self._agenda.now + self.spent + self.lag
+        if self.held is None:
+            route.send(message, None, at)
+        else:
+            self.held.send(to, route.send, message, None, at)
+
+    def _effect(self, sort: int, call: Callable[..., object], *arguments: Any) -> None:
+        if self.held is None:
+            call(*arguments)
+        else:
+            self.held.add(sort, call, *arguments)
 
     def _inspect(self, message: Any) -> Any:
         where = self._use("send")
@@ -199,7 +216,7 @@ class LiveHost(Host):
         message = self._inspect(message)
         self._site.check_receiver(to, message, self._use("send"))
         at = self._agenda.now + self.spent + self.lag
-        self._route_of(source, to).send(message, None, at)
+        self._effect(VISIBLE, self._route_of(source, to).send, message, None, at)
 
     def broadcast(self, message: Any, to: Iterable[str] | None = None) -> None:
         """Send a message to each of `to`: by default to all peers, not to this node itself."""
@@ -226,21 +243,20 @@ class LiveHost(Host):
         if target is None:
             return
         answer = Response(target.number, stable(value))
-        self._routes[process_of(target)].send(
-            answer, None, self._agenda.now + self.spent + self.lag
-        )
+        client = process_of(target)
+        self._post(client, self._routes[client], answer)
 
     def invoke(self, operation: Any) -> None:
         """Record in the History that this node, as a client, has asked for `operation`."""
         where = self._use("invoke")
         check_immutable(operation, f"{where}: the operation")
-        self._record("invoke", self._site.name, operation)
+        self._effect(VISIBLE, self._record, "invoke", self._site.name, operation)
 
     def complete(self, result: Any = None) -> None:
         """Record in the History that this node's open operation has returned `result`."""
         where = self._use("complete")
         check_immutable(result, f"{where}: the result")
-        self._record("complete", self._site.name, result)
+        self._effect(VISIBLE, self._record, "complete", self._site.name, result)
 
     def _record_for(self, what: str, client: str, value: Any) -> None:
         self._record(what, client, value)
@@ -266,7 +282,7 @@ class LiveHost(Host):
             low, span = self._plan(name, seconds)
         timers = self.timers
         if timers.clock is not None or self.is_slow:
-            timers.set(timer, low, span, self._agenda.now + self.spent)
+            self._effect(TIMER, timers.set, timer, low, span, self._agenda.now + self.spent)
             return
         # The usual case, which is that of every heartbeat, in one call less.
         due = self._agenda.now + low
@@ -301,10 +317,13 @@ class LiveHost(Host):
         """Forget the timer `name`, whatever data it has, or that with this data alone."""
         if not self.is_open:
             self._use("cancel_timer")
-        deadlines = self.timers.deadlines
         if data is not ...:
             name = self._timer_with(name, data, self._use("cancel_timer"))
-        else:
+        self._effect(TIMER, self._cancel, name, data is ...)
+
+    def _cancel(self, name: str, with_any_data: bool) -> None:
+        deadlines = self.timers.deadlines
+        if with_any_data:
             for timer in named(name, deadlines):
                 del deadlines[timer]
         deadlines.pop(name, None)
@@ -350,6 +369,8 @@ class LiveHost(Host):
                 self.readings.append(FULL)
                 self.was_used = True
                 raise DiskFull(f"{self._where}, host.sync: the disk is full")
+            if self.held is not None:
+                self.held.sync()
             self.spent += disk.sync()
             self.was_used = True
 

@@ -19,6 +19,7 @@ from happysim.model.script import Operation
 from happysim.model.timer import DataTimer
 from happysim.sim.runtime.disk import Disk, LiveDisk
 from happysim.sim.runtime.event_queue import NS, Agenda, Standstill
+from happysim.sim.runtime.held_effects import HeldEffects
 from happysim.sim.runtime.host import LiveHost
 from happysim.sim.runtime.route import Route
 from happysim.sim.runtime.stable_fields import FieldsWithSets
@@ -31,6 +32,8 @@ from happysim.step.process import NodeProcess, unknown_message
 Observer = Callable[[Kind, Any, str, Any, Operation | None], None]
 # The same of a step that an error of ours has ended, but for whose it is.
 CutShort = tuple[Kind, str, Any, Operation | None]
+# Asked after a handler, before its effects happen. Returns True if it has crashed the node in it.
+Interrupt = Callable[["LiveNode", CutShort], bool]
 # Asked before a message is taken: False where it is not taken now.
 Gate = Callable[[Route, Any, Operation | None, int], bool]
 # A member of an enum takes longer to look up than most handlers take to send.
@@ -47,7 +50,9 @@ class LiveNode:
         "_standstill",
         "actions",
         "agenda",
+        "borrows_disk",
         "calls",
+        "crashing",
         "cut_short",
         "fail",
         "first_process",
@@ -56,6 +61,7 @@ class LiveNode:
         "guards",
         "handlers",
         "host",
+        "interrupt",
         "is_busy",
         "is_held",
         "kind",
@@ -95,6 +101,10 @@ class LiveNode:
         self.cut_short: CutShort | None = None
         # What crashes this node, where it lets out that its disk is full.
         self.fail: Callable[[str], None] | None = None
+        self.interrupt: Interrupt | None = None
+        self.borrows_disk = False
+        # The text of the crash point, while a step with a crash inside it is observed.
+        self.crashing = ""
         self.calls = 0
         self._audit_at = 1
         self._standstill = Standstill()
@@ -257,6 +267,12 @@ class LiveNode:
 
     def _follow(self, kind: Kind, source: str, what: Any, operation: Operation | None) -> None:
         """What follows from a handler: actions whose guards hold now, time, and judgement."""
+        held = self.host.held
+        if held is not None:
+            interrupt, is_whole = self.interrupt, self.raised is None and self.status == UP
+            if interrupt and is_whole and interrupt(self, (kind, source, what, operation)):
+                return
+            held.release()
         if self.guards and self.raised is None:
             try:
                 self._plan_actions()
@@ -308,7 +324,7 @@ class LiveNode:
             self._plan_actions()
 
     def _raise(self, error: BaseException, name: str) -> None:
-        if isinstance(error, DiskFull) and self.host.disk is not None:
+        if isinstance(error, DiskFull) and self.host.disk is not None and not self.borrows_disk:
             # A crash follows at once; until then nothing else happens here.
             self.host.disk.undo()
             self._await_crash()
@@ -399,10 +415,25 @@ class LiveNode:
         if self.host.disk is not None:
             self.host.disk.serve(self.process, self.values, after)
 
-    def mount(self, policy: Disk, random: Random) -> None:
-        """Have a disk that can fail."""
+    def mount(self, policy: Disk, random: Random) -> LiveDisk:
+        """Have a disk that can fail, and return it."""
         self.host.disk = LiveDisk(self.process, self.values, policy, random)
         self.host.take_time(True)
+        return self.host.disk
+
+    def watch(self, interrupt: Interrupt | None, is_ordered: bool = False) -> None:
+        """Let `interrupt` crash this node inside its handlers; None ends that.
+
+        A node without a disk borrows one that cannot fail, to track what its handlers sync.
+        """
+        host, self.interrupt = self.host, interrupt
+        host.held = None if interrupt is None else HeldEffects(self.name, is_ordered)
+        if interrupt is not None and host.disk is None:
+            self.mount(Disk(), Random(0)).adopt(NodeState(self.status, self.fields()))
+            self.borrows_disk = True
+        elif interrupt is None and self.borrows_disk:
+            host.disk, self.borrows_disk = None, False
+            host.take_time(host.lag > 0)
 
     def hold(self) -> None:
         """Stand still: what arrives waits at the gate, and no timer rings."""

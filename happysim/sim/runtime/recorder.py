@@ -11,7 +11,7 @@ from collections import deque
 from typing import Any
 
 from happysim.content.freeze import freeze
-from happysim.model.choice import Choice, Kind
+from happysim.model.choice import OF_HANDLERS, Choice, Kind
 from happysim.model.script import Operation, Response
 from happysim.sim.runtime.event_queue import Agenda
 from happysim.sim.runtime.node import LiveNode
@@ -19,9 +19,6 @@ from happysim.sim.runtime.route import Route
 from happysim.step.local_step import NEW
 from happysim.worlds.texts import message_text
 from happysim.worlds.world import World
-
-# Steps in which a handler ran. The host still has what the last one drew.
-_HANDLED = frozenset({Kind.DELIVER, Kind.FIRE, Kind.ACT, Kind.START, Kind.RESTART})
 
 
 class Recorder:
@@ -61,15 +58,17 @@ class Recorder:
         node = process.name
         picks: tuple[str, ...] = ()
         readings: tuple[int | str, ...] = ()
-        if isinstance(process, LiveNode) and kind in _HANDLED:
-            host = process.host
+        crashing = ""
+        if isinstance(process, LiveNode) and kind in OF_HANDLERS:
+            # The host still has what the last handler drew.
+            host, crashing = process.host, process.crashing
             if host.picks or host.readings:
                 picks, readings = tuple(host.picks), tuple(host.readings)
         if kind is Kind.DELIVER and self._queues:
-            self._drop_before(source, node)
+            self.drop_before(source, node)
         if kind is not Kind.START or node in self._to_start:
             self._steps.append(
-                (self.agenda.now, kind, node, source, what, operation, picks, readings)
+                (self.agenda.now, kind, node, source, what, operation, picks, readings, crashing)
             )
         self.end_step()
 
@@ -81,7 +80,7 @@ class Recorder:
 
     def note(self, kind: Kind, node: str = "", what: str = "") -> None:
         """Something of the environment: a fault, or its end."""
-        self._steps.append((self.agenda.now, kind, node, "", what, None, (), ()))
+        self._steps.append((self.agenda.now, kind, node, "", what, None, (), (), ""))
 
     def lost_or_copied(
         self, kind: Kind, route: Route, message: Any, operation: Operation | None
@@ -129,7 +128,8 @@ class Recorder:
         """A crash has emptied an ordered route, as it does in a search."""
         self._queues.pop((route.source, route.target.name), None)
 
-    def _drop_before(self, source: str, node: str) -> None:
+    def drop_before(self, source: str, node: str) -> None:
+        """A message arrives on an ordered route: record the losses of those before it."""
         queue = self._queues.get((source, node))
         while queue:
             lost, step = queue.popleft()
@@ -147,12 +147,12 @@ class Recorder:
 
 
 def _about(kind: Kind, route: Route, message: Any, operation: Operation | None) -> tuple[Any, ...]:
-    return kind, route.target.name, route.source, message, operation, (), ()
+    return kind, route.target.name, route.source, message, operation, (), (), ""
 
 
 def _choice(step: tuple[Any, ...]) -> Choice:
     """A step as it was kept, as a choice with its text."""
-    at, kind, node, source, what, operation, picks, readings = step
+    at, kind, node, source, what, operation, picks, readings, crashing = step
     choosing, reading = ", ".join(picks), ", ".join(map(str, readings))
     if kind is Kind.INVOKE:
         text = f"{source} {message_text(freeze(what), operation)}"
@@ -160,4 +160,4 @@ def _choice(step: tuple[Any, ...]) -> Choice:
     if kind in (Kind.DELIVER, Kind.DUPLICATE, Kind.DROP):
         shown = None if isinstance(what, Response) else operation
         what = message_text(freeze(what), shown)
-    return Choice(kind, node, source, what, choosing, reading, at)
+    return Choice(kind, node, source, what, choosing, reading, at, crashing)

@@ -18,7 +18,16 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.raised import is_deadlock, site_of
 from happysim.search.schedule import first_world, follow
 from happysim.sim.losses import losses
-from happysim.sim.replay.guide import BEFALLS, STATES, Guide, Trip, ends_of, in_force, is_end
+from happysim.sim.replay.guide import (
+    BEFALLS,
+    STATES,
+    Guide,
+    Trip,
+    crashes_apart,
+    ends_of,
+    in_force,
+    is_end,
+)
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken
 from happysim.trace.timed.guided import Again, again_like, course_of, trips_of
@@ -60,7 +69,7 @@ class _Shrinker:
         schedule: tuple[Choice, ...],
         progress: Callable[[tuple[Choice, ...]], None] | None,
     ) -> None:
-        self.broken, self.schedule, self.progress = broken, schedule, progress
+        self.broken, self.schedule, self.progress = broken, crashes_apart(schedule), progress
         self.world = first_world(broken.of.scenario, broken.start)
         self.course = broken.course or course_of(schedule)
         # Nothing is looked for that comes later than what was found.

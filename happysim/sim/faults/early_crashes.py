@@ -1,0 +1,115 @@
+"""Random crashes that come early, to fall inside a handler.
+
+Handlers take no virtual time, so a crash at a random time would never fall inside one. Instead,
+every other random crash is offered to the handlers that run before it is due. A handler takes it,
+half of the time, if a crash inside it has a new outcome (`happysim.model.crash_point`).
+
+All draws come from one stream of their own, so a run without such a handler does not change.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from itertools import chain
+
+from happysim.content.prng import Random
+from happysim.sim.faults import Fault, FaultTarget, aimed
+from happysim.sim.runtime.node import CutShort, LiveNode
+
+# Tracking durable fields makes a handler several times slower. If no disk of the run does that
+# anyway, a crash is offered to only this many handler calls.
+_CALLS_WITHOUT_DISKS = 32
+
+
+@dataclass(eq=False)
+class _Offer:
+    fault: Fault
+    nodes: Sequence[LiveNode]
+    since: int
+    begin: Callable[..., None]
+    calls_left: int = _CALLS_WITHOUT_DISKS
+
+
+class EarlyCrashes:
+    """The crashes of one run that are planned and may come early."""
+
+    def __init__(self, target: FaultTarget, random: Random) -> None:
+        self._target, self._random = target, random
+        self._offers: list[_Offer] = []
+
+    def offer(
+        self, fault: Fault, nodes: Sequence[LiveNode], since: int, begin: Callable[..., None]
+    ) -> Callable[[], None]:
+        """Let a planned crash of one of `nodes` perhaps come early, from the time `since` on.
+
+        Returns what to call when it is due. `begin` is called once: then, or earlier with the
+        fault that has crashed a node.
+        """
+        if self._random.below(2):
+            return begin
+        offer = _Offer(fault, nodes, since, begin)
+        self._offers.append(offer)
+        self.watch()
+
+        def when_due() -> None:
+            if offer in self._offers:
+                self._withdraw(offer)
+                begin()
+
+        return when_due
+
+    def stop(self) -> None:
+        """Let no more crashes come early."""
+        self._offers = []
+        self.watch()
+
+    def watch(self) -> None:
+        """Watch the nodes to which a crash is offered now, and no others."""
+        for live in self._target.nodes:
+            is_offered = self._offer_to(live) is not None
+            if is_offered != (live.interrupt == self._interrupt):
+                self._target.watch(live, self._interrupt if is_offered else None)
+
+    def _offer_to(self, live: LiveNode) -> _Offer | None:
+        now = self._target.agenda.now
+        offers = (each for each in self._offers if each.calls_left and each.since <= now)
+        return next((each for each in offers if live in each.nodes), None)
+
+    def _withdraw(self, offer: _Offer) -> None:
+        self._offers.remove(offer)
+        self.watch()
+
+    def _interrupt(self, live: LiveNode, step: CutShort) -> bool:
+        offer = self._offer_to(live)
+        assert offer is not None
+        fault = self._crash(offer.fault, live, step)
+        if fault is not None:
+            self._withdraw(offer)
+            offer.begin(fault)
+            return True
+        offer.calls_left -= live.borrows_disk
+        if not offer.calls_left:
+            self.watch()
+        return False
+
+    def _crash(self, fault: Fault, live: LiveNode, step: CutShort) -> Fault | None:
+        """Perhaps crash a node inside the handler that it has just run; return the fault if so."""
+        target, random, held, disk = self._target, self._random, live.host.held, live.host.disk
+        assert held is not None
+        assert disk is not None
+        partial = live.process.faults.partial_sends > 0
+        if not held.may_crash(disk, partial) or disk.has_lied or random.below(2):
+            return None
+        drawn = aimed(fault, target, random, live.name)
+        run = held.run(disk, any_fault=False)
+        points = run.new_crashes(partial, self._one_omission)
+        if drawn is None or not points:
+            return None
+        target.crash_inside(live, step, run, random.choice(points))
+        return drawn
+
+    def _one_omission(self, links: Sequence[Sequence[int]]) -> list[tuple[int, ...]]:
+        """Draw one of `all_omissions`, of which there are exponentially many."""
+        suffixes = [link[self._random.below(len(link) + 1) :] for link in links]
+        return [tuple(sorted(chain(*suffixes)))]

@@ -1,0 +1,77 @@
+"""Holds back a handler's effects until it returns, so that a crash inside it can discard some.
+
+Whether a crash at a sync has a new outcome depends on the rest of the handler. So the handler runs
+to its end first, as in a search. If there is no crash, all effects happen in their original order,
+and the run is the same as if nothing had been held.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from typing import Any
+
+from happysim.model.crash_point import CrashPoint, HandlerRun, Stop
+from happysim.sim.runtime.disk import LiveDisk
+
+# Effects by what a crash does to them. `VISIBLE` are history records and forged messages.
+SEND, VISIBLE, TIMER = range(3)
+
+
+class HeldEffects:
+    """The effects of the handler that the node `name` is running."""
+
+    __slots__ = ("_calls", "_is_ordered", "_name", "_receivers", "_syncs")
+
+    def __init__(self, name: str, is_ordered: bool) -> None:
+        self._name, self._is_ordered = name, is_ordered
+        self._calls: list[tuple[int, Callable[..., object], tuple[Any, ...]]] = []
+        self._receivers: list[str] = []
+        # How many calls came before each sync.
+        self._syncs: list[int] = []
+
+    def add(self, sort: int, call: Callable[..., object], *arguments: Any) -> None:
+        """Hold an effect other than a send."""
+        self._calls.append((sort, call, arguments))
+
+    def send(self, to: str, call: Callable[..., object], *arguments: Any) -> None:
+        """Hold the call that sends a message to the process `to`."""
+        self._receivers.append(to)
+        self._calls.append((SEND, call, arguments))
+
+    def sync(self) -> None:
+        """Note that the handler syncs."""
+        self._syncs.append(len(self._calls))
+
+    def may_crash(self, disk: LiveDisk, partial: bool) -> bool:
+        """Return False, cheaply, for most handlers in which no crash has a new outcome."""
+        syncs = self._syncs
+        if partial and self._receivers:
+            return True
+        if len(syncs) != 1:
+            return bool(syncs)
+        acts_first = any(sort != TIMER for sort, _, _ in self._calls[: syncs[0]])
+        return acts_first or disk.tearing > 0 or disk.wrote_since_sync
+
+    def run(self, disk: LiveDisk, any_fault: bool) -> HandlerRun:
+        """Describe the handler that has just returned. See `LiveDisk.after_crashes`."""
+        stops = []
+        for sync, end in (*enumerate(self._syncs, 1), (0, len(self._calls))):
+            sorts = [sort for sort, _, _ in self._calls[:end]]
+            disks = disk.copy_at(sync).after_crashes(any_fault)
+            stops.append(Stop(sorts.count(SEND), VISIBLE in sorts, disks))
+        before = disk.after_crashes(any_fault)
+        return HandlerRun(self._name, before, stops, tuple(self._receivers), self._is_ordered)
+
+    def release(self) -> None:
+        """Let all effects happen."""
+        calls, self._calls, self._receivers, self._syncs = self._calls, [], [], []
+        for _, call, arguments in calls:
+            call(*arguments)
+
+    def release_until(self, point: CrashPoint, surviving: Collection[int]) -> None:
+        """Let the effects before `point` happen; of the sends, only those that are `surviving`."""
+        calls = self._calls[: self._syncs[point.sync - 1]] if point.sync else self._calls
+        sends = [at for at, (sort, _, _) in enumerate(calls) if sort == SEND]
+        lost = {at for index, at in enumerate(sends) if index not in surviving}
+        self._calls = [call for at, call in enumerate(calls) if at not in lost]
+        self.release()

@@ -1,0 +1,119 @@
+"""Random crashes fall inside handlers if that has a new outcome, and such runs replay."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from happysim import (
+    Crash,
+    Disk,
+    Faults,
+    Simulation,
+    World,
+    at,
+    check,
+    randomly,
+    replay_in_time,
+    shrink_in_time,
+    swarm,
+)
+from happysim.search.schedule import follow
+from happysim.sim.replay.guide import Guide
+from happysim.sim.replay.guided import GuidedSimulation
+from happysim.spec.scenario import scenario_of
+from happysim.trace.file.record import trace_of
+from happysim.trace.file.storage import read, save
+from happysim.trace.replay import replay
+from happysim.trace.timed.guided import trips_of
+from properties.sizes import sized
+from tests.oracles.test_naive_agrees import torn_handlers
+from tests.support.crash_points import (
+    NETWORKS,
+    Announcer,
+    AtomicBank,
+    bank,
+    money_stays,
+    news,
+    news_is_on_disk,
+)
+
+CRASHES = randomly(Crash(), every=2.0, lasting=0.2)
+
+
+def timed(simulation: Simulation) -> list[tuple[int | None, str]]:
+    return [(choice.at, str(choice)) for choice in simulation.schedule]
+
+
+def crashes_inside(world: World, fault: Any = CRASHES) -> set[str]:
+    runs = (Simulation(world, seed=n, faults=[fault], trace=True).run(3.0) for n in range(60))
+    return {choice.crashing for run in runs for choice in run.schedule} - {""}
+
+
+@pytest.mark.parametrize("prop", [money_stays, news_is_on_disk], ids=lambda prop: prop.name)
+def test_a_swarm_finds_such_a_crash_and_its_trace_replays(prop: Any, tmp_path: Path) -> None:
+    verdict = shrink_in_time(check(prop, by=swarm(1, runs=2000, until=5)))
+    assert [bool(choice.crashing) for choice in verdict.schedule if choice.is_fault] == [True]
+    assert replay(read(save(trace_of(verdict), tmp_path)), Path.cwd()).broken
+
+
+def test_only_crashes_with_a_new_outcome_fall_inside_a_handler() -> None:
+    assert crashes_inside(bank()) == {"at sync 1"}
+    assert crashes_inside(bank(AtomicBank)) == set()
+    assert crashes_inside(news(Announcer)) == set()
+
+
+def test_a_broadcast_is_partial_if_the_world_allows_it() -> None:
+    left_out = {f"at return without send {each}" for each in ("1", "2", "1, 2")}
+    fault = randomly(Crash("s"), every=2.0, lasting=0.2)
+    assert crashes_inside(news(Announcer, partial_sends=1), fault) == left_out
+
+
+def test_a_crash_at_a_given_time_does_not_come_early() -> None:
+    assert crashes_inside(bank(), at(2.0, Crash("bank"))) == set()
+
+
+class BetweenHandlers(Crash):
+    interrupts = False
+
+
+@pytest.mark.parametrize("network", NETWORKS)
+def test_a_run_without_new_outcomes_is_not_changed_by_looking_for_them(network: str) -> None:
+    for seed in range(20):
+        one, other = (
+            Simulation(
+                news(Announcer, network),
+                seed=seed,
+                faults=[randomly(crash(), every=0.5, lasting=0.1)],
+                trace=True,
+            ).run(3.0)
+            for crash in (Crash, BetweenHandlers)
+        )
+        assert timed(one) == timed(other)
+
+
+@pytest.mark.parametrize("network", NETWORKS)
+@pytest.mark.parametrize("disk", [Disk(), Disk(loses_unsynced=True, tears=True)], ids=repr)
+def test_a_search_and_both_replays_take_the_same_steps(network: str, disk: Disk) -> None:
+    faults = Faults(crashes=1, unsynced_loss=True, tears=1, partial_sends=1)
+    case = torn_handlers(NETWORKS[network]())._replace(faults=faults)
+    [loose] = scenario_of(case.scenario).loosened().worlds.values()
+    kinds = set()
+    for seed in range(sized(25, 300)):
+        plans = [replace(CRASHES, every=1.0)]
+        run = Simulation(case.scenario(), seed=seed, faults=plans, disks=disk, trace=True).run(4.0)
+        kinds |= {choice.kind.value for choice in run.schedule if choice.crashing}
+        lines = run.world.lines()
+        followed = follow(loose, run.schedule)
+        assert [line for line in followed.world.lines() if line in lines] == lines
+        assert replay_in_time(case.scenario, run.schedule).world.lines() == lines
+        if network == "duplicating":
+            continue  # A schedule does not say when a copy was sent there, so a guided run differs.
+        guide = Guide(run.schedule, trips_of(followed))
+        again = GuidedSimulation(case.scenario(), guide).run(4.0)
+        inside = [each for each in timed(run) if " crashing " in each[1]]
+        assert [each for each in timed(again) if " crashing " in each[1]][:1] == inside[:1]
+    assert kinds >= {"act", "deliver", "restart"}
