@@ -13,6 +13,7 @@ from fractions import Fraction
 from itertools import pairwise
 
 from happysim.model.choice import Choice, Kind
+from happysim.sim.replay.floating_crash import FloatingCrash
 from happysim.sim.runtime.event_queue import NS
 
 # What ends a fault, and whether its text says which: the others end with the next of their node.
@@ -50,12 +51,14 @@ class Trip:
 class Guide:
     """What a schedule says. `later` is what befell the run after its last choice.
 
-    `trips` are the messages that are known to have come, or to have been lost.
+    `trips` are the messages that are known to have come, or to have been lost. `floating` is a
+    crash that is in neither `schedule` nor `later`.
     """
 
     schedule: Sequence[Choice]
     trips: Iterable[Trip] = ()
     later: Sequence[Choice] = ()
+    floating: FloatingCrash | None = None
     _rings: dict[tuple[str, str], list[int]] = field(default_factory=dict)
     _picks: dict[tuple[str, int], list[str]] = field(default_factory=dict)
     _late: dict[tuple[str, str, str], list[Trip]] = field(default_factory=dict)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from math import inf
 from typing import Any, TypeVar
 
@@ -265,18 +266,27 @@ class GuidedSimulation(FullyRecorded):
             self.agenda.at(choice.at or 0, self._befall, choice, min(before, _BEHIND_MAX))
             if choice.crashing:
                 self.watch(self.node(choice.node, "crash"), self._interrupt)
+        if self._guide.floating is not None:
+            self.watch(self.node(self._guide.floating.step.node, "crash"), self._interrupt)
 
     def _interrupt(self, live: LiveNode, step: CutShort) -> bool:
         """Crash a node inside the handler that it has just run, if it crashed there then."""
         kind, source, what, operation = step
+        text = message_text(freeze(what), operation) if kind is Kind.DELIVER else what
+        taken = Choice(kind, live.name, source, text)
         for then, crash in self._guide.crashes_inside(live.name, self.now):
-            text = message_text(freeze(what), operation) if kind is Kind.DELIVER else what
-            is_same = (then.kind, then.source, then.what) == (kind, source, text)
-            is_due = is_same and id(crash) not in self._interrupted
+            is_due = replace(then, choosing="", reading="") == taken
+            is_due = is_due and id(crash) not in self._interrupted
             if is_due and self.crash_at(live, step, crash.crashing):
                 self._interrupted.add(id(crash))
                 return True
-        return False
+        floating = self._guide.floating
+        if floating is None or not floating.is_due_in(taken):
+            return False
+        if floating.restart is not None:
+            downtime = (floating.restart.at or 0) - (floating.crash.at or 0)
+            self.agenda.at(self.now + downtime, self._befall, floating.restart, 0)
+        return self.crash_at(live, step, floating.crash.crashing)
 
     def _step(self, kind: Any, process: Any, source: str, what: Any, operation: Any) -> None:
         super()._step(kind, process, source, what, operation)
