@@ -97,4 +97,4 @@ def _is_calm(choice: Choice, move: Move | int) -> bool:
     # A node that has failed has to crash before it can restart.
     if not choice.is_fault or (isinstance(move, Move) and move.cost == FAIL):
         return True
-    return choice.kind in _REPAIRS and not choice.what
+    return choice.kind in _REPAIRS and not (choice.what or choice.crashing)

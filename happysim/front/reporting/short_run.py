@@ -41,7 +41,7 @@ def shortened(broken: Broken) -> Broken:
     if len(schedule) <= _LONG or reads_clocks or prop.sort not in _AT_ONCE:
         return broken
     small = shrink(broken, prove_worlds=0, effort_max=_EFFORT_MAX).schedule or ()
-    has_faults = any(choice.kind in BEFALLS for choice in small)
+    has_faults = any(choice.kind in BEFALLS or choice.crashing for choice in small)
     if has_faults and not (broken.course and broken.course.is_free):
         # The scenario says when they come.
         return broken

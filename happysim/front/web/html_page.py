@@ -70,7 +70,7 @@ def page_data(run: Run, title: str, ending: str) -> dict[str, Any]:
     steps = [
         {
             "kind": step.choice.kind.value,
-            "fault": step.choice.kind.is_fault or step.choice.kind.is_timed,
+            "fault": step.choice.is_fault or step.choice.kind.is_timed,
             "at": places.get(step.choice.node),
             "from": places.get(step.choice.source),
             "sent": sent,
@@ -109,6 +109,7 @@ def _lines(world: World) -> list[str]:
 
 
 def _chose(choice: Choice) -> str:
-    """What a handler drew, and what it read from its clock."""
+    """What a handler drew, what it read from its clock, and where its node crashed."""
     drawn = [f"choosing {choice.choosing}"] if choice.choosing else []
-    return ", ".join([*drawn, *([f"reading {choice.reading}"] if choice.reading else [])])
+    drawn += [f"reading {choice.reading}"] if choice.reading else []
+    return ", ".join([*drawn, *([f"crashing {choice.crashing}"] if choice.crashing else [])])

@@ -18,6 +18,7 @@ from typing import NamedTuple
 
 from happysim.content.prng import Random
 from happysim.model.choice import Choice, Kind
+from happysim.sim.replay.floating_crash import FloatingCrash
 from happysim.sim.replay.guide import BEFALLS, Guide
 from happysim.spec.verdict import Course
 
@@ -40,12 +41,16 @@ class Variation(Guide):
         faults = [choice for choice, _ in recorded.faults]
         offset = _offset(random, faults, course) if may_move_faults and number % 2 else 0
         kept = [each for each in recorded.schedule if not offset or each.kind in BEFALLS]
+        later = recorded.later
+        floating = FloatingCrash.of([*recorded.schedule, *later]) if may_move_faults else None
+        if floating is not None:
+            kept, later = floating.without(kept), floating.without(later)
         arrived = [
             replace(trip, sent=trip.sent + offset, came=trip.came + offset)
             for trip in recorded.trips
             if trip.came is not None
         ]
-        super().__init__(_moved(kept, offset), arrived, _moved(recorded.later, offset))
+        super().__init__(_moved(kept, offset), arrived, _moved(later, offset), floating)
         self.course = _moved_course(course, offset)
         self._fault_times = sorted((each.at or 0) + offset for each in faults)
         self._fates: dict[tuple[str, str, int], deque[_Fate]] = {}

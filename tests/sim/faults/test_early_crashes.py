@@ -9,13 +9,18 @@ from typing import Any
 import pytest
 
 from happysim import (
+    Choice,
     Crash,
     Disk,
     Faults,
+    Host,
+    Node,
     Simulation,
     World,
     at,
     check,
+    durable,
+    on,
     randomly,
     replay_in_time,
     shrink_in_time,
@@ -24,11 +29,14 @@ from happysim import (
 from happysim.search.schedule import follow
 from happysim.sim.replay.guide import Guide
 from happysim.sim.replay.guided import GuidedSimulation
+from happysim.sim.runtime.event_queue import NS
 from happysim.spec.scenario import scenario_of
+from happysim.spec.verdict import Course
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read, save
 from happysim.trace.replay import replay
 from happysim.trace.timed.guided import trips_of
+from happysim.trace.timed.variations import Variation
 from properties.sizes import sized
 from tests.oracles.test_naive_agrees import torn_handlers
 from tests.support.crash_points import (
@@ -117,3 +125,31 @@ def test_a_search_and_both_replays_take_the_same_steps(network: str, disk: Disk)
         inside = [each for each in timed(run) if " crashing " in each[1]]
         assert [each for each in timed(again) if " crashing " in each[1]][:1] == inside[:1]
     assert kinds >= {"act", "deliver", "restart"}
+
+
+class Punctual(Node):
+    seconds: float = 1.0
+    left: int = durable(1)
+    right: int = durable(0)
+
+    def on_start(self, host: Host) -> None:
+        if self.left:
+            host.set_timer("move", self.seconds)
+
+    @on.timer("move")
+    def move(self, host: Host) -> None:
+        self.left -= 1
+        host.sync()
+        self.right += 1
+        host.sync()
+
+
+def test_a_variation_finds_the_handler_after_its_time_has_changed() -> None:
+    def moves_at(seconds: float) -> World:
+        return World.of(Punctual("bank", seconds=seconds), faults=Faults(crashes=1))
+
+    steps = ("fire bank move crashing at sync 1", 1 * NS), ("restart bank", 2 * NS)
+    recorded = Guide([Choice.parse(text, at) for text, at in steps])
+    variation = Variation(recorded, Course(5 * NS), 0, may_move_faults=True)
+    again = GuidedSimulation(moves_at(1.5), variation).run(5.0)
+    assert timed(again) == [(at + NS // 2, text) for text, at in steps]
