@@ -47,7 +47,8 @@ def redo(tables: Tables, entries: Sequence[Entry], digests: Sequence[str]) -> No
         if again != digest:
             raise CheckpointError(
                 f"{_entry_text(tables, entry)} does something else than it did when the checkpoint "
-                "was written: the protocol has changed, or is not deterministic"
+                "was written: the protocol has changed, or is not deterministic, or a release that "
+                "did not explore crashes inside handlers wrote the checkpoint; start a new search"
             )
 
 
