@@ -22,7 +22,7 @@ from itertools import accumulate, chain, pairwise
 from typing import Any
 
 from happysim.errors import NoClock, NotReproduced
-from happysim.model.choice import BUDGETS, Choice
+from happysim.model.choice import BUDGETS, Choice, Kind
 from happysim.model.disk import LIES_KEPT
 from happysim.model.raised import site_of
 from happysim.search.bfs import Bfs
@@ -184,7 +184,7 @@ class _Shrinker:
         improved = True
         while improved:
             improved = (
-                self.delete_faults() or self.finish_handlers() or self.delete() or self.reorder()
+                self.delete_faults() or self.simplify_crashes() or self.delete() or self.reorder()
             )
 
     def shorten(self) -> None:
@@ -239,13 +239,14 @@ class _Shrinker:
             size //= 2
         return improved
 
-    def finish_handlers(self) -> bool:
-        """Let a handler in which its node crashes run to its end instead."""
+    def simplify_crashes(self) -> bool:
+        """Replace a step with a crash inside it by the whole step, or by the crash alone."""
         schedule = self.best.schedule
         return any(
-            self.attempt(at, [*schedule[:at], replace(choice, crashing=""), *schedule[at + 1 :]])
+            self.attempt(at, [*schedule[:at], simpler, *schedule[at + 1 :]])
             for at, choice in enumerate(schedule)
             if choice.crashing
+            for simpler in (replace(choice, crashing=""), Choice(Kind.CRASH, choice.node))
         )
 
     def delete(self, least: int = 1) -> bool:
