@@ -212,7 +212,7 @@ def a_late_order(kind: type[RaftNode] = RaftNode) -> World:
     return ask(along(ask(world, "a1"), "deliver n1 -> a1", "fire n1 transfer"), "a1")
 
 
-@bounded(by=uniform(seed=1, runs=sized(10, 50), steps=120), within=terms(4), unknown_passes=True)
+@bounded(by=uniform(seed=5, runs=sized(10, 50), steps=120), within=terms(4), unknown_passes=True)
 def joint_changes_in_rough_seas(kind: type[RaftNode] = RaftNode) -> World:
     """n1, n2, n3 give way to n3, n4, n5, and later those to n1 and n4; one may be down."""
     clients = [

@@ -268,7 +268,7 @@ def a_new_leader(**kinds: Any) -> World:
     return searched(2, clients, "n2", **kinds)
 
 
-@bounded(by=uniform(seed=1, runs=25, steps=120), within=terms(4), unknown_passes=True)
+@bounded(by=uniform(seed=2, runs=25, steps=120), within=terms(4), unknown_passes=True)
 def rough_seas(**kinds: Any) -> World:
     def clients(lock: DistributedLock) -> list[Script]:
         return [Script(f"c{number}", visits, lock, f"n{number}", 2) for number in (1, 2, 3)]

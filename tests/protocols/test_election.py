@@ -231,7 +231,7 @@ def test_a_candidate_waits_for_votes_and_tries_again() -> None:
 def test_a_vote_that_was_cast_cannot_be_lost() -> None:
     faults = Faults(crashes=1, unsynced_loss=True)
     world = along(group(3, "randomized", faults=faults), "fire n1", "deliver n1 -> n2 C")
-    crashes = [str(choice) for choice in world.choices() if "crash" in str(choice)]
+    crashes = [str(choice) for choice in world.choices() if choice.kind == "crash"]
     assert (world["n2"].voted_for, crashes) == ("n1", ["crash n1", "crash n2", "crash n3"])
 
 

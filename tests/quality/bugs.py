@@ -73,7 +73,7 @@ def counterexample(prop: Property) -> tuple[Choice, ...]:
 
 def steps(schedule: Iterable[Choice]) -> list[Choice]:
     """The deliveries and timers of a schedule: faults, and what clients ask, are no steps."""
-    return [choice for choice in schedule if choice.kind in (Kind.DELIVER, Kind.FIRE)]
+    return [e for e in schedule if e.kind in (Kind.DELIVER, Kind.FIRE) and not e.is_fault]
 
 
 def assert_keeps(bug: Property, theorems: Iterable[Property]) -> None:

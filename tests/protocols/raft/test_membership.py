@@ -32,7 +32,8 @@ def voters(*names: str, learners: tuple[str, ...] = ()) -> Configuration:
 
 def longest(world: World, beginning: str) -> str:
     """Of the choices that begin so, the one that says most."""
-    return max((each for each in map(str, world.choices()) if each.startswith(beginning)), key=len)
+    texts = (str(choice) for choice in world.choices() if not choice.crashing)
+    return max((each for each in texts if each.startswith(beginning)), key=len)
 
 
 def entries_arrive(world: World, leader: str, follower: str, previous: int = -1) -> World:

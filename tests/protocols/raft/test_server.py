@@ -344,7 +344,7 @@ def test_a_restarted_server_has_its_log_and_its_vote_and_waits_for_a_leader() ->
 def test_nothing_that_was_answered_can_be_lost() -> None:
     faults = Faults(crashes=1, unsynced_loss=True)
     world = replicate(elect(cluster(3, no_op=True, faults=faults), "n1", "n2"), "n1", "n2")
-    crashes = [str(choice) for choice in world.choices() if "crash" in str(choice)]
+    crashes = [str(choice) for choice in world.choices() if choice.kind == "crash"]
     assert crashes == ["crash n1", "crash n2", "crash n3"]
 
 

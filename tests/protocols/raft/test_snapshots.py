@@ -60,7 +60,8 @@ def test_a_follower_that_needs_what_is_discarded_gets_the_snapshot_then_the_rest
 
 def longest(world: World, beginning: str) -> str:
     """Of the choices that begin so, the one that says most."""
-    return max((each for each in map(str, world.choices()) if each.startswith(beginning)), key=len)
+    texts = (str(choice) for choice in world.choices() if not choice.crashing)
+    return max((each for each in texts if each.startswith(beginning)), key=len)
 
 
 def a_late_snapshot() -> World:
@@ -87,7 +88,7 @@ def test_what_follows_a_snapshot_in_the_log_is_kept_and_nothing_before_it() -> N
 
 def test_a_snapshot_that_was_confirmed_cannot_be_lost() -> None:
     world = along(a_late_snapshot(), "deliver n1 -> n3 InstallSnapshot")
-    crashes = [str(choice) for choice in world.choices() if "crash" in str(choice)]
+    crashes = [str(choice) for choice in world.choices() if choice.kind == "crash"]
     assert crashes == ["crash n1", "crash n2", "crash n3"]
 
 
