@@ -15,6 +15,7 @@ from happysim.kernel.switch import kernel
 from happysim.search.checkpoint import (
     Checkpoint,
     Checkpointer,
+    LacksCrashPoints,
     SearchIdentity,
     read,
 )
@@ -81,6 +82,10 @@ class Bfs:
                 raise
             # What was saved leaves steps out that matter here, and so is of no use.
             return replace(self, resume=None).explore(scenario, properties, bounds, progress)
+        except LacksCrashPoints:
+            report = replace(self, resume=None).explore(scenario, properties, bounds, progress)
+            note = f"{self.resume} lacks the crashes inside handlers, so the search started over"
+            return replace(report, held_fixed=(*report.held_fixed, note))
         except HistoryNotKept:
             if saved is None or bounds.history is not None:
                 raise

@@ -27,9 +27,19 @@ from happysim.search.judge import PropertyJudge
 from happysim.search.module_digests import digests_of_modules
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
-from happysim.worlds.journal import digest_of, ledgers_as_data, ledgers_from_data, redo
+from happysim.worlds.journal import (
+    HasCrashPoints,
+    digest_of,
+    ledgers_as_data,
+    ledgers_from_data,
+    redo,
+)
 from happysim.worlds.tables import Tables
 from happysim.worlds.world import World
+
+
+class LacksCrashPoints(CheckpointError):
+    """A release without crashes inside handlers wrote the checkpoint, and the model has some."""
 
 
 @dataclass(frozen=True)
@@ -91,6 +101,7 @@ class Checkpointer:
             "findings": self.judge.as_data(worlds),
             "judged": judgements.as_data(self.tables, self.judge.journaled),
             "uses_up": self.tables.uses_up,
+            "crash_points": True,
             "quiescent": self.judge.quiescent_worlds,
             "waiting": self.judge.waiting_worlds,
         }
@@ -131,6 +142,8 @@ class Checkpoint:
         except (AttributeError, LookupError, TypeError, ValueError) as error:
             raise CheckpointError(f"{self.path}: its head does not fit together: {error}") from None
         except CheckpointError as error:
+            if isinstance(error, HasCrashPoints) and "crash_points" not in self.head:
+                raise LacksCrashPoints from None
             raise CheckpointError(f"{self.path}: {error}") from None
 
     def _compare(self, to: Checkpointer) -> None:

@@ -12,6 +12,7 @@ from happysim.errors import ScenarioError
 from happysim.model.latency import Latency, exponential
 from happysim.sim.faults import End, Fault, FaultTarget, aimed
 from happysim.sim.faults.early_crashes import EarlyCrashes
+from happysim.sim.runtime.cluster import optional
 from happysim.sim.runtime.event_queue import ns_of, seconds_text
 from happysim.sim.runtime.node import LiveNode
 from happysim.sim.runtime.random_streams import floats
@@ -131,10 +132,6 @@ def _check_seconds(seconds: object, what: str) -> None:
         raise ScenarioError(f"{what}: {seconds!r} is no time; give a finite number of seconds")
 
 
-def _call(call: Callable[[], None], *_: Any) -> None:
-    call()
-
-
 # A fault, what draws it, how long it lasts, and what plans the next one where they come in turn.
 _Waiting = tuple[Fault, Random, int | None, Callable[[], None] | None]
 
@@ -180,7 +177,7 @@ class Nemesis:
         nodes = [live for live in self._target.nodes if _may_interrupt(plan, live)]
         if nodes and not self._stopped:
             again = self._early.offer(plan.fault, nodes, now + rest, again)
-        self._agenda.at(now + wait, _call, again)
+        self._agenda.at(now + wait, optional, again)
 
     def _again(
         self, plan: Randomly, draws: Any, random: Random, early: Fault | None = None

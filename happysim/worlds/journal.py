@@ -27,6 +27,10 @@ Entry = tuple[int, int, int, int]
 _DIGEST_BYTES = 8
 
 
+class HasCrashPoints(CheckpointError):
+    """The step that differs from the journal is one inside which its node can crash."""
+
+
 def redo(tables: Tables, entries: Sequence[Entry], digests: Sequence[str]) -> None:
     """Compute the steps of a journal in a world's tables.
 
@@ -45,37 +49,40 @@ def redo(tables: Tables, entries: Sequence[Entry], digests: Sequence[str]) -> No
         except (IndexError, KeyError):
             again = ""
         if again != digest:
-            raise CheckpointError(
+            kind = HasCrashPoints if again and _has_crash_points(tables, entry) else CheckpointError
+            raise kind(
                 f"{_entry_text(tables, entry)} does something else than it did when the checkpoint "
-                "was written: the protocol has changed, or is not deterministic, or a release that "
-                "did not explore crashes inside handlers wrote the checkpoint; start a new search"
+                "was written: the protocol has changed, or is not deterministic; start a new search"
             )
 
 
-def _compute(tables: Tables, entry: Entry) -> None:
+def _has_crash_points(tables: Tables, entry: Entry) -> bool:
+    return entry[0] != RECORD and any(each.choice.crashing for each in _effects(tables, entry))
+
+
+def _effects(tables: Tables, entry: Entry) -> Iterable[Effect]:
     what, one, other, third = entry
     if what == DELIVER:
-        tables.delivery_effects(one, other, third)
-    elif what == OWN:
-        tables.own_effects(one, other)
+        return tables.delivery_effects(one, other, third)
+    own, faults = tables.own_effects(one, other)
+    return [*own, *faults]
+
+
+def _compute(tables: Tables, entry: Entry) -> None:
+    if entry[0] == RECORD:
+        tables.record(*entry[1:3])
     else:
-        tables.record(one, other)
+        _effects(tables, entry)
 
 
 def digest_of(tables: Tables, entry: Entry) -> str:
     """What a step of the journal does, by content and by number, as a short text."""
-    what, one, other, third = entry
+    what, one, other, _ = entry
     made = blake2b(repr(entry).encode(), digest_size=_DIGEST_BYTES)
     if what == RECORD:
         made.update(repr(tables.record(one, other)).encode())
         return made.hexdigest()
-    effects: Iterable[Effect]
-    if what == DELIVER:
-        effects = tables.delivery_effects(one, other, third)
-    else:
-        own, faults = tables.own_effects(one, other)
-        effects = [*own, *faults]
-    for effect in effects:
+    for effect in _effects(tables, entry):
         made.update(_effect_text(tables, one, effect).encode())
     return made.hexdigest()
 

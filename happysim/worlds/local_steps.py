@@ -21,6 +21,7 @@ from happysim.model.disk import DiskFault
 from happysim.model.network import Delivery
 from happysim.model.raised import Misused
 from happysim.model.script import Operation
+from happysim.model.unexplored import Unexplored
 from happysim.step.guard_error import GuardError
 from happysim.step.interrupted import interrupted
 from happysim.step.local_step import FAILING, UP, Event, NodeState, Outcome
@@ -97,10 +98,11 @@ class LocalSteps:
         nodes = [each for each in self.processes if isinstance(each, NodeProcess)]
         found = [text for each in nodes for text in each.kind.happysim_held_fixed()]
         if names := [name for slot, name in enumerate(self.names) if self._hides_crashes(slot)]:
-            found.append(
+            text = (
                 f"crashes inside the first on_start of {', '.join(names)} were not explored, "
                 "because it runs before the initial state; those of a restart were"
             )
+            found.append(Unexplored(text))
         return tuple(found)
 
     def _hides_crashes(self, slot: int) -> bool:

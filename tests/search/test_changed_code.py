@@ -13,12 +13,12 @@ from typing import Any
 
 import pytest
 
-from happysim import Report, bfs, explore
+from happysim import Report, bfs, check, explore
 from happysim.errors import CheckpointError
 from happysim.kernel.switch import VARIABLE
 from happysim.search import checkpoint
 from happysim.search.bfs import Bfs
-from tests.search.checkpoints import adding
+from tests.search.checkpoints import adding, two_syncs
 from tests.support.kernels import needs_native
 
 pytestmark = needs_native
@@ -216,6 +216,13 @@ def test_the_checkpoints_of_older_versions_go_on(tmp_path: Path, name: str) -> N
     report = resumed_copy(name, tmp_path)
     assert (report.worlds, report.steps, report.depth) == (1020, 1862, 15)
     assert all(verdict.holds for verdict in report.verdicts.values())
+
+
+def test_a_search_starts_over_from_a_checkpoint_that_lacks_crash_points(tmp_path: Path) -> None:
+    file = shutil.copy(CHECKPOINTS / "two_syncs.checkpoint", tmp_path)
+    verdict = check(two_syncs.nothing_is_lost, by=bfs(resume=file))
+    assert verdict.broken
+    assert any("the search started over" in note for note in verdict.notes)
 
 
 def with_files(change: Callable[[dict[str, str]], None], to: Path) -> None:

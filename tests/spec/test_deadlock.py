@@ -23,10 +23,13 @@ from happysim import (
     portfolio,
     program,
     quiescent,
+    randomly,
     shrink,
+    simulated,
     swarm,
     uniform,
 )
+from happysim.faults import Pause
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read, save
 from happysim.trace.replay import replay
@@ -248,3 +251,9 @@ def test_it_shares_a_search_with_quiescent_properties():
 def test_done_must_be_a_function():
     with pytest.raises(PropertyError, match="give a function of a world"):
         no_deadlock(table, done=True)
+
+
+def test_a_random_fault_that_is_yet_to_come_hides_no_deadlock():
+    stuck = no_deadlock(World.of(Node("a")), done=lambda world: False)
+    faults = [randomly(Pause("a"), every=2, lasting=0.1)]
+    assert check(stuck, by=simulated(runs=5, until=20, faults=faults)).broken

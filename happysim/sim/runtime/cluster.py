@@ -223,8 +223,15 @@ def _start(live: Process, *_: Any) -> None:
     live.start()
 
 
+def optional(call: Callable[[], None], *_: Any) -> None:
+    """Call `call` from the agenda. Such an entry is a random fault, which does not have to come."""
+    call()
+
+
 def _leads_on(entry: Any) -> bool:
-    """True for an entry of the agenda that is more than the end of a wait that is over."""
+    """Return whether an entry of the agenda keeps a run from being quiescent."""
+    if entry[2] is optional:
+        return False
     owner = getattr(entry[2], "__self__", None)
     if isinstance(owner, Route):
         return bool(entry[5] == owner.epoch)
