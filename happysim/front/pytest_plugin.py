@@ -166,7 +166,7 @@ def _may_hold(value: Any, defining: ModuleType) -> bool:
         return bool(value.__module__ == defining.__name__)
     if kind is staticmethod:
         return _may_hold(value.__func__, defining)
-    if issubclass(kind, type) and any(base.__name__ == "TestCase" for base in value.__mro__):
+    if issubclass(kind, type):
         return _may_hold(dict(vars(value)), defining)
     members = value.values() if kind is dict else value if kind in (list, tuple) else [value]
     return any(issubclass(type(each), defining.Property) for each in members)

@@ -16,6 +16,7 @@ from happysim.search.portfolio import Portfolio
 from happysim.search.random_runs import RandomRuns
 from happysim.sim.policy import Simulated
 from happysim.spec.policy import Policy
+from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 
 _T = TypeVar("_T")
@@ -76,3 +77,19 @@ def in_turn(
 
 def _least(*seconds: float | None) -> float | None:
     return min((each for each in seconds if each is not None), default=None)
+
+
+def for_each_property(
+    search: Callable[[list[Property]], Report], properties: list[Property]
+) -> Report:
+    """Call `search`, and again for the properties whose simulated runs another one cut short."""
+    report = search(properties)
+    decided = {prop: each for prop, each in report.verdicts.items() if not each.unknown}
+    rest = [prop for prop in properties if prop not in decided]
+    broken = [prop for prop, each in decided.items() if each.broken]
+    raised = any(prop.sort is Sort.NO_RAISE for prop in broken)
+    if not (report.is_simulated and report.stopped == "runs" and broken and rest) or raised:
+        return report
+    more = for_each_property(search, rest)
+    coverage = report.coverage | more.coverage if report.coverage and more.coverage else None
+    return replace(more, verdicts={**decided, **more.verdicts}, coverage=coverage)

@@ -16,8 +16,12 @@ except ImportError:  # there only on Unix
 def used_mib() -> float:
     """Memory of this process now; its peak where the system says no more; else 0."""
     try:
-        # Bytes: a signal may ask while Python imports the encoding.
-        pages = int(Path("/proc/self/statm").read_bytes().split()[1])
+        # No file object: a signal may ask while Python imports an encoding, or interrupt this.
+        descriptor = os.open("/proc/self/statm", os.O_RDONLY)
+        try:
+            pages = int(os.read(descriptor, 256).split()[1])
+        finally:
+            os.close(descriptor)
         return pages * os.sysconf("SC_PAGE_SIZE") / 2**20
     except OSError:
         if resource is None:

@@ -41,7 +41,7 @@ from happysim.front.reporting.results import (
     result_of,
 )
 from happysim.front.reporting.terminal import print_counterexample, shrink_on_terminal
-from happysim.front.turns import in_turn, in_turns
+from happysim.front.turns import for_each_property, in_turn, in_turns
 from happysim.kernel.contract import Exploration
 from happysim.kernel.switch import kernel
 from happysim.search.check import explore
@@ -142,8 +142,8 @@ class _Search:
 
         def search(policy: Policy | None, properties: list[Property]) -> Report:
             def limited(limit: float | None) -> Report:
-                budgets = {**self.budgets, "seconds": limit}
-                return explore(noting, *properties, by=policy, progress=progress, **budgets)
+                options = {**self.budgets, "seconds": limit, "by": policy, "progress": progress}
+                return for_each_property(lambda some: explore(noting, *some, **options), properties)
 
             own = self.budgets["seconds"] or self.scenario.bounds.seconds
             return in_turn(limited, policy, own, seconds)

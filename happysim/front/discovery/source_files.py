@@ -13,6 +13,7 @@ _STATES = re.compile(
     rb"|consistent|isolated|no_deadlock|leads_to|every_call_is_answered|no_deadlock|recovers|assuming"
     rb"|must_break|over)\s*\("
 )
+_DECORATED = re.compile(rb"^@(always|step_always|reachable|quiescent|eventually)\(", re.MULTILINE)
 
 # So much is read of a file to know it for a trace.
 _HEAD_BYTES = 4096
@@ -25,8 +26,9 @@ def has_name_for_properties(path: Path) -> bool:
 
 
 def mentions_us(path: Path) -> bool:
-    """True for a file that can be read, with our name somewhere in it."""
-    return b"happysim" in _text(path)
+    """Return whether a file has our name in it, or one of our decorators by way of a helper."""
+    text = _text(path)
+    return b"happysim" in text or _DECORATED.search(text) is not None
 
 
 def seems_to_state_properties(path: Path) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 from dataclasses import dataclass, field
 from types import ModuleType
+from unittest import TestCase
 
 import pytest
 
@@ -45,10 +46,15 @@ def items_in(
     except HappysimError as error:
         raise parent.CollectError(error_as_text(error)) from error
     seen = parent.config.stash.setdefault(_SEEN, _Seen())
-    if isinstance(value, type):
+    if not isinstance(value, type):
+        found = [value] if isinstance(value, Property) else [*members_of(name, value, module)]
+    elif issubclass(value, TestCase):
         _check_test_case(value, parent, _names_in(module, seen))
         return None
-    found = [value] if isinstance(value, Property) else [*members_of(name, value, module)]
+    elif parent.istestclass(value, name) or type.__subclasses__(value):
+        return None  # pytest looks into it, or into the test classes derived from it.
+    else:
+        found = [*members_of(name, dict(vars(value)), module)]
     if not found:
         return None
     names = _names_in(module, seen)

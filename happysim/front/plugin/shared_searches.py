@@ -20,7 +20,7 @@ from happysim.front.reporting.counterexamples import show
 from happysim.front.reporting.growth import growth_in
 from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.replays import verdict_of
-from happysim.front.turns import in_turn, in_turns
+from happysim.front.turns import for_each_property, in_turn, in_turns
 from happysim.kernel.contract import Exploration
 from happysim.search.check import explore
 from happysim.spec.property import Property, Sort, no_handler_raises
@@ -190,7 +190,8 @@ class SharedSearches:
         log = _Log(self, noting, properties, self._write_line)
 
         def search(limit: float | None) -> Report:
-            return explore(noting, *properties, by=policy, seconds=limit, progress=log, **given)
+            options = {**given, "by": policy, "seconds": limit, "progress": log}
+            return for_each_property(lambda some: explore(noting, *some, **options), properties)
 
         report = in_turn(search, policy, own, seconds)
         noting.renew()  # The report is kept to the end of the session; its steps need not be.

@@ -58,6 +58,7 @@ COLLECTED = {
     "a static method": (
         "class TestC:\n    b = staticmethod(small.over(counting))", ["small", "TestC::b"]
     ),
+    "in a plain class": ("class Group:\n    b = small.over(counting)", ["small", "Group[b]"]),
     "a private variant": ("_b = small.over(counting)", ["small"]),
     "in a test class": ("class TestC:\n    b = small.over(counting)", ["small", "TestC::b"]),
     "a monitor": (
@@ -177,3 +178,9 @@ def test_an_attribute_that_an_inherited_test_uses_is_left_to_it(project, run):
     text = "from shared import *\nclass TestIt(Caught):\n    prop = small.over(counting)"
     project.write("test_p.py", text)
     run().assert_outcomes(passed=1)
+
+
+def test_a_property_file_that_imports_through_a_helper_is_collected(project, run):
+    project.count("model.py")
+    project.write("properties/p.py", f"from model import always, counting{BROKEN}")
+    run().assert_outcomes(failed=1)

@@ -87,3 +87,10 @@ def test_a_setting_changes_one_field_of_a_scenarios_policy(project, run, more):
     result = run("-o", "happysim_runs=5", "-k", "once", *more)
     result.assert_outcomes(failed=1)
     assert f"happysim: {EFFECTIVE}" in result.stdout.str()
+
+
+def test_an_expected_violation_does_not_cut_the_runs_of_other_properties_short(project, run):
+    canary = "canary = must_break(always(timed)(lambda world: False))"
+    project.count("properties/p.py", MODEL + canary)
+    run().assert_outcomes(passed=3, failed=1)
+    assert project.run("check").code == 1
