@@ -172,15 +172,30 @@ def _may_hold(value: Any, defining: ModuleType) -> bool:
     return any(issubclass(type(each), defining.Property) for each in members)
 
 
-def pytest_report_collectionfinish(config: pytest.Config) -> list[str]:
-    """Say which properties were not collected because tests use them."""
-    plugin = sys.modules.get("happysim.front.plugin.among_tests")
-    left: list[str] = plugin.left_to_tests(config) if plugin else []
+_left = pytest.StashKey[list[str]]()
+
+
+def pytest_collection_finish(session: pytest.Session) -> None:
+    """Note which properties were not collected because tests use them."""
+    if plugin := sys.modules.get("happysim.front.plugin.among_tests"):
+        left = session.config.stash[_left] = plugin.left_to_tests(session.config)
+        getattr(session.config, "workeroutput", {})["happysim_left"] = left
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_testnodedown(node: Any) -> None:
+    """Take that note from a worker of xdist."""
+    if left := getattr(node, "workeroutput", {}).get("happysim_left"):
+        node.config.stash[_left] = left
+
+
+def _left_to_tests(config: pytest.Config) -> list[str]:
+    left = config.stash.get(_left, [])
     if not left or config.getoption("collectonly"):
         return []
     if config.getoption("verbose") >= 1:
-        return [f"happysim: {each} is left to the tests that use it" for each in left]
-    return [f"happysim: properties left to the tests that use them: {len(left)}; -v lists them"]
+        return [f"{each} is left to the tests that use it" for each in left]
+    return [f"properties left to the tests that use them: {len(left)}; -v lists them"]
 
 
 def _property_file(path: Path, parent: pytest.Collector, has_tests: bool) -> pytest.Collector:
@@ -253,17 +268,17 @@ def _has_properties(config: pytest.Config) -> bool:
 
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
-    """Print policies that settings changed, advice on speed, and with -v each verdict."""
-    lines, seconds, policies = [], 0.0, set()
+    """Print what was not checked, policies that settings changed, and with -v each verdict."""
+    lines, seconds, notes = [], 0.0, set[str]()
     for reports in terminalreporter.stats.values():
         for report in reports:
             said = dict(getattr(report, "user_properties", ()))
-            policies.add(said.get("policy", ""))
+            notes.update(said.get(name, "") for name in ("policy", "unexplored"))
             if "verdict" in said and getattr(report, "when", "") == "call":
                 lines.append(f"{report.nodeid}: {said['verdict']}; {said['worlds']:,} worlds")
                 seconds += report.duration
-    for policy in sorted(filter(None, policies)):
-        terminalreporter.line(f"happysim: {policy}")
+    for note in [*sorted(filter(None, notes)), *_left_to_tests(config)]:
+        terminalreporter.line(f"happysim: {note}")
     if lines and seconds >= _LONG and (slower := _loaded("commands.doctor").slower_kernel()):
         terminalreporter.line(f"happysim: {slower}")
     if lines and config.getoption("verbose") >= 1:

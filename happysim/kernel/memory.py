@@ -12,12 +12,14 @@ try:
 except ImportError:  # there only on Unix
     resource = None  # type: ignore[assignment]
 
+_STATM = "/proc/self/statm"
+
 
 def used_mib() -> float:
     """Memory of this process now; its peak where the system says no more; else 0."""
     try:
         # No file object: a signal may ask while Python imports an encoding, or interrupt this.
-        descriptor = os.open("/proc/self/statm", os.O_RDONLY)
+        descriptor = os.open(_STATM, os.O_RDONLY)
         try:
             pages = int(os.read(descriptor, 256).split()[1])
         finally:

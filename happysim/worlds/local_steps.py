@@ -100,7 +100,7 @@ class LocalSteps:
         if names := [name for slot, name in enumerate(self.names) if self._hides_crashes(slot)]:
             text = (
                 f"crashes inside the first on_start of {', '.join(names)} were not explored, "
-                "because it runs before the initial state; those of a restart were"
+                "because it runs before the initial state; Faults(partial_sends=1) includes them"
             )
             found.append(Unexplored(text))
         return tuple(found)

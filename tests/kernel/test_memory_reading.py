@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -16,7 +15,7 @@ from tests.oracles.models import two_phase
 def pretend_macos(monkeypatch: pytest.MonkeyPatch, used_mib: int) -> None:
     """macOS has no /proc, and reports `ru_maxrss` in bytes."""
     usage = SimpleNamespace(ru_maxrss=used_mib * 2**20)
-    monkeypatch.setattr(memory, "Path", lambda name: Path("/no such folder"))
+    monkeypatch.setattr(memory, "_STATM", "/no such file")
     monkeypatch.setattr(memory, "sys", SimpleNamespace(**{**vars(sys), "platform": "darwin"}))
     monkeypatch.setattr(
         memory, "resource", SimpleNamespace(getrusage=lambda who: usage, RUSAGE_SELF=0)

@@ -24,6 +24,7 @@ from happysim.front.reporting.results import (
     raised_in,
     result_of,
 )
+from happysim.model.unexplored import Unexplored
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken
@@ -183,6 +184,8 @@ class PropertyItem(pytest.Function):
         ]
         if note := self._searches.policy_note(self.prop.scenario):
             self.user_properties.append(("policy", note))
+        if gaps := [note for note in report.notes if isinstance(note, Unexplored)]:
+            self.user_properties.append(("unexplored", f"{report.scenario}: {'; '.join(gaps)}"))
         for warning in report.warnings:
             self.add_report_section("call", "vacuous", warning)
         if result.status is not ResultStatus.PASSED:
@@ -211,7 +214,7 @@ class PropertyItem(pytest.Function):
         self, excinfo: pytest.ExceptionInfo[BaseException]
     ) -> Any:
         """A failure as it is; an error with the lines of the person's code behind it."""
-        if isinstance(excinfo.value, PropertyFailure):
+        if isinstance(excinfo.value, PropertyFailure | pytest.UsageError):
             return str(excinfo.value)
         if isinstance(excinfo.value, Exception):
             return error_as_text(excinfo.value)

@@ -6,6 +6,7 @@ import enum
 from dataclasses import dataclass
 
 from happysim.errors import HappysimError
+from happysim.model.unexplored import Unexplored
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Unknown, Verdict
@@ -46,7 +47,7 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
     """What a report means for one of its properties.
 
     A handler that raised fails every property of its scenario. `strict` makes a vacuous run (a
-    declared fault that never happened) undecided.
+    declared fault that never happened) undecided, and one that left behaviour unexplored.
     """
     verdict = report[prop]
     raised = raised_in(report)
@@ -74,4 +75,6 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
     if report.warnings:
         status = ResultStatus.UNDECIDED if strict else ResultStatus.PASSED
         return PropertyResult(prop, verdict, status, f"{said}, but {report.warnings[0]}")
-    return PropertyResult(prop, verdict, ResultStatus.PASSED, said)
+    is_partial = strict and any(isinstance(note, Unexplored) for note in report.held_fixed)
+    status = ResultStatus.UNDECIDED if is_partial else ResultStatus.PASSED
+    return PropertyResult(prop, verdict, status, said)

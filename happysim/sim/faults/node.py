@@ -25,7 +25,7 @@ from happysim.sim.runtime.node import LiveNode
 class Crash(OfNode):
     """A node goes down and loses what is not durable; the end restarts it.
 
-    It does not befall a run in which `down_max` nodes are down already. With `at` it falls between
+    It is not injected if `down_max` nodes are down already. With `at` it falls between
     handlers. With `randomly` it may also come early and fall inside one, if that has a new outcome.
     """
 

@@ -184,3 +184,9 @@ def test_a_property_file_that_imports_through_a_helper_is_collected(project, run
     project.count("model.py")
     project.write("properties/p.py", f"from model import always, counting{BROKEN}")
     run().assert_outcomes(failed=1)
+
+
+def test_the_properties_that_are_left_to_tests_are_counted_with_xdist_too(project, run):
+    pytest.importorskip("xdist")
+    project.count("test_p.py", f"{HEAD}{BROKEN}{USES['a test']}")
+    run("-n1").stdout.fnmatch_lines(["happysim: properties left to the tests that use them: 1;*"])

@@ -94,3 +94,26 @@ def test_an_expected_violation_does_not_cut_the_runs_of_other_properties_short(p
     project.count("properties/p.py", MODEL + canary)
     run().assert_outcomes(passed=3, failed=1)
     assert project.run("check").code == 1
+
+
+def test_unexplored_crashes_are_printed_and_fail_a_strict_run(project, run):
+    text = """
+from happysim import Faults, durable
+
+class Starter(Node):
+    n: int = durable(0)
+
+    def on_start(self, host):
+        for self.n in (1, 2):
+            host.sync()
+
+    @action
+    def idle(self, host): ...
+
+fine = always(World.of(Starter("a"), faults=Faults(crashes=1)))(lambda world: True)
+"""
+    project.count("properties/p.py", text)
+    result = run()
+    result.assert_outcomes(passed=1)
+    result.stdout.fnmatch_lines(["happysim: *first on_start of a were not explored*"])
+    run("--happysim-strict").assert_outcomes(failed=1)
