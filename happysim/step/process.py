@@ -327,6 +327,7 @@ class NodeProcess:
             raised = raised_by(where, error, getattr(self.kind, name))
             result = None
         host._closed = True
+        host._on_sync = tuple  # Breaks a reference cycle, which would cost a collection.
         if result is not None:
             refuse_result(result, where)
         used = tuple(host._picks)

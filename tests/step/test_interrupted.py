@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 from pathlib import Path
 from typing import Any
 
@@ -230,3 +231,17 @@ def test_on_an_ordered_network_each_link_keeps_or_loses_its_message() -> None:
     assert crashes_inside(news(network="ordered")) == points
     world = news(network="ordered").step(f"deliver c -> s Ask() crashing {points[1]}")
     assert [each.target for each in world.in_flight] == ["a"]
+
+
+def test_a_handler_call_leaves_no_reference_cycle() -> None:
+    def hosts() -> int:
+        return sum(type(each) is Host for each in gc.get_objects())
+
+    gc.collect()
+    before = hosts()
+    gc.disable()
+    try:
+        bank().choices()
+        assert hosts() == before
+    finally:
+        gc.enable()
