@@ -79,6 +79,7 @@ ORDERS = {
         "controls",
         "simulation",
         "ending_error liveness replay",
+        "single_run",
         "policy",
         "scripted simulate swarm",
         "declared_swarm",

@@ -6,8 +6,9 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from happysim.sim.nemesis import At, Randomly, plans_of
-from happysim.sim.policy import Knobs, check_time, run_once, start_of
+from happysim.sim.policy import check_time
 from happysim.sim.simulation import Simulation
+from happysim.sim.single_run import Knobs, run_once, start_of
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario, scenario_of
 from happysim.worlds.world import World

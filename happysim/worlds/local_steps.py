@@ -227,7 +227,7 @@ class LocalSteps:
             yield from ((state, NOWHERE, effect) for effect in own)
 
     def own_effects(self, slot: int, state: int) -> tuple[list[Effect], list[Effect]]:
-        """What a process can do by itself, and what can befall it, such as crashes."""
+        """Return the steps that a process can take by itself, and its faults, such as crashes."""
         known = self._own[slot].get(state)
         if known is None:
             value = self.states[slot].values[state]

@@ -1,0 +1,128 @@
+"""Makes one simulated run from its seed, faults and other knobs."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any
+
+from happysim.content.prng import Random
+from happysim.errors import HandlerRaised
+from happysim.model.choice import Choice
+from happysim.model.link import Link
+from happysim.sandbox.watchdog import ended_by_the_watch
+from happysim.sim.ending_error import broken_by, noted_errors
+from happysim.sim.liveness import draw_core, heal_core, unmet_after
+from happysim.sim.nemesis import At, Randomly
+from happysim.sim.replay.guide import ends_of, in_force
+from happysim.sim.runtime.disk import Disk
+from happysim.sim.runtime.event_queue import NS, ns_of, seconds_text
+from happysim.sim.simulation import FullyRecorded, Simulation
+from happysim.spec.property import Property, Sort
+from happysim.spec.scenario import Scenario
+from happysim.spec.verdict import Course
+from happysim.worlds.world import World
+
+Plans = tuple[At | Randomly, ...]
+
+
+@dataclass(frozen=True)
+class Knobs:
+    """What one run is made with; the `description` is empty where a person set it all."""
+
+    seed: int
+    until: float
+    faults: Plans = ()
+    calm: float | None = None
+    core: str = "quorum"
+    link: Callable[[Link], Link] | None = None
+    disks: Disk | None = None
+    arguments: tuple[tuple[str, Any], ...] = ()
+    description: str = ""
+
+
+def start_of(scenario: Scenario, number: int) -> tuple[str, World]:
+    """The world that a run of that number, or seed, starts from: the scenario's worlds in turn."""
+    worlds: Mapping[str, World] = scenario.worlds
+    names = list(worlds)
+    name = names[number % len(names)]
+    return name, worlds[name]
+
+
+def run_once(
+    world: World,
+    properties: Sequence[Property],
+    knobs: Knobs,
+    *,
+    trace: bool = False,
+    is_limited: bool = False,
+) -> tuple[FullyRecorded, list[tuple[Property, str]]]:
+    """One run with these knobs, and the properties that were broken in it, with what they said.
+
+    With `trace` it is recorded, with all that links lose. One that `is_limited` ends with
+    `OutOfBudget` once a budget of the search is used up.
+    """
+    simulation = _simulation(world, properties, knobs, trace)
+    patience = 0.0 if is_limited else math.inf
+    with ended_by_the_watch(patience, lambda: _place_of(simulation)):
+        try:
+            return simulation, _make(simulation, properties, knobs)
+        except noted_errors(simulation) as error:
+            return simulation, [broken_by(error, simulation, properties)]
+
+
+def _simulation(
+    world: World, properties: Sequence[Property], knobs: Knobs, trace: bool
+) -> FullyRecorded:
+    return FullyRecorded(
+        world,
+        seed=knobs.seed,
+        properties=properties,
+        faults=knobs.faults,
+        link=knobs.link,
+        disks=knobs.disks,
+        trace=trace,
+    )
+
+
+def course_of(simulation: FullyRecorded, prop: Property, world: World, knobs: Knobs) -> Course:
+    """How a run that broke a property would have gone on, for want of it."""
+    if prop.sort is Sort.EVENTUALLY:
+        calm = ns_of(knobs.until)
+        return Course(max(calm + ns_of(knobs.calm or 0.0), simulation.now), calm=calm)
+    until, broken_at = ns_of(knobs.until), simulation.now
+    begun = in_force(simulation.schedule)
+    ends: tuple[Choice, ...] = ()
+    if begun:
+        # Most end soon, and the run is not wanted for anything else.
+        with suppress(HandlerRaised, *noted_errors(simulation)):
+            further = _simulation(world, (), knobs, trace=True).run(broken_at / NS)
+            seen = len(simulation.schedule)
+            while further.now < until and len(ends) < len(begun):
+                further.run(min(1.0, (until - further.now) / NS))
+                ends = ends_of(begun, further.schedule[seen:])
+    is_free = all(isinstance(plan, Randomly) for plan in knobs.faults)
+    return Course(max(until, broken_at), (*ends, *simulation.coming()), is_free=is_free)
+
+
+def _place_of(simulation: Simulation) -> str:
+    """How far a run is, or who keeps it from going on."""
+    stuck = next((each.standstill for each in simulation.nodes if each.standstill), "")
+    return stuck or f"a run was at {seconds_text(simulation.now)} s"
+
+
+def _make(
+    simulation: Simulation, properties: Sequence[Property], knobs: Knobs
+) -> list[tuple[Property, str]]:
+    simulation.run(knobs.until)
+    demands = [each for each in properties if each.sort is Sort.EVENTUALLY]
+    unmet = []
+    if demands and simulation.broken is None:
+        if knobs.calm is not None:
+            random = Random(knobs.seed, "core")
+            heal_core(simulation, draw_core(simulation, random, knobs.core))
+        unmet = unmet_after(simulation, demands, knobs.calm or 0.0)
+    simulation.finish()
+    return unmet if simulation.broken is None else [simulation.broken]
