@@ -59,12 +59,13 @@ ARROWS = {
 ORDERS = {
     "sandbox": [
         "cpython determinism intercept ownership",
-        "current_handler early_bindings hidden_state reachable_code refusal virtual",
+        "current_handler early_bindings hidden_state reachable_code refusal stacks virtual",
         "type_calls watchdog",
     ],
     "programs": [
-        "config errors frames packets",
-        "heap scheduler",
+        "config errors frames packets pending",
+        "clock heap scheduler tasks",
+        "threads timers",
         "loop",
         "net",
         "http_clients shims",

@@ -1,9 +1,11 @@
-"""Checks unmodified asyncio programs by controlling every source of nondeterminism.
+"""Checks unmodified asyncio and threaded programs by controlling every source of nondeterminism.
 
 Each entry imports only those before it:
 
-- `scheduler`, `loop`: the interface that decides what happens next, and the event loop that obeys.
+- `scheduler`: the interface that decides what happens next.
 - `heap/`: state fingerprints, and the mutable objects that a program can reach.
+- `threads/`: real threads that run one at a time, and their locks.
+- `clock`, `timers`, `tasks`, `loop`: the event loop that obeys the scheduler.
 - `net/`: emulated sockets, transports and an ASGI server.
 - `shims/`: emulated clocks, randomness, files and libraries.
 - `states/`: running instances of one program, and its cached transitions.

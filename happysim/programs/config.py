@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import reduce
 from operator import or_
-from typing import Any
+from typing import Any, NamedTuple
 
 from happysim.model.choice import Faults
 from happysim.sandbox.ownership import Ownership
@@ -23,6 +24,13 @@ class Remarks:
 
     fixed: set[str] = field(default_factory=set)
     gaps: set[str] = field(default_factory=set)
+
+
+class RealClocks(NamedTuple):
+    """The readings of the real clocks at which the virtual ones start."""
+
+    wall_ns: int
+    monotonic_ns: int
 
 
 @dataclass(frozen=True)
@@ -43,6 +51,12 @@ class Start:
     folder: str
     daemon: bool
     ownership: Ownership
+    # Whether `main` is a plain function, which runs on a thread of its own.
+    is_plain: bool = False
+    preemptions: int = 0
+    cancellable: tuple[str, ...] = ()
+    reorders_timers: bool = True
+    real_clocks: RealClocks | None = None
     # Of the world: all its programs, its faults, and which calls to the outside it allows.
     names: tuple[str, ...] = ()
     faults: Faults = field(default_factory=Faults)
@@ -64,3 +78,8 @@ def in_one_world(starts: Sequence[Start], **world: Any) -> list[Start]:
 def seconds(time_us: float) -> str:
     """A time as a reader sees it."""
     return f"{time_us / US_PER_S:g} s"
+
+
+def microseconds(delay: float) -> int:
+    """Round a positive `delay` in seconds up, but not for an error in its last digits."""
+    return max(1, math.ceil(delay * US_PER_S - 0.01))

@@ -9,6 +9,10 @@ class ProgramError(HappysimError):
     """A program does what cannot be checked: the message says what, and what to do instead."""
 
 
+class StartAgain(HappysimError):
+    """The run has to be discarded, and repeated from its start. No user sees this."""
+
+
 class Stuck(Exception):
     """A program waits for ever, for nothing can happen any more."""
 

@@ -21,7 +21,8 @@ def package_of(frame: FrameType) -> str:
     return str(frame.f_globals.get("__name__", "")).partition(".")[0]
 
 
-def _nearest(inner_first: Iterable[FrameType], ownership: Ownership) -> FrameType | None:
+def nearest_own(inner_first: Iterable[FrameType], ownership: Ownership) -> FrameType | None:
+    """Return the innermost of some frames that is the user's, or else a library's."""
     found, known = None, ownership.by_file
     for frame in inner_first:
         owner = known.get(frame.f_code.co_filename) or ownership.of_frame(frame)
@@ -40,23 +41,32 @@ def ownership_in(task: asyncio.Task[Any]) -> Ownership:
 
 
 def frames_of(task: asyncio.Task[Any]) -> list[FrameType]:
-    """The frames of a task that waits, the innermost first; of one that runs, its outermost."""
+    """Return the frames of a waiting `task`, innermost first; of a running one, its outermost."""
     found = []
-    awaited: Any = task.get_coro()
-    while type(awaited) is CoroutineType and (frame := awaited.cr_frame):
-        found.append(frame)
-        awaited = awaited.cr_await
+    awaited: Any = task.get_coro() if isinstance(task, asyncio.Task) else None
     while awaited is not None:
-        frame = getattr(awaited, "cr_frame", None) or getattr(awaited, "gi_frame", None)
+        if type(awaited) is CoroutineType:
+            frame, is_running = awaited.cr_frame, awaited.cr_running
+            # On Python 3.12, `cr_await` of a running coroutine may return a dangling pointer.
+            awaited = None if is_running else awaited.cr_await
+        else:
+            frame = getattr(awaited, "cr_frame", None) or getattr(awaited, "gi_frame", None)
+            awaited = _awaited_by(awaited)
         if frame is not None:
             found.append(frame)
-        awaited = getattr(awaited, "cr_await", None) or getattr(awaited, "gi_yieldfrom", None)
     return found[::-1]
+
+
+def _awaited_by(awaitable: Any) -> Any:
+    """Return what a generator, or a compiled coroutine, is waiting for."""
+    if getattr(awaitable, "cr_running", False) or getattr(awaitable, "gi_running", False):
+        return None
+    return getattr(awaitable, "cr_await", None) or getattr(awaitable, "gi_yieldfrom", None)
 
 
 def own_frame(task: asyncio.Task[Any]) -> FrameType | None:
     """The innermost frame of a task that is its author's, or else a library's."""
-    return _nearest(frames_of(task), ownership_in(task))
+    return nearest_own(frames_of(task), ownership_in(task))
 
 
 def callers() -> Iterator[FrameType]:
@@ -76,7 +86,7 @@ def is_aside() -> bool:
 
 def own_caller(ownership: Ownership) -> FrameType | None:
     """The innermost of the callers that is the author's, or else a library's."""
-    return _nearest(callers(), ownership)
+    return nearest_own(callers(), ownership)
 
 
 def place(frame: FrameType | None, line: int | None = None) -> str:
@@ -90,5 +100,5 @@ def place(frame: FrameType | None, line: int | None = None) -> str:
 def place_of_error(error: BaseException, ownership: Ownership) -> str:
     """The line of the author's that has raised an error, or let it through."""
     lines = dict(traceback.walk_tb(error.__traceback__))
-    frame = _nearest(reversed(lines), ownership)
+    frame = nearest_own(reversed(lines), ownership)
     return "" if frame is None else place(frame, lines[frame])

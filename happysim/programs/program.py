@@ -7,7 +7,8 @@ import math
 import os
 import pkgutil
 import sys
-from collections.abc import Awaitable, Mapping
+import time
+from collections.abc import Awaitable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import count
@@ -16,7 +17,7 @@ from typing import Any, TypeVar
 from happysim.content.freeze import freeze, thaw
 from happysim.errors import FreezeError, ProtocolError
 from happysim.model.host import check_immutable, seconds_pair
-from happysim.programs.config import EVERYWHERE, US_PER_S, Start
+from happysim.programs.config import EVERYWHERE, US_PER_S, RealClocks, Start
 from happysim.programs.heap.fingerprint_rules import tell_parts
 from happysim.programs.heap.reachable import is_followed
 from happysim.programs.net import asgi
@@ -26,7 +27,7 @@ from happysim.programs.shims.libraries import lead_libraries
 from happysim.programs.shims.time_and_random import ProgramSurroundings
 from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.early_bindings import gated
-from happysim.sandbox.intercept import here, watch
+from happysim.sandbox.intercept import here, surrounded, watch
 from happysim.sandbox.ownership import Owner, Ownership
 
 __all__ = ["Program", "program", "recorded"]
@@ -45,21 +46,29 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     window: int = 256 * 1024,
     folder: str | os.PathLike[str] | None = None,
     daemon: bool = False,
+    preemptions: int = 0,
+    cancellable: Sequence[str] = (),
+    reorder_timers: bool = True,
+    real_clocks: bool = False,
 ) -> Program:
-    """A process that runs code of asyncio as it is. Other programs reach it by its name.
+    """Run unmodified asyncio or threaded code as a process. Other programs reach it by `name`.
 
-    `target` is a coroutine function, an object with an async `run`, an ASGI app, or the name of
-    one of these as "module:name". A program that raises, or waits for ever, breaks
+    `target` is a coroutine function, a plain function, an object with a method `run`, an ASGI app,
+    or the name of one of these as "module:name". A program that raises or deadlocks breaks
     `no_handler_raises`.
 
-    What is on its way to it takes any time within `latency`, in seconds. Its sleeps take up to
-    `slow` seconds longer than they say: all, or those of some functions, by name. In one run up to
-    `cancels` of its tasks are cancelled where they wait, and `cuts` segments reach it in two parts.
-    Before it has done all that one event has set off, `overlaps` more may reach it.
-    A writer waits once `window` bytes are unread. Files below `folder` lie on a disk of its own.
-    A run ends once all programs have ended that are no `daemon`.
+    Packets and executor jobs take any time within `latency`, in seconds. Sleeps take up to `slow`
+    seconds longer than they say: all, or those of some functions, by name. In one run, up to
+    `cancels` tasks are cancelled: those that your code created, or those whose task or function
+    name is in `cancellable`. Up to `cuts` segments arrive in two parts, and up to `preemptions`
+    times a thread is interrupted between two lines. While the program handles one event,
+    `overlaps` more may arrive. A writer waits once `window` bytes are unread. Files below `folder`
+    are on a virtual disk. A run ends once every program that is not a `daemon` has ended.
 
-    Raises `ProtocolError` for a target or an option that is none of these.
+    Timers that are due together fire in any order, unless `reorder_timers` is False. The clocks
+    start at a fixed time, or with `real_clocks` at the real time of this call.
+
+    Raises `ProtocolError` for an invalid target or option.
     """
     where = f"program {name}"
     if not isinstance(name, str) or not name or not name.isprintable() or set(name) & set(" |~"):
@@ -69,9 +78,12 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     target = _imported(target, where) if isinstance(target, str) else target
     main = _main_of(target, arguments, where)
     counts = {"cancels": cancels, "cuts": cuts, "overlaps": overlaps, "window": window}
+    counts["preemptions"] = preemptions
     for option, value in counts.items():
         if (type(value) is not int or value < 0) and (option, value) != ("overlaps", math.inf):
             raise ProtocolError(f"{where}: {option}={value!r}; give a whole number of at least 0")
+    if isinstance(cancellable, str) or not all(type(each) is str for each in cancellable):
+        raise ProtocolError(f'{where}: cancellable={cancellable!r}; give a list, such as ["fetch"]')
     least, most = (round(each * US_PER_S) for each in seconds_pair(latency, f"{where}, latency"))
     slow = slow if isinstance(slow, Mapping) else {EVERYWHERE: slow} if slow else {}
     longer = {
@@ -80,8 +92,7 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     watch()
     tell_parts()
     lead_libraries()
-    if folder is not None:
-        lead_files()
+    lead_files()
     # Plain data is copied, and its sets get an order. Other objects are isolated as globals are.
     with suppress(FreezeError):
         arguments = thaw(freeze(arguments))
@@ -102,8 +113,19 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
         "" if folder is None else os.path.abspath(folder),  # noqa: PTH100 - it follows no link
         daemon,
         Ownership.of(sys._getframe(1).f_globals.get("__name__"), *_definitions(target)),
+        is_plain=not inspect.iscoroutinefunction(main),
+        preemptions=preemptions,
+        cancellable=tuple(cancellable),
+        reorders_timers=reorder_timers,
+        real_clocks=surrounded(None, _real_clocks) if real_clocks else None,
     )
     return made
+
+
+def _real_clocks() -> RealClocks:
+    """Return the real time, rounded up to a millisecond."""
+    readings = time.time_ns(), time.monotonic_ns()  # noqa: TID251 - the user has asked for it
+    return RealClocks(*(each + -each % 10**6 for each in readings))
 
 
 def _definitions(target: Any) -> list[Any]:
@@ -146,12 +168,14 @@ def _main_of(target: Any, arguments: tuple[Any, ...], where: str) -> Any:
     if not arguments and (is_async or not inspect.isroutine(target)) and _is_app(target):
         asgi.parser()
         return asgi.serve
-    main: Any = target if is_async else getattr(target, "run", None)
-    if not inspect.iscoroutinefunction(main):
+    is_function = is_async or inspect.isroutine(target) or isinstance(target, partial)
+    main: Any = target if is_function else getattr(target, "run", None)
+    is_generator = inspect.isgeneratorfunction(main) or inspect.isasyncgenfunction(main)
+    if not callable(main) or is_generator:
         if inspect.iscoroutine(target):
             target.close()
         raise ProtocolError(
-            f"{where}: {target!r} is no coroutine function, ASGI app or object with an async "
+            f"{where}: {target!r} is not a function, an ASGI app or an object with a method "
             "`run`; give it without calling it: program(name, function, *arguments)"
         )
     try:

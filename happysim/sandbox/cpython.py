@@ -5,12 +5,15 @@ Review this module for each new Python version. None of its functions runs user 
 
 from __future__ import annotations
 
+import ctypes
+import dis
 import gc
 import inspect
 import sys
+import threading
 import types
-from collections.abc import Iterator, Mapping
-from contextlib import suppress
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from functools import lru_cache
 from typing import Any
 
@@ -27,6 +30,7 @@ ATOMS = FIELD_ATOMS | {complex, types.EllipsisType}
 _CLASS_STATEMENT = 1 << 9 | 1 << 10
 _IMMUTABLE_TYPE = 1 << 8
 _METHODS_IN_C = (types.WrapperDescriptorType, types.MethodDescriptorType)
+_OF_CALL = (dis.opmap["CACHE"], dis.opmap["EXTENDED_ARG"])
 
 
 def is_in_c(kind: type) -> bool:
@@ -91,6 +95,12 @@ def names_in(code: types.CodeType) -> set[str]:
     return {name for each in nested_code(code) for name in each.co_names}
 
 
+def awaits_next(frame: types.FrameType) -> bool:
+    """Return whether `frame` awaits the result of the call that it is making."""
+    later = (each for each in frame.f_code.co_code[frame.f_lasti + 2 :: 2] if each not in _OF_CALL)
+    return next(later, None) == dis.opmap["GET_AWAITABLE"]
+
+
 def locals_of(frame: types.FrameType) -> dict[str, Any]:
     """Return a copy of the local variables of `frame`."""
     cached = frame.f_locals
@@ -120,3 +130,71 @@ def suspended_state(owner: Any, frame: types.FrameType) -> tuple[list[str], list
     while held and held[-1] is None:
         held.pop()
     return names, held
+
+
+class _Unused(Exception):
+    """A thread has not touched a `threading.local` yet."""
+
+
+def local_values(objects: Iterable[threading.local]) -> list[dict[str, Any]]:
+    """Return the calling thread's attributes of each of `objects`, without running `__init__`."""
+    found = []
+    for each in objects:
+        values: dict[str, Any] = {}
+        with suppress(_Unused), _without_init(type(each)):
+            values = dict(threading.local.__getattribute__(each, "__dict__"))
+        found.append(values)
+    return found
+
+
+@contextmanager
+def _without_init(kind: type) -> Iterator[None]:
+    """A subclass runs `__init__` at each thread's first access. If that raises, nothing stays."""
+
+    def refuse(*args: object, **how: object) -> None:
+        raise _Unused
+
+    owner = next(each for each in kind.__mro__ if "__init__" in vars(each))
+    if owner in (object, threading.local):
+        yield
+        return
+    real = vars(owner)["__init__"]
+    type.__setattr__(owner, "__init__", refuse)
+    try:
+        yield
+    finally:
+        type.__setattr__(owner, "__init__", real)
+
+
+class ClassPatches:
+    """Attributes that classes have only inside `with`, even if they are written in C."""
+
+    def __init__(self, by_class: Mapping[type, Mapping[str, Any]]) -> None:
+        self._depth = 0
+        # Each class, its real namespace, and the attributes that it does not have at the moment.
+        self._swapped = [
+            (ctypes.py_object(kind), gc.get_referents(kind.__dict__)[0], dict(attributes))
+            for kind, attributes in by_class.items()
+        ]
+
+    def __enter__(self) -> None:
+        self._depth += 1
+        if self._depth == 1:
+            self._swap()
+
+    def __exit__(self, *error: object) -> None:
+        self._depth -= 1
+        if not self._depth:
+            self._swap()
+
+    def _swap(self) -> None:
+        for kind, space, other in self._swapped:
+            for name, value in other.items():
+                other[name] = space.pop(name, None)
+                if value is not None:
+                    space[name] = value
+            _forget_lookups(kind)
+
+
+_forget_lookups = ctypes.pythonapi["PyType_Modified"]
+_forget_lookups.restype = None

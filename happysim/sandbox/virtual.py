@@ -14,7 +14,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from functools import cached_property
 from types import FrameType
-from typing import Any, ClassVar
+from typing import Any
 
 from happysim.sandbox.intercept import GATES, Reach
 
@@ -32,7 +32,9 @@ _UUID_EPOCH_TICKS = 0x01B21DD213814000
 class VirtualSystem(ABC):
     """The clocks, randomness and process id that code under test sees."""
 
-    monotonic_start_ns: ClassVar[int] = 0
+    wall_start_ns, monotonic_start_ns = WALL_START_NS, 0
+    # Whether local time is the machine's. Otherwise it is UTC.
+    has_local_zone = False
     # After `random.seed(...)` the functions of `random` draw from this generator.
     seeded: random.Random | None = None
 
@@ -63,6 +65,10 @@ class VirtualSystem(ABC):
     def serial(self) -> int | None:
         """Return a number that grows with each call of `entropy`, or None if none is kept."""
         return None
+
+    def in_seconds(self, time_ns: int, is_wall: bool) -> float:
+        """Convert a reading of the wall clock, or of the monotonic one."""
+        return time_ns / _NS_PER_S
 
     def seed(self, *given: Any, **named: Any) -> None:
         """Emulate `random.seed`."""
@@ -101,7 +107,7 @@ _Call = Callable[..., Any]
 
 
 def _wall_ns(system: VirtualSystem, caller: FrameType) -> int:
-    return WALL_START_NS + system.elapsed_ns(caller)
+    return system.wall_start_ns + system.elapsed_ns(caller)
 
 
 def _monotonic_ns(system: VirtualSystem, caller: FrameType) -> int:
@@ -134,17 +140,31 @@ _CLOCKS_NS: dict[str, _Call] = {
 
 
 def _in_seconds(clock_ns: _Call) -> _Call:
-    return lambda *given: clock_ns(*given) / _NS_PER_S
+    def read(system: VirtualSystem, caller: FrameType, *clock_id: int) -> float:
+        clock = _CLOCK_IDS.get(clock_id[0], _monotonic_ns) if clock_id else clock_ns
+        if clock is _cpu_ns:
+            return 0.0
+        return system.in_seconds(clock(system, caller), is_wall=clock is _wall_ns)
+
+    return read
 
 
-def _calendar(system: VirtualSystem, caller: FrameType, no_time: None = None) -> time.struct_time:
+def _utc(system: VirtualSystem, caller: FrameType, no_time: None = None) -> time.struct_time:
     return time.gmtime(_wall_ns(system, caller) // _NS_PER_S)
 
 
+def _calendar(system: VirtualSystem, caller: FrameType, no_time: None = None) -> time.struct_time:
+    convert = time.localtime if system.has_local_zone else time.gmtime
+    return convert(_wall_ns(system, caller) // _NS_PER_S)
+
+
+def _utc_now(system: VirtualSystem, caller: FrameType) -> Any:
+    return _now(system, caller, datetime.UTC).replace(tzinfo=None)
+
+
 def _now(system: VirtualSystem, caller: FrameType, tz: datetime.tzinfo | None = None) -> Any:
-    moment = datetime.datetime.fromtimestamp(
-        _wall_ns(system, caller) / _NS_PER_S, tz or datetime.UTC
-    )
+    zone = tz or (None if system.has_local_zone else datetime.UTC)
+    moment = datetime.datetime.fromtimestamp(_wall_ns(system, caller) / _NS_PER_S, zone)
     return moment if tz else moment.replace(tzinfo=None)
 
 
@@ -198,14 +218,14 @@ def _timed_uuid(version: int) -> _Call:
 _CALLS: dict[str, _Call] = {
     **{f"time.{name}_ns": clock for name, clock in _CLOCKS_NS.items()},
     **{f"time.{name}": _in_seconds(clock) for name, clock in _CLOCKS_NS.items()},
-    "time.gmtime": _calendar,
+    "time.gmtime": _utc,
     "time.localtime": _calendar,
     "time.ctime": lambda *given: time.asctime(_calendar(*given)),
     "time.asctime": lambda *given: time.asctime(_calendar(*given)),
     "time.strftime": lambda system, caller, form: time.strftime(form, _calendar(system, caller)),
     "time.sleep": lambda system, caller, seconds: None if system.sleep(seconds) else NotImplemented,
     "datetime.now": _now,
-    "datetime.utcnow": _now,
+    "datetime.utcnow": _utc_now,
     **{f"random.{name}": _draw(name) for name in GATES["random"]["chance"].split()},
     "random.seed": lambda system, caller, *given, **named: system.seed(*given, **named),
     "random.setstate": _set_state,

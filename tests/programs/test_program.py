@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import _thread
 import asyncio
 import contextlib
 import contextvars
@@ -10,7 +11,6 @@ import hashlib
 import logging
 import random
 import socket
-import threading
 import time
 import uuid
 from pathlib import Path
@@ -275,10 +275,6 @@ async def connects_elsewhere():
         return
 
 
-async def sleeps_for_real():
-    time.sleep(1)
-
-
 async def spins():
     while True:
         await asyncio.sleep(0)
@@ -318,7 +314,7 @@ async def blocks_on_a_socket():
 
 
 async def starts_a_thread():
-    threading.Thread(target=str).start()
+    _thread.start_new_thread(str, ())
 
 
 async def writes_in_a_job(path):
@@ -338,15 +334,14 @@ async def writes(path):
     [
         (connects_elsewhere, (), ProgramError, "connects to shop.example: it can reach only"),
         (spins, (), ProgramError, r"never rests \(test_program.py, line \d+, in spins\)"),
-        (nests, (), ProgramError, r"event loop of its own.*test_program.py, line \d+, in nests"),
-        (asks_for_a_loop, (), ProgramError, r"event loop of its own.*in asks_for_a_loop"),
+        (nests, (), ProgramError, r"second event loop.*test_program.py, line \d+, in nests"),
+        (asks_for_a_loop, (), ProgramError, r"second event loop.*in asks_for_a_loop"),
         (runs_a_child, (), ProgramError, r"starts a subprocess \(test_program.py"),
         (waits_for_a_signal, (), ProgramError, r"waits for a signal \(test_program.py"),
         (blocks_on_a_socket, (), ProgramError, r"socket without its loop \(test_program.py"),
-        (starts_a_thread, (), DeterminismError, r"Thread.start.*asyncio.to_thread"),
+        (starts_a_thread, (), DeterminismError, r"start_new_thread.*threading.Thread"),
         (writes_in_a_job, ("never-made",), DeterminismError, "folder="),
         (keeps_an_address, (), DeterminismError, "two equal runs of it differ"),
-        (sleeps_for_real, (), DeterminismError, r"time.sleep\(\) \(test_program.py, line"),
         (writes, ("never-made",), DeterminismError, r"calls open\(\)"),
     ],
 )
@@ -355,9 +350,9 @@ def test_what_cannot_be_varied_is_refused(target, arguments, kind, message) -> N
         judged(target, *arguments)
 
 
-def test_what_is_no_coroutine_function_is_refused() -> None:
-    with pytest.raises(ProtocolError, match="is no coroutine function"):
-        program("main", print)
+def test_what_cannot_be_run_is_refused() -> None:
+    with pytest.raises(ProtocolError, match="is not a function"):
+        program("main", 3)
     assert issubclass(ProgramError, HappysimError)
 
 

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
-from happysim import World
+import asyncio
+from functools import partial
+
+from happysim import World, always, bfs, check, program
+from happysim.programs.loop import settle
 from happysim.search.until_raised import until_raised
 
 
@@ -17,3 +21,29 @@ def assert_holds(verdict) -> None:
     assert not [each for each in verdict.notes if "nobody awaited" in each or "content" in each], (
         verdict.notes
     )
+
+
+def outcomes_of(function, *arguments, **options) -> set:
+    """Return every result that an exhaustive search finds for a program."""
+    found = set()
+
+    def scenario():
+        return World.of(program("main", function, *arguments, **options))
+
+    @always(scenario)
+    def collect(world):
+        if world["main"].is_done:
+            found.add(world["main"].result)
+        return True
+
+    verdict = check(collect, by=bfs(), max_worlds=20_000)
+    assert verdict.holds, verdict
+    return found
+
+
+async def arrival() -> None:
+    """Wait for one event that takes the program's latency, as a packet does, at less cost."""
+    loop = asyncio.get_running_loop()
+    future = loop.create_future()
+    loop.arrive("something arrives", partial(settle, future))
+    await future

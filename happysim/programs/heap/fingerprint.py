@@ -161,7 +161,8 @@ class Walk:
         return bytes(walk.out)
 
     def suspended(self, value: Any, frame: Any) -> None:
-        if frame is None:
+        # A frame with a caller is running, and is hashed with the stack of its thread.
+        if frame is None or frame.f_back is not None:
             self.tell(value.__qualname__)
             return
         names, held = suspended_state(value, frame)

@@ -8,15 +8,19 @@ import io
 import re
 import sys
 from collections.abc import Callable
-from functools import cache
+from functools import cache, partial
 from types import FunctionType
 from typing import Any
 
 from happysim.programs.heap.fingerprint import Opaque, tell_by
 from happysim.programs.heap.reachable import is_followed
-from happysim.sandbox.cpython import is_in_c
+from happysim.sandbox.cpython import is_in_c, local_values
 
 _ADDRESS = re.compile(r"\b(0x)?[0-9a-f]{9,}\b")
+_OF_REAL_THREADS = (
+    *("_ident", "_native_id", "_handle", "_os_thread_handle", "_tstate_lock", "_is_stopped"),
+    *("_stderr", "_invoke_excepthook", "_happysim_hash"),
+)
 
 
 def _nothing(value: Any) -> None:
@@ -63,6 +67,14 @@ def _of_redirection(made: Any) -> Any:
     return made._new_target, older
 
 
+def _of_main_thread(local: Any) -> Any:
+    """Return a `threading.local`'s values. Those of other threads are hashed with their stacks."""
+    threads = getattr(asyncio._get_running_loop(), "threads", None)
+    read = partial(local_values, [local])
+    main = threads and next((each for each in threads.all if not each.number), None)
+    return main.strand.ask(read) if main else read()
+
+
 def _of_buffer(buffer: Any) -> Any:
     if buffer.pending:
         raise Opaque("ssl.MemoryBIO")
@@ -76,6 +88,11 @@ def tell_parts() -> None:
         "happysim.programs.net.sockets.Network",
         "happysim.programs.shims.time_and_random.ProgramSurroundings",
         "happysim.programs.states.instance.Running",
+        "happysim.programs.config.Start",
+        "happysim.programs.threads.locks.Locks",
+        "happysim.programs.threads.strand.Strand",
+        "happysim.programs.threads.switching.Threads",
+        "_queue.SimpleQueue",
         "functools._lru_list_elem",
         "_pytest.logging.LogCaptureFixture",
         "_pytest.monkeypatch.MonkeyPatch",
@@ -99,7 +116,7 @@ def tell_parts() -> None:
             "_ssl.MemoryBIO": _of_buffer,
             "_struct.Struct": lambda form: form.format,
             "_thread.RLock": lambda lock: lock._is_owned(),
-            "_thread._local": lambda local: local.__dict__,
+            "_thread._local": _of_main_thread,
             "contextlib._RedirectStream": _of_redirection,
             "functools._lru_cache_wrapper": gc.get_referents,
             "itertools.count": repr,
@@ -114,7 +131,8 @@ def tell_parts() -> None:
             "happysim.programs.net.mail.Mail": lambda mail: mail.parts(),
             "asyncio.exceptions.CancelledError": lambda error: _ADDRESS.sub("", str(error)),
             "anyio._backends._asyncio.CancelScope": _without("_cancel_reason"),
-            "aiosqlite.core.Connection": _without("_name", "_stderr", "_invoke_excepthook"),
+            "threading.Thread": _without(*_OF_REAL_THREADS),
+            "concurrent.futures._base.Future": _without("_happysim_hash"),
             "anyio._backends._asyncio.AsyncIOTaskInfo": lambda task: task.coro,
             "typing._BaseGenericAlias": repr,
             "aiohttp.connector._DNSCacheTable": lambda table: table._timestamps,

@@ -166,7 +166,7 @@ class Wire(_Transport, asyncio.Transport):
         try:
             self.context.run(self._hand_over)
         except Exception as error:  # As asyncio: the connection ends, and the program goes on.
-            self.sock.network.loop.unheard(error)
+            self.sock.network.loop.unheard(error, "Fatal error in a protocol")
             self.close(error)
 
     def _hand_over(self) -> None:

@@ -9,6 +9,7 @@ from itertools import combinations
 from typing import Any, NamedTuple
 
 from happysim.model.choice import DISK_BUDGETS
+from happysim.model.unexplored import Unexplored
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, Start, seconds
 from happysim.programs.errors import ProgramError
@@ -18,6 +19,7 @@ from happysim.programs.schedulers.global_state import NOW, Due, Moment, next_of,
 from happysim.programs.schedulers.nontermination import unending
 from happysim.programs.schedulers.transition import CUT_EVERYWHERE_MAX, Change, Choose
 from happysim.programs.shims.files import first_disk
+from happysim.programs.states.local_state import Local
 from happysim.programs.states.transition_cache import States
 
 BEGINS, GOES_ON, ENDS = "it begins", "it goes on", "no more faults"
@@ -114,12 +116,15 @@ class System:
                 is_full = moment.burst.overlaps >= self._start(name).overlaps
                 if busy and (is_full or programs[name].has_rung):
                     continue
+            elif not self._start(name).reorders_timers and _is_behind(moment, at, programs[name]):
+                continue
             text = each.text(self.is_alone) if pending is None else self._of(name, pending.text)
             found.append((text, Change.happen, at))
             if pending is None and not busy:
                 faults += self._faults_of_packet(moment, each, text, at)
         if busy:
-            return [(self._of(busy, GOES_ON), Change.go_on, busy), *found]
+            cancels = self._cancels(moment, busy, programs[busy])
+            return [(self._of(busy, GOES_ON), Change.go_on, busy), *found, *cancels]
         found += self._repairs(moment)
         if not found:
             self._check_rest(moment)
@@ -173,9 +178,7 @@ class System:
         for name, each in zip(names, moment.programs, strict=True):
             if may_crash and each.is_up and name in (faults.crashable or names):
                 yield f"crash {name}", Change.crash, name
-            if moment.spent.count(f"cancels {name}") < self._start(name).cancels:
-                for text, task in each.cancellable:
-                    yield self._of(name, text), Change.cancel, name, task
+            yield from self._cancels(moment, name, each)
         if not moment.side and self._has(moment, "partitions"):
             sides = (
                 side for size in range(1, len(names)) for side in combinations(names[1:], size)
@@ -184,6 +187,11 @@ class System:
                 here = tuple(name for name in names if name in side)
                 if here and (there := [name for name in names if name not in side]):
                     yield f"partition {' '.join(here)} | {' '.join(there)}", Change.partition, here
+
+    def _cancels(self, moment: Moment, name: str, local: Local) -> Iterator[_Option]:
+        if moment.spent.count(f"cancels {name}") < self._start(name).cancels:
+            for text, task in local.cancellable:
+                yield self._of(name, text), Change.cancel, name, task
 
     # -- for the verdict -------------------------------------------------------------------------
 
@@ -208,6 +216,12 @@ class System:
         if "crashes" in self._spent:
             found.append("programs crashed only while they waited")
         found += self._unused_budgets()
+        for name in self.states:
+            start = self._start(name)
+            if start.cancels and f"cancels {name}" not in self._spent:
+                found.append(Unexplored(f"program {name} has `cancels`, but no task was cancelled"))
+            if not start.reorders_timers:
+                found.append(f"timers of program {name} that were due together kept their order")
         found += unending([*map(self._start, self.states)], self.known, self._steps)
         return [*found, *sorted(self.remarks.fixed), _SHARED]
 
@@ -227,6 +241,19 @@ class System:
 
 _SHARED = "what Python's own modules and frameworks keep for themselves was no part of a state"
 _BUDGETS = ("crashes", "partitions", "drops", "duplicates", "fills", *DISK_BUDGETS)
+
+
+def _is_behind(moment: Moment, at: int, local: Local) -> bool:
+    """Return whether an older timer of the same program is due no later than the one at `at`."""
+    timer: Any = moment.timed[at]
+    return any(
+        each.program == timer.program
+        and each.place < timer.place
+        and local.pending[each.place].is_timer
+        and moment.zone[other][at] <= 0
+        for other, each in enumerate(moment.timed)
+        if type(each) is Due
+    )
 
 
 def _by_text(options: list[_Option]) -> dict[str, _Option]:

@@ -158,6 +158,8 @@ class _Turn(Scheduler):
         agenda, span = self.node.agenda, (most_us - least_us) * _US
         at = self.now + least_us * _US + span * self.sample(1000) ** 3 // 1000**3
         when = min(at + -at % _MS, self.now + most_us * _US), self.sample(1 << 16)
+        if kind == DUE and self.local.pending[what].is_timer and not self.start.reorders_timers:
+            when = when[0], 0
         if kind == PACKET and what.kind != packets.DATAGRAM:
             before = [each[:2] for each in agenda if each[2] == PACKET and each[3].end == what.end]
             when = max([when, *before])

@@ -17,6 +17,7 @@ from typing import Any, TypeVar
 from happysim.errors import ScenarioError
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, in_one_world
+from happysim.programs.errors import StartAgain
 from happysim.programs.net import rules
 from happysim.programs.packets import End, Packet, Port
 from happysim.programs.scheduler import Scheduler
@@ -38,14 +39,17 @@ def run_programs(*programs: Program, seed: int = 0, seconds: float = 86_400) -> 
     """
     if not programs or not all(isinstance(each, Program) for each in programs):
         raise ScenarioError('run_programs takes programs: run_programs(program("main", main))')
-    run = _Run([Running(each, TURNS_MAX) for each in _isolations(programs)], seed)
-    try:
-        return run.to_the_end(seconds * US_PER_S)
-    except Exception as error:
-        error.add_note(f"after {run.now / US_PER_S:g} s of run_programs(..., seed={seed})")
-        raise
-    finally:
-        run.close()
+    while True:
+        run = _Run([Running(each, TURNS_MAX) for each in _isolations(programs)], seed)
+        try:
+            return run.to_the_end(seconds * US_PER_S)
+        except StartAgain:
+            continue
+        except Exception as error:
+            error.add_note(f"after {run.now / US_PER_S:g} s of run_programs(..., seed={seed})")
+            raise
+        finally:
+            run.close()
 
 
 @lru_cache(maxsize=8)
@@ -80,7 +84,7 @@ class _Run(Scheduler):
         while self.agenda and self.awaited:
             at, _, _, run, what = self.agenda[0]
             busy = self.inside
-            if busy.loop._ready and not busy.is_done:
+            if busy.is_busy and not busy.is_done:
                 is_late = busy.loop.has_rung and not _is_timer(run, what)
                 if run is not busy or at > self.now or is_late or self.random() < 0.7:
                     self._step(busy, GO_ON, None)
@@ -91,7 +95,7 @@ class _Run(Scheduler):
                     raise TimeoutError("the programs go on; give more `seconds`, or daemon=True")
                 self.now = at
                 self._happen(run, what)
-            elif not self.agenda and run.loop._ready and not run.is_done:
+            elif not self.agenda and run.is_busy and not run.is_done:
                 self._step(run, GO_ON, None)
         for run in self.runs.values():
             if not run.is_done and (error := stuck(run)):
@@ -125,8 +129,10 @@ class _Run(Scheduler):
             raise error
         for key in range(first + 1, loop.expected + 1):
             if key in loop.pending:
-                _, least, most, _ = loop.pending[key][0]
-                heapq.heappush(agenda, (*self._when(least, most), next(self.numbers), run, key))
+                _, least, most, is_timer = loop.pending[key][0]
+                at, tie = self._when(least, most)
+                tie *= run.start.reorders_timers or not is_timer
+                heapq.heappush(agenda, (at, tie, next(self.numbers), run, key))
         for packet in loop.network.sent:
             self._send(packet)
         if run.is_done:

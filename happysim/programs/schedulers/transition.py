@@ -216,11 +216,12 @@ class Change(Scheduler):
         self._start = states.start
         may_overlap = self.burst.overlaps < states.start.overlaps
         may_ring, may_arrive = self._at_once(name, may_overlap)
+        may_cancel = self.spent.count(f"cancels {name}") < states.start.cancels
         while True:
             if kind == GO_ON and (may_ring or may_arrive):  # One turn, for either reason.
                 may_ring = may_arrive = True
             before, self._dialled = self.programs[name], []
-            step = states.step(before, (kind, what, may_ring, may_arrive), self)
+            step = states.step(before, (kind, what, may_ring, may_arrive, may_cancel), self)
             if step.error is not None:
                 raise step.error.with_traceback(None)
             self._take_over(name, step)
@@ -235,11 +236,15 @@ class Change(Scheduler):
             may_ring, may_arrive = self._at_once(name, may_overlap)
             if may_ring and not self.burst.has_arrival:
                 return
-            if may_ring or (may_arrive and not after.has_rung):
+            if (
+                may_ring
+                or (may_arrive and not after.has_rung)
+                or (may_cancel and after.cancellable)
+            ):
                 if self.burst.is_stepwise or self.choose((TO_ITS_END, STEPWISE)) == STEPWISE:
                     self.burst = Burst(*self.burst[:2], True)
                     return
-                may_overlap = False
+                may_overlap = may_cancel = False
                 may_ring, may_arrive = self._at_once(name, may_overlap)
             kind, what = GO_ON, None
 

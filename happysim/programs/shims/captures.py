@@ -67,6 +67,8 @@ def _log(around: Around, real: Any, logger: Any, record: Any) -> None:
     """A step that is made again has logged already, and to leave a run is no step."""
     if around.listeners:
         vars(record).update(_STAMP)
+    elif logger.name == "asyncio":  # A counterexample shows these; see `Loop.logged`.
+        return
     if (around.listeners or not around.is_replayed) and not around.loop.is_over:
         real(logger, record)
 

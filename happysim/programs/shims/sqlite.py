@@ -5,9 +5,10 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Callable
 from contextlib import closing
+from functools import partial
 from hashlib import blake2b
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 from weakref import WeakSet
 
 from happysim.programs.heap.fingerprint import Opaque, digest
@@ -43,6 +44,8 @@ def noted(made: Any) -> Any:
     if hasattr(around, "of_sqlite"):
         around.of_sqlite = around.of_sqlite or WeakSet()
         around.of_sqlite.add(made)
+        if getattr(made, "checks_thread", False):
+            made.owner = around.loop.threads.number
     return made
 
 
@@ -66,11 +69,18 @@ class Cursor(sqlite3.Cursor):
 
     def _run(self, run: Callable[..., Any], sql: str, *parameters: Any) -> Any:
         connection: Any = self.connection
+        return connection.scheduled(self._attempt, run, sql, *parameters)
+
+    def _attempt(self, run: Callable[..., Any], sql: str, *parameters: Any) -> Any:
+        connection: Any = self.connection
         before = connection.data()
         self.statement, self.fetched = (before, sql, _text_of(parameters)), 0
         try:
-            return run(sql, *parameters)
+            result = run(sql, *parameters)
+            connection.has_read |= connection.in_transaction and self.description is not None
+            return result
         finally:
+            connection.has_read &= connection.in_transaction
             connection.transaction = _hashed(repr(self.statement).encode())
             if any(word in sql.lower() for word in ("pragma ", " temp ", " temporary ", "attach ")):
                 connection.settings += (sql,) * (connection.settings[-1:] != (sql,))
@@ -108,12 +118,17 @@ class Connection(sqlite3.Connection):
     transaction = ""
     settings: tuple[str, ...] = ()
     is_closed = False
+    # Whether its open transaction has read. Then SQLite does not wait for another writer.
+    has_read = False
+    # The thread that alone may use it; None with `check_same_thread=False`.
+    owner: int | None = None
 
     def __init__(self, path: Path | None, timeout: float = 5.0, *args: Any, **how: Any) -> None:
-        # No other thread could end a transaction while this one waited.
-        how |= zip(("detect_types", "isolation_level"), args, strict=False)
+        how |= zip(("detect_types", "isolation_level", "check_same_thread"), args, strict=False)
+        # `scheduled` does the waiting and the check, for the program's threads.
         super().__init__(path or ":memory:", **how | {"timeout": 0, "check_same_thread": False})
         self.path, self.timeout = path, timeout
+        self.checks_thread = how.get("check_same_thread", True)
         lead_functions(self)
 
     @classmethod
@@ -127,7 +142,55 @@ class Connection(sqlite3.Connection):
         made.row_factory, made.text_factory = other.row_factory, other.text_factory
         return made
 
+    def scheduled(self, function: Callable[..., Any], *args: Any) -> Any:
+        """Call `function` at a switch point, and again if another connection keeps it waiting."""
+        threads = self._threads()
+        if threads is None:
+            return function(*args)
+        threads.switch_before_io()
+        while True:
+            may_wait = not self.has_read or function == super().commit
+            try:
+                return function(*args)
+            except sqlite3.OperationalError as error:
+                is_free = partial(_have_changed, _transactions())
+                if not (is_busy(error) and may_wait and threads.wait(is_free, self.timeout)):
+                    raise
+
+    def _threads(self) -> Any:
+        """Return the threads of the running program. Raises on a thread that may not use it."""
+        threads = getattr(getattr(here.surroundings, "loop", None), "threads", None)
+        if threads is not None and self.owner not in (None, threads.number):
+            raise sqlite3.ProgrammingError(
+                "SQLite objects created in a thread can only be used in that same thread. The "
+                f"object was created in thread id {self.owner} and this is thread id "
+                f"{threads.number}."
+            )
+        return threads
+
+    def commit(self) -> None:
+        self._end(super().commit)
+
+    def rollback(self) -> None:
+        self._end(super().rollback)
+
+    def _end(self, end: Callable[[], None]) -> None:
+        if self._threads() and not self.is_closed and self.in_transaction:
+            self.scheduled(end)
+        else:
+            end()
+        self.has_read = False
+
+    def __exit__(self, kind: Any, *error: Any) -> Literal[False]:
+        try:
+            if kind is None:
+                self.commit()
+        finally:
+            self.rollback()
+        return False
+
     def cursor(self, factory: Any = Cursor) -> Any:
+        self._threads()
         made = super().cursor(factory)
         return noted(made) if factory is Cursor else made
 
@@ -141,6 +204,7 @@ class Connection(sqlite3.Connection):
         return self.cursor().executescript(*args)
 
     def close(self) -> None:
+        self._threads()
         self.is_closed = True
         super().close()
 
@@ -165,7 +229,18 @@ class Connection(sqlite3.Connection):
         if self.is_closed:
             return None
         name = self.path and self.path.name
-        return name, self.data(), self.settings, self.isolation_level, self.row_factory
+        options = self.settings, self.isolation_level, self.row_factory, self.owner
+        return name, self.data(), self.has_read, options
+
+
+def _transactions() -> int:
+    """Return how many connections and cursors of the running program may hold a lock."""
+    around: Any = here.surroundings
+    return sum(each.may_lock for each in around.of_sqlite or ())
+
+
+def _have_changed(before: int) -> bool:
+    return _transactions() < before
 
 
 def _hashed(data: bytes) -> str:

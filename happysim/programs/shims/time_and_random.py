@@ -6,27 +6,29 @@ import sys
 from collections.abc import Callable
 from hashlib import shake_128
 from types import FrameType
-from typing import Any
+from typing import Any, NoReturn
 from weakref import WeakSet
 
 from happysim.errors import DeterminismError
-from happysim.programs.config import US_PER_S
 from happysim.programs.frames import callers, is_aside, own_caller, package_of, place
 from happysim.programs.heap.patches import Patches
 from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.shims.files import Folder
+from happysim.programs.threads.locks import Locks
 from happysim.sandbox.intercept import Reach, Surroundings, here
 from happysim.sandbox.virtual import FIRST_PID, OUTCOMES_MAX, VirtualSystem
 
 # Some of Python's draws go on until they like an outcome: only so many in a step are choices.
 _WIDE_DRAWS_MAX = 3
+# Its workers start by `Thread.start`, which is emulated.
+_SUBMIT = "ThreadPoolExecutor.submit"
 _INSTEAD = {
-    "time": "await asyncio.sleep() stands for a wait, and time.monotonic() for a clock",
+    "time": "time.monotonic() and time.time() read the virtual clock",
     "chance": "draws of the module `random` are choices, and a random.Random(seed) is its own",
     "files": 'files below program(..., folder="data"), or `try --folder data`, lie on its own disk',
     "network": "the streams and sockets of its loop lead to the programs of the world",
     "processes": "let a coroutine, or another program(), stand for the process",
-    "threads": "asyncio.to_thread() and loop.run_in_executor() stand for a thread",
+    "threads": "threading.Thread and executors run under the scheduler",
     **dict.fromkeys(("os.putenv", "os.unsetenv", "os.chdir"), "do that before the check begins"),
 }
 
@@ -36,6 +38,10 @@ class ProgramSurroundings(VirtualSystem, Surroundings):
 
     def __init__(self, loop: ProgramLoop) -> None:
         self.loop = loop
+        self.locks = Locks(loop.threads)
+        if loop.start.real_clocks is not None:
+            self.wall_start_ns, self.monotonic_start_ns = loop.start.real_clocks
+            self.has_local_zone = True
         self.folder: Folder | None = None
         self.is_replayed = False
         self.patches = Patches()
@@ -47,15 +53,14 @@ class ProgramSurroundings(VirtualSystem, Surroundings):
         # For the history of clients: the lanes of open calls, and what this step has recorded.
         self.calls: set[str] = set()
         self.records: list[tuple[str, str, Any]] = []
-        # Of libraries: who waits for a database, and what is to be done when the run is left.
-        self.locked_out: list[Any] = []
+        # What has to be done when the run is discarded.
         self.at_end: list[Callable[[], None]] = []
         # Its connections and cursors that are alive, once it has one.
         self.of_sqlite: WeakSet[Any] | None = None
 
     def permit(self, reach: Reach) -> None:
         loop = self.loop
-        if reach.kind in loop.start.allows or is_aside():
+        if reach.kind in loop.start.allows or reach.name == _SUBMIT or is_aside():
             return
         at = place(own_caller(self.loop.start.ownership))
         kind = "processes" if "multiprocessing" in map(package_of, callers()) else reach.kind
@@ -73,14 +78,21 @@ class ProgramSurroundings(VirtualSystem, Surroundings):
         found = self.emulate(reach, real, sys._getframe(2), args, kwargs)
         return super().answer(reach, real, *args, **kwargs) if found is NotImplemented else found
 
+    def refuse_outside_thread(self, thread: Any) -> NoReturn:
+        """Reject a program that depends on a real thread, which no scheduler controls."""
+        self.loop.refuse(
+            f"works with the thread {thread.name!r}, which was started before it",
+            "start the thread inside the program, or in an async fixture",
+        )
+
     def elapsed_ns(self, caller: FrameType) -> int:
-        return self.loop.read_us(caller) * 1000
+        return self.loop.clock.read_us(caller) * 1000
+
+    def in_seconds(self, time_ns: int, is_wall: bool) -> float:
+        return self.loop.clock.in_seconds(time_ns, is_wall)
 
     def sleep(self, seconds: float) -> bool:
-        """Only a job in an executor may block."""
-        if self.loop.slept is None:
-            return False
-        self.loop.slept += round(seconds * US_PER_S)
+        self.loop.threads.sleep(seconds)
         return True
 
     def default_seed(self) -> bytes:

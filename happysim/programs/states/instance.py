@@ -10,6 +10,7 @@ import warnings
 from asyncio import events
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from itertools import filterfalse, islice
 from typing import Any, TypeVar
 
@@ -17,12 +18,19 @@ from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.frames import own_frame, place, place_of_error
 from happysim.programs.loop import OWN_LOOP, Task
 from happysim.programs.net.network_loop import ProgramLoop
+from happysim.programs.pending import Pending
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 from happysim.programs.shims.captures import take_over
 from happysim.programs.shims.files import Disk, Folder
 from happysim.programs.shims.libraries import lead_libraries
 from happysim.programs.shims.time_and_random import ProgramSurroundings
+from happysim.programs.states.cancellation import cancellable
 from happysim.programs.states.isolation import Isolation
+from happysim.programs.states.main_function import run_main
+from happysim.programs.threads.executor import TELLS_WORKERS_APART, TransientWorkers
+from happysim.programs.threads.locks import SCHEDULED
+from happysim.programs.threads.strand import Gone
+from happysim.programs.threads.switching import NeedsThread
 from happysim.sandbox.intercept import here, surrounded
 
 _T = TypeVar("_T")
@@ -31,6 +39,13 @@ _T = TypeVar("_T")
 BEGIN, DUE, PACKET, CANCEL, GO_ON = "begin", "due", "packet", "cancel", "go on"
 # A program that goes on for so many turns while nothing happens will not rest.
 TURNS_MAX = 10_000
+# How long they take, in microseconds.
+_SPIN_US = 50_000
+# Code with none of these names reads no clock.
+_CLOCK_WORDS = frozenset(
+    {"time", "time_ns", "monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns"}
+    | {"now", "utcnow", "today", "current_time"}
+)
 # A run that is left gets so many turns to end.
 _CLOSINGS_MAX = 64
 # By the name of the exception that pytest raises: the function of pytest that raises it.
@@ -60,10 +75,13 @@ class Running:
         self.isolation, self.start = isolation, isolation.start
         self.loop = ProgramLoop(self.start)
         if "when" in isolation.reachable.words:  # as in `timeout.reschedule(timeout.when() + 1)`
-            self.loop.keep_time()
+            self.loop.clock.keep_time()
         if "Task" in isolation.reachable.words:
             self.loop.watch_other_tasks()
-        self.loop.lists_tasks = "all_tasks" in isolation.reachable.words
+        self.loop.lists_tasks = "all_tasks" in isolation.reachable.words or self.start.is_plain
+        self.loop.keeps_workers = bool(
+            isolation.thread_locals or not TELLS_WORKERS_APART.isdisjoint(isolation.reachable.words)
+        )
         # The keys of what is pending, in the order that it has in the state of this run.
         self.keys: list[int] = []
         self.surroundings = ProgramSurroundings(self.loop)
@@ -80,6 +98,11 @@ class Running:
         # One object in all steps: generators hold it, so it is part of their content.
         self._finalizer = self._finalize
         self._changed = surrounded(None, isolation.fresh)
+        self.loop.threads.prepare = self._prepare_thread
+        if isolation.outside_threads:
+            self.surroundings.locks.on_use = self._check_lock
+        # The key of the timer that a loop waits for after it has spun for long; see `_spin_on`.
+        self._spinning = 0
 
     def __enter__(self) -> Running:
         hooks = sys.get_asyncgen_hooks()
@@ -90,11 +113,13 @@ class Running:
         self.surroundings.patches.swap()
         sys.set_asyncgen_hooks(None, self._finalizer)
         events._set_running_loop(self.loop)
+        SCHEDULED.__enter__()
         here.surroundings, self.loop.is_entered = self.surroundings, True
         return self
 
     def __exit__(self, *error: object) -> None:
         here.surroundings, loop, hooks, collects = self._outer
+        SCHEDULED.__exit__()
         self.loop.is_entered, self.loop.scheduler = False, UNSCHEDULED
         events._set_running_loop(loop)
         sys.set_asyncgen_hooks(*hooks)
@@ -102,6 +127,14 @@ class Running:
         self._changed = self.isolation.swap(self._changed)
         if collects:
             gc.enable()
+
+    def _prepare_thread(self) -> None:
+        sys.set_asyncgen_hooks(None, self._finalizer)
+        here.surroundings = self.surroundings
+
+    def _check_lock(self, lock: Any) -> None:
+        if id(lock) in self.isolation.reachable.names:
+            self.surroundings.refuse_outside_thread(self.isolation.outside_threads[0])
 
     def _finalize(self, generator: Any) -> None:
         if self.loop.is_entered:
@@ -112,6 +145,9 @@ class Running:
         loop = self.loop
         found = [loop.get_exception_handler(), *islice(vars(loop).items(), self._of_loop, None)]
         factory: Any = loop.get_task_factory()
+        executor = vars(loop)["_default_executor"]
+        if type(executor) is not TransientWorkers or executor._threads:
+            found += [executor] * (executor is not None)
         return [*found, factory] if factory is not Task or any(found) else []
 
     def look(self, function: Callable[..., _T], *args: Any) -> _T:
@@ -126,63 +162,100 @@ class Running:
         may_ring: bool | None,
         may_arrive: bool | None,
         scheduler: Scheduler,
+        may_cancel: bool = False,
     ) -> None:
-        """Let something happen, and the program run until it rests or something else may happen.
+        """Deliver an event, and run the program until it rests or something else may happen.
 
-        The flags say whether a timer, or an arrival, may come at once. With None it does not, even
-        where the program sets one off.
+        The flags say whether a timer, an arrival or a cancellation may come at once. With None it
+        does not, even if the program sets one off.
         Raises `HappysimError` for what cannot be checked; what the program raises is its `error`.
         """
         loop, network = self.loop, self.loop.network
-        loop.scheduler = scheduler
+        loop.scheduler, loop.yields = scheduler, may_arrive is not None
         loop.may_ring, loop.may_arrive = bool(may_ring), bool(may_arrive)
-        network.sent, network.written = [], {}
+        network.sent, network.written, loop.clock.answers = [], {}, {}
         self.surroundings.records, self.surroundings.wide_draws = [], 0
         self.has_turned = kind not in (PACKET, DUE)
         try:
-            if kind == PACKET:
-                network.receive(what)
-            elif kind == DUE:
-                loop.happen(what)
-            elif kind == CANCEL:
-                self.was_cancelled = True
-                next(task for task in loop.tasks if task._happysim_number == what).cancel()
-            else:
-                if kind == BEGIN:
-                    self._begin(what)
-                loop.turn()
-            self._run(may_ring is not None, may_arrive is not None)
+            self._deliver(kind, what)
+            self._run(may_ring is not None, may_arrive is not None, may_cancel)
+            if loop.threads.all:
+                self._after_threads()
         except SystemExit as error:
             self.has_exited = True
             if error.code:
                 loop.failure = error
         if loop.refused is not None:
+            if type(loop.refused) is NeedsThread:
+                self.isolation.needs_thread = True
             raise loop.refused
+        if loop.by_delay and not self.is_busy:
+            loop.rest()
+
+    def _deliver(self, kind: str, what: Any) -> None:
+        loop = self.loop
+        if self._spinning:
+            spinning, self._spinning = self._spinning, 0
+            loop.take(spinning)
+            if (kind, what) == (DUE, spinning):
+                return
+        if kind == PACKET:
+            loop.between_turns(loop.network.receive, what)
+            loop.threads.refresh()
+        elif kind == DUE:
+            self.has_turned = loop.happen(what)
+        elif kind == CANCEL:
+            self.was_cancelled = True
+            next(task for task in self.cancellable() if task._happysim_number == what).cancel()
+        else:
+            if kind == BEGIN:
+                self._begin(what)
+            if loop.has_work:
+                loop.turn()
 
     def _begin(self, disk: Disk) -> None:
-        start = self.start
+        start, loop, reachable = self.start, self.loop, self.isolation.reachable
         if start.folder:
-            self.surroundings.folder = surrounded(None, Folder, self.loop, disk)
-        for fixture in self.isolation.reachable.captures:
+            self.surroundings.folder = surrounded(None, Folder, loop, disk)
+        for fixture in reachable.captures:
             take_over(self.surroundings, fixture)
+        if start.real_clocks and not _CLOCK_WORDS.isdisjoint(reachable.words):
+            loop.scheduler.clock(False)  # The time counts from now, not from the first reading.
         context = self.isolation.context.copy()
-        self.main = self.loop.create_task(
-            start.main(*start.arguments), name=start.name, context=context
-        )
+        body: Callable[[], None] = loop.serve
+        if start.is_plain:
+            self.main = loop.create_future()
+            body = partial(context.run, run_main, loop, self.main)
+        else:
+            coroutine = start.main(*start.arguments)
+            self.main = loop.create_task(coroutine, name=start.name, context=context)
+        if start.is_plain or start.preemptions or self.isolation.needs_thread:
+            loop.threads.start_main(body, self.isolation.thread_locals)
 
-    def _run(self, rings: bool, arrives: bool) -> None:
+    def _run(self, rings: bool, arrives: bool, cancels: bool) -> None:
         loop = self.loop
         self.is_polling = False
         for turns in range(TURNS_MAX):
-            if not loop._ready or self.main.done() or loop.refused or loop.failure:
+            if not loop.has_work or self.main.done() or loop.refused or loop.failure:
                 return
             if (rings and loop.may_ring) or (arrives and loop.may_arrive and not loop.has_rung):
+                return
+            if cancels and self.has_turned and self.cancellable():
                 return
             if turns == self.patience and not (rings and arrives):
                 self.is_polling = True
                 return
             self.has_turned = True
             loop.turn()
+        self._spin_on()
+
+    def _spin_on(self) -> None:
+        """Let time pass for a loop that never rests, if it may be polling for an event."""
+        loop = self.loop
+        if loop.pending or loop.network.ends or loop.network.bound:
+            text = f"{TURNS_MAX:,} turns of the loop are over"
+            self._spinning = loop.expect(Pending(text, _SPIN_US, _SPIN_US, True), [])
+            return
         busy: Any = next((each for each in loop.tasks if _is_busy(each)), self.main)
         raise ProgramError(
             f"program {self.start.name} never rests ({place(own_frame(busy))}): {TURNS_MAX:,} "
@@ -190,9 +263,43 @@ class Running:
             "between two looks"
         )
 
+    def _after_threads(self) -> None:
+        loop = self.loop
+        loop.threads.refresh()
+        loop.threads.copy_locals(self.isolation.thread_locals)
+        if self.main.done():  # Only jobs go on.
+            for key, (_, payload) in list(loop.pending.items()):
+                if type(payload) is list:
+                    loop.take(key)
+
+    def cancellable(self) -> list[Task]:
+        """Return the tasks that the `cancels` fault may cancel now: between two turns."""
+        loop = self.loop
+        if loop.left or loop.is_blocked or self.main.done():
+            return []
+        return cancellable(loop.tasks, self.main, self.start)
+
+    @property
+    def is_busy(self) -> bool:
+        """True if the loop has callbacks to run before any time passes."""
+        return self.loop.has_work and not self._spinning and not self.main.done()
+
     @property
     def is_done(self) -> bool:
-        return self.has_exited or self.main.done()
+        if self.has_exited:
+            return True
+        return self.main.done() and not (self.loop.threads.all and self._has_jobs())
+
+    def _has_jobs(self) -> bool:
+        """Return whether `asyncio.run` would still wait for a job of the default executor."""
+        workers = getattr(vars(self.loop)["_default_executor"], "_threads", ())
+        jobs = [each for each in self.loop.threads.all if each.face in workers and not each.is_idle]
+        if not jobs or self.start.is_plain:
+            return False
+        # A blocked job may be released when the remaining tasks are cancelled, which is not done.
+        return any(each.wake or each.timer for each in jobs) or all(
+            each.done() for each in self.loop.tasks
+        )
 
     def error(self) -> Exception | None:
         """What the program has raised, with its line; also forgets the tasks that have ended."""
@@ -202,6 +309,8 @@ class Running:
             loop.tasks = [*filterfalse(asyncio.Future.done, loop.tasks)]
             self._hear_of(ended)
         error = loop.failure
+        if loop.threads.failed and self.is_done:
+            error = error or loop.threads.failed[0]._exception
         if main.cancelled():
             if not self.was_cancelled:
                 error = error or RuntimeError("its main task was cancelled")
@@ -221,13 +330,17 @@ class Running:
                 # Held by one name alone, as `alone` is: nobody can await it any more.
                 alone = object()
                 if self.is_done or sys.getrefcount(task) <= sys.getrefcount(alone):
-                    self.loop.unheard(task._exception)
+                    task._log_traceback = False
+                    message = "Task exception was never retrieved"
+                    self.loop.report(
+                        {"message": message, "exception": task._exception, "future": task}
+                    )
                 else:
                     self.failed.append(task)
 
     def unawaited(self) -> Exception | None:
         """The failed assertion of a task that nobody awaits, if nothing happens any more."""
-        errors = [task._exception for task in self.failed]
+        errors = [each._exception for each in (*self.failed, *self.loop.threads.failed)]
         return next((self._placed(each) for each in errors if is_assertion(each)), None)
 
     def _placed(self, error: BaseException) -> Exception:
@@ -248,15 +361,19 @@ class Running:
         """End it, from inside. What its `finally` blocks do then is no part of any run."""
         loop = self.loop
         loop.is_over, loop.scheduler = True, UNSCHEDULED
-        loop.note = lambda text: None
+        loop.note, loop.yields = lambda text: None, False
         with warnings.catch_warnings(action="ignore"):
             self._cancel_all()
-            for task in loop.tasks:
+            loop.threads.close()
+            for task in [each for each in loop.tasks if isinstance(each, asyncio.Task)]:
                 for _ in range(_CLOSINGS_MAX):  # once more for each `await` in a `finally` block
-                    with suppress(Exception):
+                    with suppress(Exception, Gone):
                         task.get_coro().close()
                         break
             loop.tasks = []
+            # They may hold coroutines that were never awaited.
+            loop._ready.clear()
+            loop.due.clear()
         for each in self.surroundings.at_end:
             each()
         if self.surroundings.folder is not None:
@@ -266,7 +383,7 @@ class Running:
         loop = self.loop
         for number in range(_CLOSINGS_MAX):
             left = [task for task in loop.tasks if not task.done()]
-            if not left:
+            if not left or loop.is_blocked:
                 return
             # A task that has not begun gets a turn first: it may hold coroutines to await.
             for task in left if not loop._ready or number % 8 == 2 else ():

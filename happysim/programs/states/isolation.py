@@ -15,6 +15,7 @@ import itertools
 import random  # noqa: TID251 - those of a program are copied
 import sqlite3
 import sys
+import threading
 import warnings
 from ast import literal_eval
 from builtins import id
@@ -30,6 +31,7 @@ from happysim.programs.heap.places import Held, Place
 from happysim.programs.heap.reachable import ITERATORS, Reachable, is_followed
 from happysim.programs.shims.sqlite import Connection, image
 from happysim.programs.shims.time_and_random import program_id
+from happysim.programs.threads.thread import is_pooled
 from happysim.sandbox.ownership import Owner
 
 Changed = dict[Place, Held]
@@ -64,6 +66,18 @@ class Isolation:
         self._modules_with_id = [each for each in found.places if id(each.owner) in found.call_id]
         self._marks = [(each, mark) for each in hiding if (mark := self._first_mark(each))]
         self._modules = len(sys.modules)
+        owners = {id(each.owner): each.owner for each in found.places}.values()
+        self.thread_locals = [each for each in owners if issubclass(type(each), threading.local)]
+        # Real threads that the program can reach, but not schedule. A pool gets new workers.
+        self.outside_threads = [
+            each
+            for each in threading.enumerate()
+            if id(each) in found.names
+            and each is not threading.main_thread()
+            and not is_pooled(each)
+        ]
+        # Whether a run has found that its event loop needs a thread of its own.
+        self.needs_thread = False
 
     def _first_mark(self, value: Any) -> Any:
         name = f"`{self.reachable.names[id(value)]}`, a {type(value).__name__}"

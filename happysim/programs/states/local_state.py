@@ -17,8 +17,24 @@ from happysim.programs.net.connections import Numbering
 from happysim.programs.packets import End, Port
 from happysim.programs.shims.captures import heard
 from happysim.programs.shims.files import Disk
+from happysim.programs.states.cancellation import cancel_text
 from happysim.programs.states.instance import Running
-from happysim.programs.states.task_text import globals_text, is_shown, task_texts, waits_for
+from happysim.programs.states.task_text import (
+    globals_text,
+    is_shown,
+    task_texts,
+    thread_texts,
+    thread_waits,
+    waits_for,
+)
+from happysim.programs.threads.state import (
+    hash_locals,
+    hash_locks,
+    hash_stacks,
+    paused,
+    stack_values,
+)
+from happysim.programs.threads.thread import Wait
 
 # How the main task of a server waits for nothing in particular; "" is a future, or `gather`.
 _IDLE = (
@@ -94,7 +110,7 @@ class Content:
     def __init__(self, running: Running, renumbers: bool) -> None:
         self.running, self.renumbers = running, renumbers
         loop, folder = running.loop, running.surroundings.folder
-        self.keys = sorted(running.keys, key=self._pending)
+        self.keys = sorted(running.keys, key=self._rank)
         self.disk = () if folder is None else folder.disk()
         changed = running.isolation.changed().items()
         self.changes = [each for at, held in changed for each in at.changes(held)]
@@ -107,6 +123,11 @@ class Content:
     def _pending(self, key: int) -> Pending:
         return self.running.loop.pending[key][0]
 
+    def _rank(self, key: int) -> tuple[int, Pending]:
+        """Timers that keep their order are sorted by age, and all other events by value."""
+        what = self._pending(key)
+        return key if what.is_timer and not self.running.start.reorders_timers else 0, what
+
     def name(self) -> str:
         """One text for all states with the same future. Raises `Opaque`."""
         return with_walk(self._name, self.running.isolation.reachable.names)
@@ -116,7 +137,8 @@ class Content:
         loop, around, network = running.loop, running.surroundings, running.loop.network
         walk.all((running.main, running.has_exited, self.changes, self.disk))
         if not running.is_done:
-            walk.all((loop.has_rung, loop.looks, around.uniques, running.was_cancelled))
+            walk.all((loop.has_rung, loop.clock.parts(), around.uniques, running.was_cancelled))
+            walk.all((loop.threads.failed or None, loop.threads.named))
             walk.all((network.gives_ports, network.late_ports, sorted(around.calls), around.seeded))
             walk.all((around.folder and around.folder.descriptors(), around.identified))
             walk.tell([network.bound[key] for key in sorted(network.bound, key=repr)])
@@ -128,10 +150,16 @@ class Content:
             numbering = self._tell_connections(walk) if network.ends else {}
             keys = self._tell_pending(walk) if self.keys else []
             walk.tell(loop._ready)
+            if loop.due or loop.left or loop.by_delay or loop.is_lent:
+                joinable = [key in loop.by_delay.values() for key in keys]
+                walk.all((loop.due, loop.left, joinable, loop.is_lent))
+            hash_stacks(walk, loop.threads)
             walk.tell(walk.in_order(running.failed))
             # Those that only a weak reference leads to.
             walk.all(walk.in_order([each for each in loop.tasks if not walk.has_met(each)]))
             walk.finish()
+            hash_locals(walk, loop.threads, running.isolation.thread_locals)
+            hash_locks(walk, around.locks)
             if around.of_sqlite:  # Garbage, too, may hold a lock.
                 lost = [
                     each for each in around.of_sqlite if each.may_lock and not walk.has_met(each)
@@ -177,7 +205,7 @@ class Content:
 
     def _tell_pending(self, walk: Walk) -> list[int]:
         pending, found = self.running.loop.pending, []
-        for what, alike in groupby(self.keys, self._pending):
+        for (_, what), alike in groupby(self.keys, self._rank):
             keys = list(alike)
             if len(keys) > 1:
                 keys.sort(key=lambda key: walk.alone(pending[key][1]))
@@ -193,7 +221,15 @@ class Content:
             return False
         loop = self.running.loop
         known = self.running.isolation.reachable.names | dict.fromkeys(map(id, weak), "weak")
-        roots = loop.tasks, loop._ready, loop.pending, loop.network.bound, loop.network.ends
+        roots: Any = (
+            loop.tasks,
+            loop._ready,
+            loop.due,
+            loop.pending,
+            loop.network.bound,
+            loop.network.ends,
+        )
+        roots += stack_values(loop.threads), self.running.given_to_loop()
         _, held = digest(*roots, self.changes, known=known)
         return bool({*map(id, doubtful)}.difference(map(id, held), known))
 
@@ -221,7 +257,7 @@ class Content:
         local.tasks = tuple(globals_text(self.changes)) if self.changes else ()
         if local.is_done:
             return
-        local.is_up, local.is_busy, local.has_rung = True, bool(loop._ready), loop.has_rung
+        local.is_up, local.is_busy, local.has_rung = True, running.is_busy, loop.has_rung
         local.keys, local.accidents = tuple(range(len(self.keys))), self.accidents
         local.pending = tuple(map(self._pending, self.keys))
         local.ends = {end: len(sock.buffer) for end, sock in loop.network.ends.items()}
@@ -231,21 +267,14 @@ class Content:
         if loop.mail is not None:
             local.awaits, local.reads = tuple(loop.mail.open), loop.mail.is_read
         local.ports = frozenset(loop.network.bound)
-        local.tasks = tasks or (*local.tasks, *task_texts(loop.tasks))
-        if running.start.cancels and not local.is_busy:
-            may_go = [task for task in loop.tasks if task is not running.main and is_shown(task)]
-            if running.start.is_app:
-                may_go = [
-                    task for task in loop.tasks if task.given_name == "request" and is_shown(task)
-                ]
-            local.cancellable = tuple((_cancelled(task), task._happysim_number) for task in may_go)
+        local.tasks = tasks or (*local.tasks, *task_texts(loop.tasks), *thread_texts(loop.threads))
+        if running.start.cancels and (running.has_turned or not local.is_busy):
+            targets = running.cancellable()
+            local.cancellable = tuple(
+                (cancel_text(each), each._happysim_number) for each in targets
+            )
         if not local.is_busy and not local.pending:
             local.stuck = stuck(running)
-
-
-def _cancelled(task: asyncio.Task[Any]) -> str:
-    frame, what = own_frame(task), waits_for(task)
-    return f"{frame.f_code.co_name if frame else 'a task'} is cancelled{what and f' in {what}'}"
 
 
 def stuck(running: Running) -> Exception | None:
@@ -254,8 +283,12 @@ def stuck(running: Running) -> Exception | None:
     if (failed := running.unawaited()) is not None:
         return failed
     listens = loop.network.bound or (loop.mail and loop.mail.is_read)
-    is_server = (start.names[1:] or start.others) and listens and waits_for(running.main) in _IDLE
-    if start.daemon or ((start.is_app or is_server) and not (loop.mail and loop.mail.open)):
+    threads = paused(loop.threads)
+    is_idle = start.is_plain or waits_for(running.main) in _IDLE
+    is_server = (start.names[1:] or start.others) and listens and is_idle
+    may_wait = start.daemon or ((start.is_app or is_server) and not (loop.mail and loop.mail.open))
+    # A server waits for requests, and never for a mutex.
+    if may_wait and not any(each.why is Wait.LOCK for each in threads):
         return None
     waits = [(own_frame(task), waits_for(task)) for task in loop.tasks if is_shown(task)]
     texts = {
@@ -263,7 +296,14 @@ def stuck(running: Running) -> Exception | None:
         for at, what in waits
         if at and what
     }
-    frame = own_frame(running.main) or next((at for at, _ in waits), None)
+    blocked = [(each.title, *thread_waits(each, start.ownership)) for each in threads]
+    texts |= {
+        f"{title} waits in {what} ({at.f_code.co_name}, line {at.f_lineno})"
+        for title, at, what in blocked
+        if at and what
+    }
+    frames = (*(at for at, _ in waits), *(at for _, at, _ in blocked))
+    frame = own_frame(running.main) or next(filter(None, frames), None)
     error = Stuck(place(frame), ", ".join(sorted(texts)))
     vars(error)["happysim_where"] = f"program {start.name}"
     return error

@@ -8,10 +8,13 @@ from collections.abc import Iterable
 from types import FrameType
 from typing import Any
 
-from happysim.programs.frames import frames_of, own_frame, ownership_in, package_of
-from happysim.programs.heap.reachable import is_followed
+from happysim.programs.frames import frames_of, nearest_own, own_frame, ownership_in, package_of
+from happysim.programs.threads.state import paused
+from happysim.programs.threads.switching import Threads, is_own
+from happysim.programs.threads.thread import ProgramThread
 from happysim.sandbox.cpython import FIELD_ATOMS, locals_of
-from happysim.sandbox.ownership import Owner
+from happysim.sandbox.ownership import Ownership
+from happysim.sandbox.stacks import variables_of
 
 _SHOWN = frozenset({*FIELD_ATOMS, list, tuple, set, frozenset, dict})
 _LENGTH_MAX = 60
@@ -22,8 +25,7 @@ _STATE = re.compile(r"\._state(?:\['(\w+)'\])?")
 def shown_frame(task: asyncio.Task[Any]) -> FrameType | None:
     """Where a task waits in the program's code; None where it does in a framework's alone."""
     frame = None if task.done() else own_frame(task)
-    is_own = frame and ownership_in(task).of_frame(frame) is Owner.USER
-    return frame if frame and (is_own or is_followed(package_of(frame))) else None
+    return frame if frame and is_own(ownership_in(task), frame) else None
 
 
 def is_shown(task: asyncio.Task[Any]) -> bool:
@@ -33,13 +35,40 @@ def is_shown(task: asyncio.Task[Any]) -> bool:
 
 def task_texts(tasks: Iterable[asyncio.Task[Any]]) -> list[str]:
     """Of those that are shown, in order; each as `buy, line 12: left=1, item='pear'`."""
-    return sorted(map(_frame_text, filter(None, map(shown_frame, tasks))))
+    frames = filter(None, map(shown_frame, tasks))
+    # A task that is running is paused with its thread.
+    return sorted(_frame_text(each, locals_of(each)) for each in frames if each.f_back is None)
 
 
-def _frame_text(frame: FrameType) -> str:
+def thread_texts(threads: Threads) -> list[str]:
+    """Describe each thread that is paused in the program's code, as `thread 1: like, line 7`."""
+    ownership = threads.loop.start.ownership
+    frames = ((each, thread_waits(each, ownership)[0]) for each in paused(threads))
+    return sorted(f"{each.title}: {_frame_text(at, variables_of(at))}" for each, at in frames if at)
+
+
+def thread_waits(thread: ProgramThread, ownership: Ownership) -> tuple[FrameType | None, str]:
+    """Return the program's frame in which `thread` is paused, and what that has called."""
+    frames = thread.strand.frames()
+    own = nearest_own(frames, ownership)
+    if own is None or not is_own(ownership, own):
+        return None, ""
+    inner = reversed(frames[: frames.index(own)])
+    return own, next(filter(None, map(_called, inner)), "")
+
+
+def _called(frame: FrameType) -> str:
+    """Return the name of the function in `frame`; of a shim, that of the real function."""
+    if package_of(frame) != "happysim":
+        return f"{frame.f_code.co_qualname}()"
+    name = getattr(variables_of(frame).get("real"), "__qualname__", "")
+    return name and f"{name.replace('__enter__', 'acquire').replace('lock.', 'Lock.')}()"
+
+
+def _frame_text(frame: FrameType, variables: dict[str, Any]) -> str:
     held = [
         f"{name}={text}"
-        for name, value in sorted(locals_of(frame).items())
+        for name, value in sorted(variables.items())
         if type(value) in _SHOWN and (text := _text(value))
     ]
     place = f"{frame.f_code.co_name}, line {frame.f_lineno}"

@@ -8,12 +8,14 @@ time, so the steps for one state and input form a tree of questions.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import cached_property, partial
 from hashlib import blake2b
 from typing import Any, NamedTuple, NoReturn
 
 from happysim.errors import DeterminismError
 from happysim.programs.config import Start
+from happysim.programs.errors import StartAgain
 from happysim.programs.heap.fingerprint import digest
 from happysim.programs.net.connections import Numbering, renumber
 from happysim.programs.packets import Packet
@@ -31,6 +33,8 @@ from happysim.sandbox.intercept import surrounded
 _LIVE_MAX, _LIVE_WITH_FILES_MAX = 500, 24
 # Of small ones more are kept: while the content of no state has more bytes than these.
 _LIVE_SMALL_MAX, _SMALL_BYTES = 2000, 32_000
+# Each of their threads is one of the operating system.
+_THREADS_MAX = 400
 # The first states are all made twice and compared, then one in so many.
 _CHECKED_FIRST, _CHECKED_EVERY = 8, 61
 
@@ -96,6 +100,13 @@ class States:
         self, local: Local, happened: tuple[Any, ...], answers: list[Answer], live: Scheduler
     ) -> Step:
         """Run a step that is not cached. Its further questions are added to `answers`."""
+        while True:
+            with suppress(StartAgain):
+                return self._attempt(local, happened, answers, live)
+
+    def _attempt(
+        self, local: Local, happened: tuple[Any, ...], answers: list[Answer], live: Scheduler
+    ) -> Step:
         spare, way = self._spare.nearest(local)
         count, is_kept = self._told, False
         with spare or Running(self.isolation) as running:
@@ -103,8 +114,11 @@ class States:
                 self._replay(running, way)
                 keys, network = running.keys, running.loop.network
                 recorder = self._recorder(running, answers, live)
-                error = _happen(running, happened, recorder)
-                answers[:] = recorder.answers
+                try:
+                    error = _happen(running, happened, recorder)
+                finally:
+                    answers[:] = recorder.answers
+                _mark_threads(running, local, happened, answers)
                 if error is not None:
                     surrounded(None, self.isolation.check)
                     return Step(local, error=error)
@@ -129,12 +143,15 @@ class States:
         content = Content(running, self.renumbers)
         # An event has come to a program at rest, and no callback has run yet. Hardly any other way
         # leads here, so the content is not worth its time.
-        if running.loop._ready and not running.has_turned and not before.is_busy:
+        if running.is_busy and not running.has_turned and not before.is_busy:
             after = Local(_by_history(before, happened[:2], answers), may_pause=before.may_pause)
             after = self.known.get(after.name, after)
         else:
             name = self._name(content, before, happened, answers)
             if not 0 < content.size_bytes <= _SMALL_BYTES or running.loop.lists_tasks:
+                self._spare.most = self._shown.most
+            if threads := len(running.loop.threads.all):
+                self._shown.most = min(self._shown.most, max(1, _THREADS_MAX // threads))
                 self._spare.most = self._shown.most
             self._told += name not in self.known
             after = self.known.get(name) or Local(name, may_pause=content.may_pause)
@@ -176,6 +193,7 @@ class States:
             recorded = self._recorder(running, move.answers) if move.answers else never
             if (error := _happen(running, move.happened, recorded)) is not None:
                 self._differs(running, [f"one raised {error!r}", vars(error)["happysim_place"]])
+            _mark_threads(running, move.before, move.happened, move.answers)
             if len(running.keys) != len(move.order):
                 self._differs(running, move.after.tasks)
             if move.numbering or move.order:
@@ -209,8 +227,14 @@ class States:
         running = self._shown.take(local)
         if running is None:
             spare, way = self._spare.nearest(local)
-            with spare or Running(self.isolation) as running:
-                self._replay(running, way)
+            running = spare or Running(self.isolation)
+            try:
+                with running:
+                    self._replay(running, way)
+            except StartAgain:
+                with running:
+                    running.close()
+                return self.shown(local)
         self._shown.keep(local, running)
         return running
 
@@ -222,16 +246,24 @@ class States:
 
 def _happen(running: Running, happened: tuple[Any, ...], scheduler: Scheduler) -> Exception | None:
     """Returns what the program raises."""
-    kind, what, may_ring, may_arrive = happened
+    kind, what, may_ring, may_arrive, *may_cancel = happened
     loop, keys = running.loop, running.keys
     last = loop.expected
-    running.happen(kind, keys[what] if kind == DUE else what, may_ring, may_arrive, scheduler)
+    what = keys[what] if kind == DUE else what
+    running.happen(kind, what, may_ring, may_arrive, scheduler, *may_cancel)
     if loop.expected > last or len(keys) > len(loop.pending):
         keys = [*keys, *range(last + 1, loop.expected + 1)]
         running.keys = [key for key in keys if key in loop.pending]
     if keys and running.is_done:
         running.keys = []
     return running.error() if running.has_turned else None
+
+
+def _mark_threads(
+    running: Running, before: Local, happened: tuple[Any, ...], answers: Sequence[Any]
+) -> None:
+    for each in running.loop.threads.all:
+        each.last_step = each.last_step or _by_history(before, happened, answers)
 
 
 def _by_history(before: Local, happened: tuple[Any, ...], answers: Sequence[Any]) -> str:

@@ -12,6 +12,8 @@ from happysim.worlds.world import World
 
 # How a step says whether more may reach a program before it rests.
 PACES = ("to its end", "turn by turn")
+# How it says that a thread was not preempted before a line.
+_NEXT_LINE = "next line"
 _PACKET = re.compile(r"(?:(drop|duplicate) )?(\S+) -> (\S+): (.*)")
 _FAULT = re.compile(r"(crash|restart) (\S+)|(partition|heal)\b.*")
 # Of what programs send each other in time.
@@ -66,7 +68,7 @@ def program_step(choice: Choice, before: World, after: World | None) -> ProgramS
             drawn, event = _drawn(event, names)
     else:
         event = ast.literal_eval(choice.what.removeprefix("next "))
-    if draws := [str(each) for each in picks if each not in PACES]:
+    if draws := [str(each) for each in picks if each not in (*PACES, _NEXT_LINE)]:
         event += f", choosing {', '.join(draws)}"
     notes = []
     for name in names if after is not None else ():

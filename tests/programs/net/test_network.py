@@ -36,7 +36,7 @@ from happysim.errors import ScenarioError
 from happysim.programs.errors import Stuck
 from happysim.programs.heap.fingerprint import Opaque
 from happysim.programs.states import local_state as local
-from tests.support.programs import assert_holds, verdict_on
+from tests.support.programs import arrival, assert_holds, verdict_on
 
 
 class Store:
@@ -144,7 +144,7 @@ async def overlapping():
 
     async def work():
         nonlocal inside, most
-        await asyncio.to_thread(str)
+        await arrival()
         inside += 1
         most = max(most, inside)
         await asyncio.sleep(0)

@@ -65,14 +65,14 @@ def test_fastapi_sells_twice_to_two_clients_of_httpx() -> None:
     assert not hasattr(app.state, "sold")
 
 
-def test_a_route_that_is_no_coroutine_runs_in_one_piece_also_by_https() -> None:
+def test_a_plain_route_without_a_switch_point_is_atomic_also_by_https() -> None:
     @quiescent(lambda: shop("https://shop/take/pear"))
     def one_gets_it(world):
         return {world["ann"].result, world["bob"].result} == {200, 409}
 
     verdict = check(one_gets_it)
     assert_holds(verdict)
-    assert "each job in a thread of program shop ran at once, in one piece" in verdict.notes
+    assert any("threads of program shop switched at" in each for each in verdict.notes)
 
 
 def test_a_middleware_of_starlette_runs_the_same_each_time(monkeypatch) -> None:

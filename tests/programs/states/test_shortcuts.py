@@ -15,7 +15,7 @@ from happysim.programs.states import transition_cache as states
 from happysim.programs.states.instance import Running
 from happysim.search import program_rounds
 from happysim.search.until_raised import until_raised
-from tests.support.programs import assert_holds, verdict_on
+from tests.support.programs import arrival, assert_holds, verdict_on
 
 ACTS = "ask", "post", "hurry", "sleep", "job", "race"
 
@@ -48,7 +48,7 @@ async def plays(scripts, logs_ports=False):
         if what == "race":
             both = [asyncio.create_task(asyncio.sleep(0.05)) for _ in range(2)]
             return len((await asyncio.wait(both, return_when="FIRST_COMPLETED"))[0])
-        await (asyncio.sleep(0.05) if what == "sleep" else asyncio.to_thread(int))
+        await (asyncio.sleep(0.05) if what == "sleep" else arrival())
         return len(heard)
 
     async def client(name, script):
@@ -160,7 +160,7 @@ async def loops_over_tasks():
     tasks = set()
 
     async def start(number):
-        await asyncio.to_thread(int)
+        await arrival()
         tasks.add(asyncio.create_task(asyncio.sleep(0, number)))
 
     await asyncio.gather(*map(start, range(3)))
@@ -177,7 +177,7 @@ def test_a_run_whose_sets_have_another_order_is_not_used_for_the_first(monkeypat
 async def jobs(rounds, is_wrong=False):
     async def work():
         for _ in range(rounds):
-            await asyncio.to_thread(int)
+            await arrival()
 
     await asyncio.gather(work(), work())
     assert not is_wrong
@@ -235,7 +235,7 @@ def test_what_holds_does_so_in_all_worlds(small_rounds):
 
 async def takes_the_first():
     await jobs(1)
-    both = [asyncio.create_task(asyncio.to_thread(int)) for _ in range(2)]
+    both = [asyncio.create_task(arrival()) for _ in range(2)]
     done, _ = await asyncio.wait(both, return_when="FIRST_COMPLETED")
     assert len(done) == 1
 

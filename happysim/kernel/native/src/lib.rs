@@ -61,7 +61,7 @@ use tables::{Exports, Tables};
 use parents::Parents;
 
 /// The version of the contract that this kernel was built for; see `contract.VERSION`.
-const CONTRACT: u32 = 16;
+const CONTRACT: u32 = 17;
 
 /// Worlds of any width, kept whole (`W`) or as fingerprints (`F`).
 macro_rules! worlds {

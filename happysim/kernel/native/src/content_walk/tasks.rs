@@ -62,7 +62,8 @@ pub fn future(walk: &Walk<'_>, value: &Any<'_>) -> PyResult<()> {
 
 pub fn suspended(walk: &Walk<'_>, value: &Any<'_>, frame: &Any<'_>) -> PyResult<()> {
     let py = walk.py();
-    if frame.is_none() {
+    // A frame with a caller is running, and is hashed with the stack of its thread.
+    if frame.is_none() || !frame.getattr(intern!(py, "f_back"))?.is_none() {
         return parts(walk, value, &[intern!(py, "__qualname__")]);
     }
     let names = frame.getattr(intern!(py, "f_locals"))?;

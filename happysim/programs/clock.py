@@ -1,0 +1,99 @@
+"""The clock of one run. The time becomes part of the state only once the program reads it."""
+
+from __future__ import annotations
+
+import math
+from types import FrameType
+from typing import Any
+
+from happysim.programs.config import US_PER_S
+from happysim.programs.frames import package_of
+
+# How a program has read its clock: never; in a way that the earliest possible time satisfies; or
+# so that the time is a choice.
+NEVER, ROUGHLY, EXACTLY = range(3)
+# These read a clock for their timeouts and statistics, at nearly every step.
+ROUGH_READERS = frozenset({"aiohttp", "anyio", "httpcore", "httpx", "redis", "uvicorn"})
+_NS_PER_US, _NS_PER_S = 1000, 10**9
+
+
+class Clock:
+    """Virtual time in microseconds since any program of the world first asked."""
+
+    def __init__(self, loop: Any) -> None:
+        self._loop = loop
+        self.looks = NEVER
+        real = loop.start.real_clocks
+        self._origin_us = 0 if real is None else real.monotonic_ns // _NS_PER_US
+        # With `real_clocks`, each reading takes a microsecond, so no two are equal.
+        self._ticks = 0
+        # By clock: the reading that was rounded up most, in nanoseconds and in seconds.
+        self._anchors: dict[bool, tuple[int, float]] = {}
+        # The scheduler's answers in this step, by whether they are exact.
+        self.answers: dict[bool, int] = {}
+
+    @property
+    def is_read(self) -> bool:
+        return self.looks != NEVER
+
+    def parts(self) -> Any:
+        """Return its part of the state."""
+        return self.looks and (self.looks, self._ticks, sorted(self._anchors.items()))
+
+    def keep_time(self) -> None:
+        """Make all later readings exact."""
+        self.looks = EXACTLY
+
+    def read_us(self, caller: FrameType) -> int:
+        """Return the time for the code in `caller`.
+
+        asyncio only adds delays to what it reads, so it may get 0 until other code has looked.
+        """
+        package = package_of(caller)
+        if package in ROUGH_READERS:
+            self.looks = max(self.looks, ROUGHLY)
+            self._loop.note(
+                "libraries of the network found the earliest possible time on their clocks"
+            )
+            return self._now_us(ROUGHLY)
+        if package != "asyncio":
+            self.keep_time()
+            self._ticks += self._loop.start.real_clocks is not None
+        return self._now_us(self.looks)
+
+    def monotonic(self, caller: FrameType) -> float:
+        """Return `loop.time()` for the code in `caller`."""
+        time_us = self._origin_us + self.read_us(caller)
+        if self.looks != EXACTLY or package_of(caller) == "asyncio":
+            return time_us / US_PER_S
+        return self.in_seconds(time_us * _NS_PER_US, is_wall=False)
+
+    def peek(self, looks: int) -> float:
+        """Return `loop.time()` without counting it as a reading."""
+        return (self._origin_us + self._now_us(looks)) / US_PER_S
+
+    def in_seconds(self, time_ns: int, is_wall: bool) -> float:
+        """Convert a reading, so that rounding never makes the time since an earlier one too short.
+
+        On a real machine sleeps overrun, so `time() - began >= 0.1` holds after `sleep(0.1)`.
+        """
+        found = time_ns / _NS_PER_S
+        if self.looks != EXACTLY:
+            return found
+        then_ns, then = self._anchors.setdefault(is_wall, (time_ns, found))
+        passed = (time_ns - then_ns) / _NS_PER_S
+        while found - then < passed:
+            found = math.nextafter(found, math.inf)
+        if found - then > passed:
+            self._anchors[is_wall] = time_ns, found
+        return found
+
+    def _now_us(self, looks: int) -> int:
+        if not looks:
+            return 0
+        is_exact = looks == EXACTLY
+        if is_exact not in self.answers:
+            now = self._loop.scheduler.clock(is_exact)
+            # An exact reading fixes the time for rough readers too.
+            self.answers |= dict.fromkeys({False, is_exact}, now)
+        return self.answers[is_exact] + self._ticks

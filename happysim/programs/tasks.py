@@ -1,0 +1,93 @@
+"""The futures and tasks of a program: their hashes and names are the same in all equal runs."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from contextvars import copy_context
+from types import FrameType
+from typing import Any
+
+from happysim.programs.errors import is_assertion
+from happysim.sandbox.ownership import Owner
+
+# What Python 3.13 calls a task of a factory that was given no name.
+_NO_NAME = "None"
+# Who has created a task: the user's code, a function that keeps the task to itself, or other code.
+BY_USER, PRIVATELY, BY_LIBRARY = "user", "private", "library"
+_KEEPERS = (asyncio.wait_for.__code__, asyncio.shield.__code__)
+
+
+def _hash(future: Any) -> int:
+    """Return a serial number, so that a set of futures has one order in all runs.
+
+    It is assigned on first use. Most futures are never hashed, and then it separates no states.
+    """
+    if not future._happysim_hash:
+        future._happysim_hash = future._loop.hashed = future._loop.hashed + 1
+    number: int = future._happysim_hash
+    return number
+
+
+class Future(asyncio.Future[Any]):
+    """A future of a program."""
+
+    _happysim_hash = 0
+    __hash__ = _hash
+
+    def set_exception(self, exception: Any) -> None:
+        super().set_exception(exception)
+        if is_assertion(exception):  # It fails the program if nobody retrieves it.
+            loop: Any = self.get_loop()
+            loop.tasks.append(self)
+
+
+class Task(asyncio.Task[Any]):
+    """A task of a program. Its `creator` is recorded only if the program has `cancels`."""
+
+    _happysim_hash = 0
+    __hash__ = _hash
+    creator = BY_LIBRARY
+
+    def __init__(self, loop: Any, coroutine: Any, **more: Any) -> None:
+        self._happysim_number = loop.made = loop.made + 1
+        if loop.start.cancels:
+            self.creator = _creator(sys._getframe(1), loop)
+        more["name"] = more.get("name") or _NO_NAME
+        given = more.get("context")
+        self.context = more["context"] = copy_context() if given is None else given
+        if loop.lists_tasks or more.get("eager_start"):
+            super().__init__(coroutine, loop=loop, **more)
+            hash(self)
+        else:
+            # For asyncio's one set of the tasks of all runs, where small numbers would collide.
+            self._happysim_hash = object.__hash__(self)
+            super().__init__(coroutine, loop=loop, **more)
+            del self._happysim_hash
+        self._log_destroy_pending = False
+        loop.tasks.append(self)
+
+    @property
+    def given_name(self) -> str:
+        return super().get_name()
+
+    def get_name(self) -> str:
+        return f"Task-{hash(self)}" if self.given_name == _NO_NAME else self.given_name
+
+    def __repr__(self) -> str:
+        # Libraries put it into messages, which are part of a state.
+        return f"<Task {getattr(self.get_coro(), '__qualname__', '')}>"
+
+
+def eager_task(loop: Any, coroutine: Any, **more: Any) -> Task:
+    """Stand in for `asyncio.eager_task_factory`."""
+    return Task(loop, coroutine, **{"eager_start": True, **more})
+
+
+def _creator(frame: FrameType | None, loop: Any) -> str:
+    while frame is not None and frame.f_code not in _KEEPERS:
+        owner = loop.start.ownership.of_frame(frame)
+        if owner is not Owner.PYTHON and frame.f_code is not eager_task.__code__:
+            return BY_USER if owner is Owner.USER else BY_LIBRARY
+        frame = frame.f_back
+    return BY_LIBRARY if frame is None else PRIVATELY

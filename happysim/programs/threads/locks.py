@@ -1,0 +1,265 @@
+"""Locks and `SimpleQueue` under the scheduler. Python's other primitives are built on these.
+
+While a program runs, the methods of these C classes are replaced, and keep their state in tables
+of the run. So a lock that was created at import time, in any library, is private to each run.
+
+A thread may be preempted before it takes a lock and after it releases one, if the user's code or a
+library's has asked for that. The locks inside frameworks only block.
+"""
+
+from __future__ import annotations
+
+import _queue
+import _thread
+import queue
+import sys
+import threading
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+from types import BuiltinFunctionType, FrameType, MethodType
+from typing import Any
+from weakref import WeakKeyDictionary
+
+from happysim.programs.heap.reachable import is_followed
+from happysim.programs.threads.switching import Threads
+from happysim.programs.threads.thread import Wait
+from happysim.sandbox.cpython import ClassPatches
+from happysim.sandbox.intercept import here
+
+# What these lock is shared with the rest of the process, and they never pause while they hold it.
+_REAL_IN = frozenset(
+    {"asyncio.mixins", "logging", "logging.handlers", "logging.config", "warnings", "_py_warnings"}
+    | {"importlib._bootstrap", "_frozen_importlib", "coverage.collector", "coverage.data"}
+)
+# A call through these counts as a call by their caller.
+_TRANSPARENT = ("threading", "queue", "concurrent.futures._base", "contextlib")
+# Parts of `Condition` that work on its waiters, or inside a `wait`.
+_INNER = frozenset({"wait", "notify", "_is_owned", "_release_save", "_acquire_restore"})
+# The owner of a lock that was held before the program began.
+_OUTSIDE = -1
+_is_really_locked = _thread.LockType.locked
+_SIMPLE_QUEUE = dict(vars(_queue.SimpleQueue))
+
+
+class Locks:
+    """The state of all locks and simple queues in one run."""
+
+    def __init__(self, threads: Threads) -> None:
+        self.threads = threads
+        # By lock: the number of its owner, and how often that holds it. Free ones are left out.
+        self.held = WeakKeyDictionary[Any, tuple[int, int]]()
+        # By queue: its items, and the numbers of the threads that wait for one.
+        self.queues = WeakKeyDictionary[Any, tuple[deque[Any], list[int]]]()
+        # Called before each use of a lock or a queue.
+        self.on_use: Callable[[Any], None] | None = None
+
+    def switch(self) -> None:
+        """Preempt the running thread, unless a framework has made this call for itself."""
+        if self.threads.all and is_called_by_user(sys._getframe(1)):
+            self.threads.switch()
+
+    # -- Lock ------------------------------------------------------------------------------------
+
+    def is_locked(self, lock: Any) -> bool:
+        if lock in self.held:
+            return self.held[lock][1] > 0
+        return type(lock) is _thread.LockType and _is_really_locked(lock)
+
+    def is_free(self, lock: Any) -> bool:
+        return not self.is_locked(lock)
+
+    def acquire(self, lock: Any, blocking: bool = True, timeout: float = -1) -> bool:
+        if timeout != -1 and not blocking:
+            raise ValueError("can't specify a timeout for a non-blocking call")
+        if timeout != -1 and timeout < 0:
+            raise ValueError("timeout value must be a non-negative number")
+        if self.on_use is not None:
+            self.on_use(lock)
+        # If it has to wait, others run anyway.
+        if not blocking or self.is_free(lock):
+            self.switch()
+        if self.is_locked(lock):
+            why = Wait.SIGNAL if sys._getframe(2).f_code is _CONDITION_WAIT else Wait.LOCK
+            limit = None if timeout < 0 else timeout
+            if not blocking or not self.threads.wait(partial(self.is_free, lock), limit, why):
+                return False
+        self.held[lock] = self.threads.number, 1
+        return True
+
+    def release(self, lock: Any, *error: object) -> None:
+        if self.is_free(lock):
+            # A run that is being unwound may release what it never got.
+            if self.threads.loop.is_over or self.threads.loop.refused:
+                return
+            raise RuntimeError("release unlocked lock")
+        if self.on_use is not None:
+            self.on_use(lock)
+        self.held.pop(lock, None)
+        if self.is_locked(lock):
+            self.held[lock] = _OUTSIDE, 0
+        self.switch()
+
+    # -- RLock -----------------------------------------------------------------------------------
+
+    def depth(self, lock: Any) -> int:
+        owner, depth = self.held.get(lock, (_OUTSIDE, 0))
+        return depth if owner == self.threads.number else 0
+
+    def is_owned(self, lock: Any) -> bool:
+        return self.depth(lock) > 0
+
+    def acquire_again(self, lock: Any, blocking: bool = True, timeout: float = -1) -> bool:
+        if not self.is_owned(lock):
+            return self.acquire(lock, blocking, timeout)
+        self.held[lock] = self.threads.number, self.depth(lock) + 1
+        return True
+
+    def release_once(self, lock: Any, *error: object) -> None:
+        if self.depth(lock) > 1:
+            self.held[lock] = self.threads.number, self.depth(lock) - 1
+        elif self.is_owned(lock):
+            self.release(lock)
+        elif not (self.threads.loop.is_over or self.threads.loop.refused):
+            raise RuntimeError("cannot release un-acquired lock")
+
+    def release_all(self, lock: Any) -> tuple[int, int]:
+        if not self.is_owned(lock):
+            raise RuntimeError("cannot release un-acquired lock")
+        return self.held.pop(lock)
+
+    def restore(self, lock: Any, state: tuple[int, int]) -> None:
+        self.acquire(lock)
+        self.held[lock] = state
+
+    # -- SimpleQueue -----------------------------------------------------------------------------
+
+    def _queue(self, box: Any) -> tuple[deque[Any], list[int]]:
+        if self.on_use is not None:
+            self.on_use(box)
+        if box not in self.queues:
+            self.queues[box] = real_items(box), []
+        return self.queues[box]
+
+    def put(self, box: Any, item: Any, block: bool = True, timeout: object = None) -> None:
+        self.switch()
+        self._queue(box)[0].append(item)
+        self.switch()
+
+    def get(self, box: Any, block: bool = True, timeout: float | None = None) -> Any:
+        if block and timeout is not None and timeout < 0:
+            raise ValueError("'timeout' must be a non-negative number")
+        items, waiting = self._queue(box)
+        if items or not block:
+            self.switch()
+        place, number = 0, self.threads.number
+        if block and not items:
+            waiting.append(number)
+            try:
+                self.threads.wait(partial(_has_item, items, waiting, number), timeout)
+            finally:
+                place = waiting.index(number)
+                del waiting[place]
+        if place >= len(items):
+            raise queue.Empty
+        item = items[place]
+        del items[place]
+        if items and sys._getframe(2).f_globals.get("__name__") == "concurrent.futures.thread":
+            self.threads.switch()  # The next job may overtake this one.
+        return item
+
+    def size(self, box: Any) -> int:
+        self.switch()
+        return len(self._queue(box)[0])
+
+
+def real_items(box: Any) -> deque[Any]:
+    """Return the items that the `SimpleQueue` `box` holds outside of any run."""
+    items = deque(_SIMPLE_QUEUE["get"](box) for _ in range(_SIMPLE_QUEUE["qsize"](box)))
+    for each in items:
+        _SIMPLE_QUEUE["put"](box, each)
+    return items
+
+
+def _has_item(items: deque[Any], waiting: list[int], number: int) -> bool:
+    """Items go to the threads in the order in which they began to wait, as in a `Queue`."""
+    return number in waiting[: len(items)]
+
+
+def is_called_by_user(frame: FrameType | None) -> bool:
+    """Return whether the user's code, or a library's, has called the primitive in `frame`."""
+    while frame is not None:
+        module = frame.f_globals.get("__name__", "")
+        if module == "threading" and frame.f_code.co_qualname in _INNER_NAMES:
+            return False
+        if module not in _TRANSPARENT and not module.startswith("happysim."):
+            return is_followed(module)
+        frame = frame.f_back
+    return False
+
+
+_INNER_NAMES = frozenset(f"Condition.{name}" for name in _INNER)
+_CONDITION_WAIT = threading.Condition.wait.__code__
+
+
+def _method(real: Any, instead: Callable[..., Any]) -> Callable[..., Any]:
+    def method(lock: Any, /, *args: Any, **how: Any) -> Any:
+        locks = getattr(here.surroundings, "locks", None)
+        if locks is None or sys._getframe(1).f_globals.get("__name__") in _REAL_IN:
+            return real(lock, *args, **how)
+        return instead(locks, lock, *args, **how)
+
+    method.__name__, method.__qualname__ = real.__name__, real.__qualname__
+    return method
+
+
+def _methods(kind: type, table: dict[str, Callable[..., Any]]) -> dict[str, Any]:
+    """Return replacements for the methods of `kind`. A key of `table` lists synonyms."""
+    pairs = ((name, instead) for names, instead in table.items() for name in names.split())
+    return {name: _method(vars(kind)[name], each) for name, each in pairs if name in vars(kind)}
+
+
+def _rebound(name: str) -> property:
+    """A `Condition` keeps bound methods of its lock, which may be those in C."""
+    default: Any = vars(threading.Condition).get(name)
+
+    def get(condition: Any) -> Any:
+        if name not in vars(condition):
+            return MethodType(default, condition)
+        held = vars(condition)[name]
+        return getattr(held.__self__, name) if type(held) is BuiltinFunctionType else held
+
+    return property(get, lambda condition, value: vars(condition).update({name: value}))
+
+
+_OF_LOCK: dict[str, Callable[..., Any]] = {
+    "acquire acquire_lock __enter__": Locks.acquire,
+    "release release_lock __exit__": Locks.release,
+    "locked locked_lock": Locks.is_locked,
+}
+_OF_RLOCK: dict[str, Callable[..., Any]] = {
+    "acquire __enter__": Locks.acquire_again,
+    "release __exit__": Locks.release_once,
+    "locked": Locks.is_locked,
+    "_is_owned": Locks.is_owned,
+    "_recursion_count": Locks.depth,
+    "_release_save": Locks.release_all,
+    "_acquire_restore": Locks.restore,
+}
+_OF_QUEUE: dict[str, Callable[..., Any]] = {
+    "put put_nowait": Locks.put,
+    "get": Locks.get,
+    "get_nowait": lambda locks, box: locks.get(box, False),
+    "qsize": Locks.size,
+    "empty": lambda locks, box: not locks.size(box),
+}
+_BOUND = ("acquire", "release", "_release_save", "_acquire_restore", "_is_owned")
+# In force while any program runs.
+SCHEDULED = ClassPatches(
+    {
+        _thread.LockType: _methods(_thread.LockType, _OF_LOCK),
+        _thread.RLock: _methods(_thread.RLock, _OF_RLOCK),
+        _queue.SimpleQueue: _methods(_queue.SimpleQueue, _OF_QUEUE),
+        threading.Condition: {name: _rebound(name) for name in _BOUND},
+    }
+)

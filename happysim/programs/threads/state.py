@@ -1,0 +1,64 @@
+"""What threads add to the fingerprint of a state: stacks, thread-local data, locks and queues."""
+
+from __future__ import annotations
+
+import threading
+from functools import partial
+from typing import Any
+
+from happysim.programs.heap.fingerprint import Opaque, Walk
+from happysim.programs.threads.locks import Locks, real_items
+from happysim.programs.threads.switching import Threads
+from happysim.programs.threads.thread import ProgramThread
+from happysim.sandbox.cpython import local_values
+from happysim.sandbox.stacks import Unreadable, stack_state
+
+
+def hash_stacks(walk: Walk, threads: Threads) -> None:
+    """Add each paused thread to `walk`. Raises `Opaque` if a stack cannot be read."""
+    if values := stack_values(threads):
+        walk.all((*values, threads.preemptions))
+
+
+def stack_values(threads: Threads) -> list[Any]:
+    """Return the paused threads, each followed by what its stack holds."""
+    found: list[Any] = []
+    for each in sorted(paused(threads), key=lambda each: each.number):
+        frames = each.strand.frames()
+        if each.traced is not None:  # Leave out the trace function.
+            frames = frames[frames.index(each.traced) :]
+        try:
+            values, hidden = stack_state(frames, each.traced)
+        except Unreadable as error:
+            raise Opaque(str(error)) from None
+        found += each, each.context, each.handled, *values
+        if hidden:
+            # What the builtin holds cannot change until this thread runs again.
+            found.append(each.last_step)
+            threads.loop.note(
+                f"a thread that paused inside a builtin ({hidden}) was compared by its history"
+            )
+    return found
+
+
+def paused(threads: Threads) -> list[ProgramThread]:
+    """Return the threads that wait. A loop between two turns is the same on any thread."""
+    is_plain = threads.loop.start.is_plain
+    return [each for each in threads.all if each.is_ready is not None or is_plain]
+
+
+def hash_locks(walk: Walk, locks: Locks) -> None:
+    """Add the held locks and the contents of simple queues. Call it after all else was added."""
+    if locks.queues:
+        queues = [(box, *held) for box, held in locks.queues.items()]
+        walk.all(walk.in_order([each for each in queues if each[1:] != (real_items(each[0]), [])]))
+    if locks.held:
+        walk.all(walk.in_order([*locks.held.items()]))
+
+
+def hash_locals(walk: Walk, threads: Threads, known: list[threading.local]) -> None:
+    """Add what each thread has in the `known` thread-local objects, and in those of `walk`."""
+    others = [each for each in threads.all if each.number and each.strand.has_started]
+    found = [*known, *(each for each in walk.kept if issubclass(type(each), threading.local))]
+    for thread in sorted(others, key=lambda each: each.number) if found else ():
+        walk.all(thread.strand.ask(partial(local_values, found)))

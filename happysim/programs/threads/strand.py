@@ -1,0 +1,163 @@
+"""`Strand`: a real thread that runs only while the thread that resumed it waits.
+
+A greenlet would switch faster, but it shares `threading.local` with the others.
+"""
+
+from __future__ import annotations
+
+import _thread
+import ctypes
+import os
+import sys
+import traceback
+from collections.abc import Callable
+from types import FrameType
+from typing import Any, TypeVar
+
+from happysim.sandbox.intercept import surrounded
+
+_T = TypeVar("_T")
+# The methods in C, because `locks.py` replaces those of the class.
+_acquire, _release = _thread.LockType.acquire, _thread.LockType.release
+# The waiting thread wakes up so often, in seconds, to let a watchdog interrupt it.
+_POLL_SECONDS = 0.1
+HANG_SECONDS = 30.0
+# Code that catches everything may swallow `Gone` so often. Then its thread is left asleep.
+_UNWINDS_MAX = 64
+
+
+class Gone(BaseException):
+    """Unwinds a thread of a run that is discarded."""
+
+
+class Hangs(Exception):
+    """A strand has not paused for `HANG_SECONDS`. `frames` are its stack, innermost first."""
+
+    def __init__(self, frames: list[FrameType]) -> None:
+        self.frames = frames
+
+
+class Strand:
+    """Runs `body`, from the first `resume` on."""
+
+    def __init__(self, body: Callable[[], None]) -> None:
+        self._body: Callable[[], None] | None = body
+        self._mine, self._theirs = _thread.allocate_lock(), _thread.allocate_lock()
+        _acquire(self._mine)
+        _acquire(self._theirs)
+        self._ident = self._pid = self._unwinds = 0
+        self._is_running = self.is_gone = self.is_done = False
+        self._errand: Callable[[], None] | None = None
+        self._error: BaseException | None = None
+        self._top: FrameType | None = None
+
+    @property
+    def has_started(self) -> bool:
+        return bool(self._ident)
+
+    def frames(self) -> list[FrameType]:
+        """Return the stack of the paused body, innermost first."""
+        found, frame = [], self._top
+        while frame is not None and frame.f_code is not _MAIN:
+            found.append(frame)
+            frame = frame.f_back
+        return found
+
+    # -- called by the scheduler -----------------------------------------------------------------
+
+    def resume(self) -> None:
+        """Run until the body pauses or ends. Raises what the body raises, or `Hangs`."""
+        self._is_running = True
+        try:
+            if self._ident:
+                _release(self._mine)
+            else:
+                self._ident = surrounded(None, _thread.start_new_thread, self._main, ())
+            self._wait()
+        except BaseException:
+            self._interrupt()
+            raise
+        if self._error is not None:
+            error, self._error = self._error, None
+            raise error
+
+    def ask(self, function: Callable[[], _T]) -> _T:
+        """Return what `function` returns on this thread. The body stays paused."""
+        found: list[_T] = []
+        self._errand = lambda: found.append(surrounded(None, function))
+        self.resume()
+        return found[0]
+
+    def close(self) -> None:
+        """Unwind the body."""
+        is_paused = self._ident and not (self.is_done or self.is_gone)
+        self.is_gone, self._body = True, None
+        if is_paused and self._pid == surrounded(None, os.getpid):  # A fork copies no threads.
+            self.resume()
+
+    def _wait(self) -> None:
+        waited = 0.0
+        while not _acquire(self._theirs, True, _POLL_SECONDS):
+            waited += _POLL_SECONDS
+            if waited >= HANG_SECONDS:
+                top = sys._current_frames().get(self._ident)
+                frames = [each for each, _ in traceback.walk_stack(top)] if top else []
+                if not any(each.f_globals.get("__name__") == "bdb" for each in frames):
+                    raise Hangs(frames)
+
+    def _interrupt(self) -> None:
+        """Stop the body, because its caller will not wait for it any longer."""
+        self.is_gone = True
+        if self._is_running and self._ident:
+            error = ctypes.py_object(Gone)
+            ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(self._ident), error)
+            _acquire(self._theirs, True, 1.0)
+        elif not self.is_done and self._ident:
+            _acquire(self._theirs, True, _POLL_SECONDS)
+            _release(self._mine)
+            _acquire(self._theirs, True, 1.0)
+
+    # -- called by the body ----------------------------------------------------------------------
+
+    def pause(self) -> None:
+        """Hand control back. Raises `Gone` if the run is discarded."""
+        if not self.is_gone:
+            self._top = sys._getframe(1)
+            self._hand_back()
+            while self._errand is not None:
+                self._run_errand()
+                self._hand_back()
+            self._top = None
+        if self.is_gone:
+            self._unwinds += 1
+            if self._unwinds > _UNWINDS_MAX:
+                self._hand_back()
+            raise Gone
+
+    def _hand_back(self) -> None:
+        self._is_running = False
+        _release(self._theirs)
+        _acquire(self._mine)
+
+    def _run_errand(self) -> None:
+        errand: Any = self._errand
+        self._errand = None
+        try:
+            errand()
+        except Exception as error:  # `resume` raises it.
+            self._error = error
+
+    def _main(self) -> None:
+        body: Any = self._body
+        self._body, self._pid = None, os.getpid()
+        try:
+            body()
+        except BaseException as error:  # `resume` raises it.
+            self._error = None if self.is_gone else error
+        finally:
+            del body
+            self.is_done, self._is_running = True, False
+            _release(self._theirs)
+
+
+_MAIN = Strand._main.__code__

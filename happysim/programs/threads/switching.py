@@ -1,0 +1,397 @@
+"""Thread scheduling: blocks and preempts threads, and makes each that can run a pending event.
+
+So the schedulers order threads as they order timers and packets. A thread that starts or is
+notified takes up to half of the program's `latency` to run, and so does a result that it hands to
+the event loop. All else that threads do takes no time.
+
+The event loop runs on the checker's own thread, which is faster. If it has to pause inside a
+callback, `NeedsThread` makes the checker repeat the run with a thread for the loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import sys
+import threading
+from collections import Counter
+from collections.abc import Callable
+from contextvars import copy_context
+from functools import partial
+from itertools import count
+from types import CodeType, FrameType
+from typing import Any, NoReturn
+
+from happysim.programs.config import microseconds, seconds
+from happysim.programs.errors import ProgramError, StartAgain, is_assertion
+from happysim.programs.frames import callers, is_aside, nearest_own, own_caller, package_of, place
+from happysim.programs.heap.reachable import is_followed
+from happysim.programs.pending import Pending
+from happysim.programs.scheduler import UNSCHEDULED
+from happysim.programs.threads.strand import HANG_SECONDS, Gone, Hangs
+from happysim.programs.threads.thread import ProgramThread, Wait, ident_of, job_name
+from happysim.sandbox.cpython import awaits_next, local_values
+from happysim.sandbox.intercept import here
+from happysim.sandbox.ownership import Owner, Ownership
+
+# How a step says whether a thread is preempted before a line.
+NEXT_LINE, PREEMPTED = "next line", "preempted"
+# A thread that is preempted so often in a row may be polling, so time may pass. The same goes for
+# one that runs a line so often, if lines are traced.
+_POLLING_AFTER = 16
+_ACTIVE: dict[int, threading.Thread] = vars(threading)["_active"]
+
+
+class NeedsThread(StartAgain):
+    """The event loop has to pause inside a callback, but runs on the checker's thread."""
+
+
+def _always() -> bool:
+    return True
+
+
+def _never() -> bool:
+    return False
+
+
+class Threads:
+    """The threads of one run. `current` is None while the checker's own thread runs."""
+
+    def __init__(self, loop: Any) -> None:
+        self.loop = loop
+        # Called first on each new thread.
+        self.prepare: Callable[[], None] | None = None
+        self.all: list[ProgramThread] = []
+        self.current: ProgramThread | None = None
+        # The thread that runs the event loop, unless that is the checker's.
+        self.host: ProgramThread | None = None
+        # The futures of jobs whose failed assertion nobody has retrieved.
+        self.failed: list[Any] = []
+        # How many preemptions between lines were used, and how many default names.
+        self.preemptions = self.named = 0
+        self.hashes = count(1)
+        # How often the running thread has run each line since it was resumed.
+        self._lines = Counter[tuple[CodeType, int]]()
+        least, most = loop.start.latency
+        self._delay = least // 2, most // 2
+
+    @property
+    def number(self) -> int:
+        """The number of the thread that is running."""
+        return 0 if self.current is None else self.current.number
+
+    @property
+    def ident(self) -> int:
+        return ident_of(self.number)
+
+    def of(self, face: threading.Thread) -> ProgramThread | None:
+        """Return the living thread that `face` stands for."""
+        return next((each for each in self.all if each.face is face), None)
+
+    # -- starting and ending ---------------------------------------------------------------------
+
+    def start(self, face: threading.Thread) -> ProgramThread:
+        """Add a thread that calls `face.run()` when it is scheduled."""
+        taken = {each.number for each in self.all}
+        number = next(each for each in count(1) if each not in taken)
+        made = ProgramThread(number, face, partial(self._live, partial(self._run, face)))
+        made.is_ready, made.why, made.text = _always, Wait.SIGNAL, f"{made.title} begins"
+        self.all.append(made)
+        self._note()
+        return made
+
+    def start_main(self, body: Callable[[], None], known: list[threading.local]) -> None:
+        """Run `body` on the main thread until it pauses, with this thread's `known` locals."""
+        values = local_values(known)
+        face = threading.main_thread()
+        made = ProgramThread(0, face, partial(self._live, body, partial(_put, known, values)))
+        self.all.append(made)
+        self.resume(made)
+
+    def copy_locals(self, known: list[threading.local]) -> None:
+        """Copy the main thread's `known` locals to the checker's thread, where they are read."""
+        if known and not self.all[0].number:
+            _put(known, self.all[0].strand.ask(partial(local_values, known)))
+
+    def _live(self, body: Callable[[], None], first: Callable[[], object] = _always) -> None:
+        assert self.prepare is not None
+        first()
+        del first
+        self.prepare()
+        me: Any = self.current
+        me.is_ready, me.text, me.is_fresh, me.owes_delay = None, "", True, True
+        sys.settrace(self._trace_call if self.loop.start.preemptions else threading.gettrace())
+        try:
+            body()
+        finally:
+            sys.settrace(None)
+            here.surroundings = None
+            asyncio._set_running_loop(None)
+
+    def _run(self, face: threading.Thread) -> None:
+        try:
+            context = vars(face).get("_context")  # Python 3.14
+            face.run() if context is None else context.run(face.run)
+        except (Gone, SystemExit):
+            pass
+        except BaseException as error:
+            self._report(face, error)
+        finally:
+            vars(face)["_is_stopped"] = True
+
+    def _report(self, face: threading.Thread, error: BaseException) -> None:
+        """Handle an exception that has ended a thread."""
+        hook = threading.excepthook
+        if self.loop.is_over:
+            return
+        if is_followed(getattr(hook, "__module__", "threading")) and not is_assertion(error):
+            hook(threading.ExceptHookArgs((type(error), error, error.__traceback__, face)))
+        self.loop.unheard(error, f"Exception in thread {self.number}")
+
+    def close(self) -> None:
+        """Unwind all threads."""
+        while self.all:
+            thread = self.all[-1]
+            self._hand_over(thread, thread.strand.close)
+            self.all.remove(thread)
+
+    # -- called by the scheduler -----------------------------------------------------------------
+
+    def interrupts(self, may_yield: bool) -> bool:
+        """After a callback, return whether the turn stops because a thread can run."""
+        self.refresh()
+        pending = self.loop.pending
+        return may_yield and any(each.wake and not pending[each.wake][0].least for each in self.all)
+
+    def resume(self, thread: ProgramThread) -> None:
+        """Run `thread` until it pauses or ends."""
+        self._forget(thread)
+        self._lines.clear()
+        thread.last_step = ""
+        try:
+            self._hand_over(thread, thread.strand.resume)
+        except Hangs as hangs:
+            at = place(nearest_own(hangs.frames, self.loop.start.ownership))
+            raise ProgramError(
+                f"program {self.loop.start.name}: {thread.title} has not reached a switch point "
+                f"for {HANG_SECONDS:g} s ({at}). If it polls a variable, give the program "
+                "preemptions=1; it cannot wait for anything real"
+            ) from None
+        finally:
+            if thread.strand.is_done:
+                self.all.remove(thread)
+        self.refresh()
+
+    def _hand_over(self, thread: ProgramThread, run: Callable[[], None]) -> None:
+        self.current = thread
+        # So that `threading.current_thread` works, wherever it was imported.
+        _ACTIVE.setdefault(thread.ident, thread.face)
+        try:
+            run()
+        finally:
+            self.current = None
+            if thread.number:
+                del _ACTIVE[thread.ident]
+
+    def _forget(self, thread: ProgramThread) -> None:
+        for key in thread.wake, thread.timer:
+            self.loop.pending.pop(key, None)
+        thread.wake = thread.timer = 0
+
+    def refresh(self) -> None:
+        """Let exactly those threads be pending that can go on."""
+        for each in self.all:
+            is_ready = each.is_ready is not None and each.is_ready()
+            if is_ready and not each.wake:
+                delay = (0, 0)
+                if each.why is Wait.SIGNAL:
+                    self._forget(each)
+                    delay = self._delay
+                each.wake = self.loop.expect(Pending(each.text, *delay, False), each)
+            elif each.wake and not is_ready:
+                self.loop.pending.pop(each.wake, None)
+                each.wake = 0
+
+    # -- called by the program's threads ---------------------------------------------------------
+
+    def wait(
+        self, is_ready: Callable[[], object], timeout: float | None = None, why: Wait = Wait.SIGNAL
+    ) -> bool:
+        """Block until `is_ready()`. Return False if `timeout` seconds pass first.
+
+        `is_ready` must not take a lock, and what it refers to is part of the state.
+        """
+        if is_ready() or (timeout is not None and timeout <= 0):
+            return bool(is_ready())
+        me = self._pausable()
+        if timeout is not None and timeout != math.inf:
+            least = microseconds(timeout)
+            most = least + (self.loop.longer_sleep() if is_ready is _never else 0)
+            text = f"{seconds(least)} are over for {me.title}{self._inside()}"
+            me.timer = self.loop.expect(Pending(text, least, most, False), me)
+        me.preempted, me.is_fresh, me.owes_delay, me.has_timed_out = 0, False, False, False
+        self._pause(me, is_ready, why)
+        me.is_fresh, me.owes_delay, me.has_timed_out = why is Wait.SIGNAL, True, not is_ready()
+        return not me.has_timed_out
+
+    def sleep(self, duration: float) -> None:
+        """Emulate `time.sleep`."""
+        if duration < 0:
+            raise ValueError("sleep length must be non-negative")
+        if duration:
+            self.wait(_never, duration, Wait.TURN)
+        else:
+            self.switch()
+
+    def switch(self, why: Wait = Wait.TURN) -> None:
+        """Let other threads run, and other events happen, if there are any."""
+        if not self.all or not self._has_rivals() or is_aside():
+            return
+        me = self._pausable()
+        me.preempted = (me.preempted + 1) % _POLLING_AFTER
+        self._pause(me, _always, why if me.preempted else Wait.SIGNAL)
+        me.is_fresh = False
+
+    def switch_before_io(self) -> None:
+        """Switch before a statement or a request, unless a worker has only just taken its job."""
+        me = self.current
+        if me is None or not me.is_fresh or self._is_in_own_code():
+            self.switch()
+        else:
+            me.is_fresh = False
+
+    def switch_before_callback(self) -> None:
+        """Switch before a thread schedules a callback. For the end of a job, time may pass."""
+        me = self.current
+        if me is None or me is self.host:
+            return
+        if not me.owes_delay:
+            self.switch()
+            return
+        me.owes_delay = False
+        if (self._has_rivals() or self.loop.clock.is_read) and not is_aside():
+            name = "" if self._is_in_own_code() else job_name([*callers()])
+            self._pause(
+                self._pausable(), _always, Wait.SIGNAL, name and f"{name} ends in its thread"
+            )
+
+    def switch_after_callback(self) -> None:
+        """Switch after a thread has scheduled a callback, unless that was the end of a job."""
+        if self.current is not None and self.current is not self.host and self._is_in_own_code():
+            self.switch()
+
+    def switch_after_submit(self) -> None:
+        """Switch after `run_in_executor`, unless its caller awaits the result straight away."""
+        caller = sys._getframe(2)
+        if is_own(self.loop.start.ownership, caller) and not awaits_next(caller):
+            self.switch()
+
+    def _has_rivals(self) -> bool:
+        """Return whether anything could happen if the running thread paused."""
+        loop, me = self.loop, self.current
+        if loop.scheduler is UNSCHEDULED or loop.refused:
+            return False
+        self.refresh()
+        if any(each.wake or each.timer for each in self.all):
+            return True
+        if me is None or me is self.host:
+            return False
+        start = loop.start
+        if start.faults.crashes or start.cancels or loop.pending or loop.has_work:
+            return True
+        is_alone = len(self.all) == 1 and loop.is_blocked
+        return not is_alone and bool(start.names[1:] or start.others or loop.network.ends)
+
+    def _pausable(self) -> ProgramThread:
+        """Return the running thread, if it can pause."""
+        loop, me = self.loop, self.current
+        if loop.is_over or loop.refused:
+            raise Gone
+        if loop.scheduler is UNSCHEDULED:
+            loop.refuse(
+                "is asked by a property to wait for one of its threads",
+                "let the property read the fields without the lock, or make it `quiescent`",
+            )
+        if is_aside():
+            loop.refuse("blocks in an import or a log handler", "let it block elsewhere")
+        if me is None:
+            self._give_up_inline()
+        return me
+
+    def _give_up_inline(self) -> NoReturn:
+        self.loop.refused = NeedsThread()
+        raise Gone
+
+    def _is_in_own_code(self) -> bool:
+        return any(is_own(self.loop.start.ownership, each) for each in callers())
+
+    def _inside(self) -> str:
+        frame = own_caller(self.loop.start.ownership)
+        is_shown = frame is not None and is_own(self.loop.start.ownership, frame)
+        return f", in {frame.f_code.co_name}" if frame and is_shown else ""
+
+    def _pause(
+        self, me: ProgramThread, is_ready: Callable[[], object], why: Wait, text: str = ""
+    ) -> None:
+        me.is_ready, me.why = is_ready, why
+        me.text = text or f"{me.title} goes on{self._inside()}"
+        me.context, me.handled = copy_context(), sys.exception()
+        self.loop.rest()
+        me.strand.pause()
+        me.is_ready = me.context = me.handled = None
+        me.why, me.text = Wait.TURN, ""
+
+    # -- preemption between lines ----------------------------------------------------------------
+
+    def _trace_call(self, frame: FrameType, event: str, argument: object) -> Any:
+        is_traced = is_own(self.loop.start.ownership, frame)
+        return self._trace_line if is_traced else None
+
+    def _trace_line(self, frame: FrameType, event: str, argument: object) -> Any:
+        me = self.current
+        if event == "line" and me is not None and (why := self._preemption(frame)):
+            me.traced = frame
+            self._pause(me, _always, why)
+            me.traced = None
+        return self._trace_line
+
+    def _preemption(self, frame: FrameType) -> Wait | None:
+        """Decide whether the running thread is preempted before its next line."""
+        if self.loop.is_over or not self._has_rivals() or is_aside():
+            return None
+        line = frame.f_code, frame.f_lineno
+        self._lines[line] += 1
+        if self._lines[line] > _POLLING_AFTER:
+            return Wait.SIGNAL
+        if self.preemptions == self.loop.start.preemptions:
+            return None
+        if self.loop.scheduler.choose((NEXT_LINE, PREEMPTED)) == NEXT_LINE:
+            return None
+        self.preemptions += 1
+        return Wait.TURN
+
+    def _note(self) -> None:
+        start = self.loop.start
+        lines = (
+            f"and up to {start.preemptions} times between lines"
+            if start.preemptions
+            else "but not between other lines, which preemptions=1 adds"
+        )
+        self.loop.note(
+            f"threads of program {start.name} switched at locks, queues, sleeps, sockets, SQL "
+            f"statements and calls into the event loop, {lines}"
+        )
+
+
+def _put(objects: list[threading.local], values: list[dict[str, Any]]) -> None:
+    for each, held in zip(objects, values, strict=True):
+        if held or local_values([each])[0]:
+            space = threading.local.__getattribute__(each, "__dict__")
+            space.clear()
+            space.update(held)
+
+
+def is_own(ownership: Ownership, frame: FrameType) -> bool:
+    """Return whether `frame` runs the user's code, or a library that is not a framework."""
+    owner = ownership.of_frame(frame)
+    return owner is Owner.USER or (owner is Owner.LIBRARY and is_followed(package_of(frame)))

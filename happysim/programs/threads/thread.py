@@ -1,0 +1,109 @@
+"""`ProgramThread`: one thread of a program, and what it is waiting for."""
+
+from __future__ import annotations
+
+import enum
+import threading
+from collections.abc import Callable
+from contextvars import Context
+from functools import partial
+from types import FrameType
+from typing import Any
+
+from happysim.programs.threads.strand import Strand
+from happysim.sandbox.stacks import variables_of
+
+# `threading.get_ident()` of the thread with number 0.
+_FIRST_IDENT = 1000
+# The variables in which the workers of `concurrent.futures`, anyio and aiosqlite keep their job.
+_JOB_NAMES = ("func", "function", "fn", "task")
+
+
+class Wait(enum.Enum):
+    """Why a thread is paused, which decides how long it takes to go on."""
+
+    # It was preempted, or waits for a mutex or another thread's end: no time.
+    TURN = enum.auto()
+    LOCK = enum.auto()
+    # It starts, waits for a notification or an item, or hands a result to the loop: a delay.
+    SIGNAL = enum.auto()
+
+
+class ProgramThread:
+    """The main thread has the `number` 0. `face` is the `threading.Thread` that code sees."""
+
+    # Its stack is hashed by `state.py`.
+    happysim_untold = ("strand", "wake", "timer", "traced", "context", "handled", "last_step")
+
+    # While it is paused: whether it can go on, and why it waits.
+    is_ready: Callable[[], object] | None = None
+    why = Wait.TURN
+    text = ""
+    # The keys of its pending events: it goes on, and its timeout expires.
+    wake = timer = 0
+    # True while it has done nothing that another thread could see since it woke up.
+    is_fresh = False
+    # True if its next call into the loop stands for the end of a job.
+    owes_delay = False
+    # How often it was preempted since it last blocked.
+    preempted = 0
+    # Whether its last wait has timed out, and whether it has called `asyncio.set_event_loop`.
+    has_timed_out = has_loop = False
+    # Identifies the last step in which it ran; empty during that step.
+    last_step = ""
+    # What it had when it paused.
+    traced: FrameType | None = None
+    context: Context | None = None
+    handled: BaseException | None = None
+
+    def __init__(self, number: int, face: threading.Thread, body: Callable[[], None]) -> None:
+        self.number, self.face = number, face
+        self.strand = Strand(body)
+
+    @property
+    def ident(self) -> int:
+        return ident_of(self.number)
+
+    @property
+    def title(self) -> str:
+        return f"thread {self.number}" if self.number else "the main thread"
+
+    @property
+    def is_idle(self) -> bool:
+        """True for a worker of a `ThreadPoolExecutor` that has no job."""
+        if not is_pooled(self.face) or self.is_ready is None or self.is_ready():
+            return False
+        return not any(_is_job(each) for each in self.strand.frames())
+
+
+def is_pooled(face: threading.Thread) -> bool:
+    """Return whether `face` is a worker of a `ThreadPoolExecutor`."""
+    return getattr(vars(face).get("_target"), "__module__", None) == "concurrent.futures.thread"
+
+
+def ident_of(number: int) -> int:
+    """Return `threading.get_ident()` of the thread with `number`."""
+    return _FIRST_IDENT + number if number else threading.main_thread().ident or 0
+
+
+def job_name(frames: list[FrameType]) -> str:
+    """Return the name of the function that the worker with these `frames` runs, if it is known."""
+    for frame in reversed(frames):
+        held = variables_of(frame)
+        if _is_job(frame):
+            held = vars(held["self"]) if held else {}
+        for value in (held[name] for name in _JOB_NAMES if name in held):
+            if name := _name_of(value[0] if type(value) is tuple and value else value):
+                return name
+    return ""
+
+
+def _is_job(frame: FrameType) -> bool:
+    return frame.f_code.co_qualname == "_WorkItem.run"
+
+
+def _name_of(function: Any) -> str:
+    while isinstance(function, partial):
+        is_wrapped = type(getattr(function.func, "__self__", None)) is Context
+        function = function.args[0] if is_wrapped else function.func
+    return str(getattr(function, "__name__", "")) if callable(function) else ""

@@ -1,0 +1,199 @@
+"""The timers of a program's event loop, and the other events that it expects.
+
+A timer that is due when it is set fires in the next turn, as on a real loop. Timers that were given
+one deadline fire in one turn. Every other timer is a `Pending` event for the scheduler.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import sys
+from collections.abc import Callable
+from contextvars import Context
+from operator import itemgetter
+from typing import Any
+
+from happysim.programs.clock import ROUGH_READERS, ROUGHLY, Clock
+from happysim.programs.config import EVERYWHERE, Start, microseconds, seconds
+from happysim.programs.frames import own_caller, own_frame, package_of
+from happysim.programs.pending import Pending
+from happysim.programs.scheduler import UNSCHEDULED, Scheduler
+
+_SLEEP = asyncio.sleep.__code__
+# Up to so many timers with one deadline fire in every order.
+_PERMUTED_MAX = 4
+
+
+class _Timer(asyncio.TimerHandle):
+    __slots__ = ("key",)
+    key: int
+
+
+class TimedLoop(asyncio.BaseEventLoop):
+    """What is `pending` is a list of handles, or a thread."""
+
+    _ready: Any
+
+    def __init__(self, start: Start) -> None:
+        self.start = start
+        super().__init__()
+        self.scheduler: Scheduler = UNSCHEDULED
+        self.note = start.remarks.fixed.add
+        self.clock = Clock(self)
+        self.pending: dict[int, tuple[Pending, Any]] = {}
+        self.expected = 0
+        # Whether a timer may fire, or something arrive, before any time passes.
+        self.may_ring = self.may_arrive = False
+        # Handles for the start of the next turn, each with the number that orders it there.
+        self.due: list[tuple[float, asyncio.Handle]] = []
+        # The keys of timers that others may join: by deadline, and by delay in microseconds.
+        self._by_deadline: dict[float, int] = {}
+        self.by_delay: dict[int, int] = {}
+        # The last deadline that was computed since the clock was read.
+        self._fresh_deadline: float | None = None
+
+    # -- what asyncio asks of a loop -------------------------------------------------------------
+
+    def time(self) -> float:
+        self._fresh_deadline = None
+        return self.clock.monotonic(sys._getframe(1))
+
+    def call_at(self, when: float, callback: Any, *args: Any, context: Any = None) -> Any:  # type: ignore[override]
+        if when is None:
+            raise TypeError("when cannot be None")
+        self._check_closed()
+        is_rough = package_of(sys._getframe(1)) in ROUGH_READERS
+        now = self._now(ROUGHLY if is_rough else self.clock.looks)
+        handle = _Timer(when, callback, args, self, context)
+        if not self._join_deadline(handle):
+            self._set(handle, when - now, is_sleep=False)
+            if handle.key:
+                self._by_deadline[when], self._fresh_deadline = handle.key, when
+        return handle
+
+    def call_later(self, delay: float, callback: Any, *args: Any, context: Any = None) -> Any:  # type: ignore[override]
+        if delay is None:
+            raise TypeError("delay must not be None")
+        is_sleep = sys._getframe(1).f_code is _SLEEP
+        now = self._now(0 if is_sleep else min(self.clock.looks, ROUGHLY))
+        handle = _Timer(now + delay, callback, args, self, context)
+        self._set(handle, delay, is_sleep)
+        return handle
+
+    def _check_closed(self) -> None:
+        """Nothing can use the loop of a program once it is closed."""
+
+    def _timer_handle_cancelled(self, handle: Any) -> None:
+        if handle.key in self.pending:
+            handles = self.pending[handle.key][1]
+            handles[:] = [each for each in handles if each is not handle]
+            if not handles:
+                self.take(handle.key)
+
+    def _now(self, looks: int) -> float:
+        # A test may have replaced `loop.time`.
+        return self.time() if "time" in vars(self) else self.clock.peek(looks)
+
+    # -- setting timers --------------------------------------------------------------------------
+
+    def _join_deadline(self, handle: _Timer) -> bool:
+        """Add `handle` to a timer with the very same deadline, if there is one.
+
+        Two readings of a real clock differ, so equal deadlines from two readings do not count.
+        """
+        when = handle.when()
+        key = self._by_deadline.get(when, 0)
+        if key not in self.pending:
+            return False
+        handles = self.pending[key][1]
+        if when != self._fresh_deadline and not any(each.when() is when for each in handles):
+            return False
+        handle.key = key
+        handles.append(handle)
+        return True
+
+    def _set(self, handle: _Timer, delay: float, is_sleep: bool) -> None:
+        handle.key = 0
+        if not delay > 0:
+            self.due.append((delay, handle))
+        elif delay != math.inf:
+            least = microseconds(delay)
+            most = least + (self.longer_sleep() if is_sleep else 0)
+            key = self.by_delay.get(least, 0) if least == most else 0
+            if key not in self.pending:
+                text = f"{seconds(least)} are over{self._inside()}"
+                key = self.expect(Pending(text, least, most, True), [])
+            if least == most and not self.start.reorders_timers:
+                self.by_delay[least] = key
+            handle.key = key
+            self.pending[key][1].append(handle)
+
+    def _inside(self) -> str:
+        """Name the function, but not its line: a trace has to survive edits elsewhere."""
+        task = asyncio.current_task(self)
+        frame = None if task is None else own_frame(task) or own_caller(self.start.ownership)
+        return "" if frame is None else f", in {frame.f_code.co_name}"
+
+    def longer_sleep(self) -> int:
+        """Return how many microseconds longer the sleep that starts now may take."""
+        slow, name = self.start.slow, self.start.name
+        frame = own_caller(self.start.ownership) if slow else None
+        function = "" if frame is None else frame.f_code.co_name
+        longer = slow.get(function, slow.get(EVERYWHERE, 0))
+        how = f"up to {seconds(longer)} longer than" if longer else "exactly as long as"
+        self.note(f"sleeps of program {name}{function and f' in {function}'} took {how} they say")
+        return longer
+
+    # -- pending events --------------------------------------------------------------------------
+
+    def expect(self, what: Pending, payload: Any) -> int:
+        """Add a pending event, and return its key."""
+        self.expected += 1
+        self.pending[self.expected] = what, payload
+        if not what.least:
+            self.may_ring |= what.is_timer
+            self.may_arrive |= not what.is_timer
+        return self.expected
+
+    def arrive(self, text: str, callback: Callable[[], None]) -> None:
+        """Call `callback` after the program's latency. `text` names the event."""
+        handle = asyncio.Handle(callback, (), self, Context())
+        self.expect(Pending(text, *self.start.latency, False), [handle])
+
+    def take(self, key: int) -> tuple[Pending, Any]:
+        """Remove a pending event, and return it."""
+        if len(self._by_deadline) > 2 * len(self.pending):
+            self._by_deadline = {
+                when: each for when, each in self._by_deadline.items() if each in self.pending
+            }
+        return self.pending.pop(key)
+
+    def in_firing_order(self, handles: list[_Timer]) -> list[_Timer]:
+        """Python leaves the order of timers with one deadline undefined."""
+        if len(handles) == 1:
+            return handles
+        if not self.start.reorders_timers or len(handles) > _PERMUTED_MAX:
+            self.note("timers with one deadline fired in the order in which they were set")
+            return handles
+        left = {f"timer {number}": each for number, each in enumerate(handles, 1)}
+        found = [left.pop(self.scheduler.choose(tuple(left))) for _ in handles[1:]]
+        return [*found, *left.values()]
+
+    def take_due(self) -> None:
+        """At the start of a turn, make the handles ready that have waited for it."""
+        self.due.sort(key=itemgetter(0))
+        self._ready.extend(map(itemgetter(1), self.due))
+        self.due.clear()
+
+    def follow_patched_clock(self) -> None:
+        """If a test has replaced `loop.time`, fire the timers that it has jumped over."""
+        now = self.time()
+        for key, (what, handles) in list(self.pending.items()):
+            if what.is_timer and handles and handles[0].when() <= now:
+                self.due += [(each.when() - now, each) for each in self.take(key)[1]]
+
+    def rest(self) -> None:
+        """Time may pass from here on, so later timers join none of the earlier ones."""
+        self.by_delay.clear()
+        self._fresh_deadline = None

@@ -1,0 +1,264 @@
+"""The call stack of a paused thread or greenlet, with the values that its frames hold.
+
+`f_locals` is not enough: `get("a") + get("b")` and every `for` loop keep values on the evaluation
+stack. CPython has no API for that stack in a running frame, so it is read from memory. Only slots
+below the operands of the current instruction are read, because these are alive.
+
+Review this module for each new Python version. On any other interpreter it raises `Unreadable`.
+"""
+
+from __future__ import annotations
+
+import _ctypes
+import contextvars
+import ctypes
+import dis
+import inspect
+import sys
+import sysconfig
+import types
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import cache, lru_cache, partial
+from itertools import count
+from types import CodeType, FrameType
+from typing import Any, NamedTuple
+
+from happysim.sandbox.cpython import is_in_c
+
+_VERSION = sys.version_info[:2]
+_IS_TAGGED = _VERSION >= (3, 14)
+_WORD = 8
+# Byte offsets of `PyFrameObject.f_frame`, and of the stack top and the slots in that frame.
+_FRAME, _TOP, _SLOTS = 24, 64, 80 if _IS_TAGGED else 72
+_ENDS = frozenset(
+    {"RETURN_VALUE", "RETURN_CONST", "RAISE_VARARGS", "RERAISE", "JUMP_FORWARD", "JUMP_BACKWARD"}
+    | {"JUMP_BACKWARD_NO_INTERRUPT"}
+)
+_CALLS = frozenset({"CALL", "CALL_KW", "CALL_FUNCTION_EX", "PRECALL"})
+# These call one special method, and leave at least one value or none.
+_WITH_RESULT = frozenset(
+    {"BEFORE_WITH", "BEFORE_ASYNC_WITH", "LOAD_ATTR", "LOAD_METHOD", "LOAD_SUPER_ATTR", "GET_ITER"}
+    | {"BINARY_SUBSCR", "BINARY_OP", "TO_BOOL", "UNARY_NOT", "SEND", "YIELD_VALUE", "RESUME"}
+)
+_WITHOUT_RESULT = ("STORE_ATTR", "STORE_SUBSCR", "DELETE_ATTR", "DELETE_SUBSCR", "POP_JUMP_")
+_GENERATORS = (types.GeneratorType, types.CoroutineType)
+_BUILTINS = (types.BuiltinFunctionType, types.MethodDescriptorType)
+# Functions in C that call one Python function, and keep nothing meanwhile.
+_STATELESS = frozenset(
+    {"next", "len", "getattr", "setattr", "generator.send", "generator.throw", "generator.close"}
+    | {"coroutine.send", "coroutine.throw"}
+)
+_object_at = _ctypes.PyObj_FromPtr
+_RUN_IN_CONTEXT = contextvars.Context.run.__qualname__
+
+
+class Unreadable(Exception):
+    """The frames of this interpreter, or of this function, cannot be read."""
+
+
+class _Site(NamedTuple):
+    """An instruction, and how many slots stay alive while it calls something."""
+
+    name: str
+    offset: int
+    alive: int
+
+
+class StackState(NamedTuple):
+    """The position and the values of each frame.
+
+    `hidden` names a line whose builtin keeps more in C, as `sum(generator)` keeps its total.
+    """
+
+    values: list[Any]
+    hidden: str
+
+
+def stack_state(frames: list[FrameType], traced: FrameType | None = None) -> StackState:
+    """Return the state of `frames`, which are listed innermost first. Raises `Unreadable`.
+
+    The frame `traced` is paused in a trace function.
+    """
+    if not is_supported():
+        raise Unreadable(f"a paused stack on Python {sys.version.split()[0]}")
+    found: list[Any] = []
+    inner: FrameType | None = None
+    hidden = ""
+    for frame in frames:
+        code = frame.f_code
+        site = _sites(code).get(frame.f_lasti)
+        if site is None:
+            raise Unreadable(f"a stack that is paused at the start of {code.co_qualname}")
+        alive = _top(frame) if frame is traced else site.alive
+        if inner is not None and not _is_clear(frame, site, inner):
+            hidden = f"{code.co_filename.rpartition('/')[2]}, line {frame.f_lineno}"
+            # The operands of an instruction that is not listed here may be gone.
+            is_known = site.name in _CALLS or site.name == "FOR_ITER"
+            alive = alive if is_known else max(len(_slot_names(code)), alive - 2)
+        values = (each for each in _slots(frame, 0, alive) if type(each) is not FrameType)
+        found += frame.f_globals.get("__name__"), code.co_qualname, site.offset, *values
+        inner = frame
+    return StackState(found, hidden)
+
+
+def variables_of(frame: FrameType) -> dict[str, Any]:
+    """Return the local variables of a running `frame`.
+
+    Before Python 3.13, to read `f_locals` would make a trace function write old values back.
+    """
+    if not is_supported():
+        return {}
+    code, found = frame.f_code, {}
+    names = _slot_names(code)
+    for name, value in zip(names, _slots(frame, 0, len(names)), strict=True):
+        is_cell = type(value) is types.CellType and name in (*code.co_cellvars, *code.co_freevars)
+        with suppress(ValueError):  # an empty cell
+            if value is not ...:
+                found[name] = value.cell_contents if is_cell else value
+    return found
+
+
+@cache
+def is_supported() -> bool:
+    """Return whether this interpreter lays out its frames as expected."""
+    is_plain = not sysconfig.get_config_var("Py_GIL_DISABLED") and not hasattr(sys, "getobjects")
+    if sys.implementation.name != "cpython" or not is_plain or not (3, 11) <= _VERSION <= (3, 14):
+        return False
+
+    def probe(first: object, second: object) -> bool:
+        words = _words(sys._getframe(), 0, 2)
+        return [each & ~1 for each in words] == [id(first), id(second)]
+
+    return ctypes.sizeof(ctypes.c_void_p) == _WORD and probe(object(), object())
+
+
+def _is_clear(frame: FrameType, site: _Site, inner: FrameType) -> bool:
+    """Return whether the C code between `frame` and `inner`, if any, has no state of its own."""
+    if site.name in _CALLS:
+        # A call from Python to Python has taken its operands off the stack.
+        return 0 <= _top(frame) <= site.alive or _is_stateless(_callee(frame, site), frame, inner)
+    if site.name == "FOR_ITER":
+        (iterator,) = _slots(frame, site.alive - 1, site.alive)
+        return type(iterator) in _GENERATORS or not is_in_c(type(iterator))
+    if site.name in _WITH_RESULT or site.name.startswith(_WITHOUT_RESULT):
+        is_generator = inner.f_code.co_flags & inspect.CO_GENERATOR
+        return not is_generator or site.name in ("SEND", "YIELD_VALUE", "RESUME")
+    return site.name == "WITH_EXCEPT_START" or inner.f_code.co_name == "__contains__"
+
+
+def _callee(frame: FrameType, site: _Site) -> Any:
+    address = next(filter(None, (each & ~1 for each in _words(frame, site.alive, site.alive + 2))))
+    # A finalizer may run while the call releases its operands. The low half is the reference count.
+    return _object_at(address) if ctypes.c_uint32.from_address(address).value else len
+
+
+def _is_stateless(callee: Any, frame: FrameType, inner: FrameType) -> bool:
+    # A bound method lends its slot to its first argument for the call.
+    if inner.f_code.co_argcount and _words(inner, 0, 1)[0] & ~1 == id(callee):
+        return True
+    arguments: tuple[Any, ...] = ()
+    while issubclass(type(callee), partial | types.MethodType):
+        is_partial = issubclass(type(callee), partial)
+        callee, arguments = (callee.func, callee.args) if is_partial else (callee.__func__, ())
+    if type(callee) in _BUILTINS and callee.__qualname__ == _RUN_IN_CONTEXT:
+        if arguments:
+            return _is_stateless(arguments[0], frame, inner)
+        # The function that it runs is off the stack by now, so look at the candidates.
+        held = variables_of(frame).values()
+        candidates = [each for each in held if type(each) in (*_BUILTINS, partial, type)]
+        return all(_is_stateless(each, frame, inner) for each in candidates)
+    if type(callee) in _BUILTINS:
+        return callee.__qualname__ in _STATELESS
+    kind: Any = callee if issubclass(type(callee), type) else type(callee)
+    if kind is types.FunctionType or not is_in_c(kind):
+        return True
+    return kind is callee and inner.f_code.co_name in ("__init__", "__new__")
+
+
+# -- bytecode ------------------------------------------------------------------------------------
+
+
+@lru_cache(maxsize=4096)
+def _slot_names(code: CodeType) -> list[str]:
+    found: list[str] = []
+    with suppress(IndexError):
+        for number in count():
+            found.append(code._varname_from_oparg(number))  # type: ignore[attr-defined]
+    return found
+
+
+@lru_cache(maxsize=4096)
+def _sites(code: CodeType) -> dict[int, _Site]:
+    """Return the site of each byte offset. A frame may point into an instruction's cache."""
+    steps = list(dis.get_instructions(code))
+    ends = [*(each.offset for each in steps[1:]), len(code.co_code)]
+    places = {each.offset: place for place, each in enumerate(steps)}
+    found: dict[int, _Site] = {}
+    for place, before, after in _depths(code, steps, places):
+        step, offset = steps[place], steps[place].offset
+        name = step.opname
+        if name == "PRECALL":  # Python 3.11 makes the call here or in the next one, as it warms up.
+            offset, alive = ends[place], after - 2
+        elif name in _CALLS:
+            alive = after - 1
+        elif name in ("FOR_ITER", "WITH_EXCEPT_START"):
+            alive = before
+        else:
+            alive = after if name.startswith(_WITHOUT_RESULT) else min(before, after) - 1
+        site = _Site(name, offset, len(_slot_names(code)) + max(0, alive))
+        found |= dict.fromkeys(range(step.offset, ends[place], 2), site)
+    return found
+
+
+def _depths(
+    code: CodeType, steps: list[dis.Instruction], places: dict[int, int]
+) -> Iterator[tuple[int, int, int]]:
+    """Yield each reachable instruction's index, and the stack depth before and after it."""
+    handlers = dis.Bytecode(code).exception_entries  # type: ignore[attr-defined]
+    waiting = [(places[each.target], each.depth + 1 + each.lasti) for each in handlers] + [(0, 0)]
+    depths: dict[int, int] = {}
+    while waiting:
+        place, depth = waiting.pop()
+        if depths.get(place, depth) != depth or not 0 <= depth <= code.co_stacksize:
+            raise Unreadable(f"the bytecode of {code.co_qualname}")
+        if place in depths:
+            continue
+        depths[place], step = depth, steps[place]
+        after = depth + dis.stack_effect(step.opcode, step.arg, jump=False)
+        after = 1 if step.opname == "RETURN_GENERATOR" else after
+        yield place, depth, after
+        # That of Python 3.14 names the start of its loop, and does not jump there.
+        if step.opcode in dis.hasjrel and step.opname != "END_ASYNC_FOR":
+            effect = dis.stack_effect(step.opcode, step.arg, jump=True)
+            waiting.append((places[step.argval], depth + effect))
+        if step.opname not in _ENDS:
+            waiting.append((place + 1, after))
+
+
+# -- memory --------------------------------------------------------------------------------------
+
+
+def _base(frame: FrameType) -> int:
+    return ctypes.c_size_t.from_address(id(frame) + _FRAME).value
+
+
+def _top(frame: FrameType) -> int:
+    """Return the number of slots in use. Before Python 3.14 it is -1 during a call into C."""
+    base = _base(frame)
+    if _IS_TAGGED:
+        return (ctypes.c_size_t.from_address(base + _TOP).value - base - _SLOTS) // _WORD
+    return ctypes.c_int.from_address(base + _TOP).value
+
+
+def _words(frame: FrameType, first: int, end: int) -> list[int]:
+    row = (ctypes.c_size_t * end).from_address(_base(frame) + _SLOTS)
+    return row[first:]
+
+
+def _slots(frame: FrameType, first: int, end: int) -> list[Any]:
+    """Return the objects in a range of slots, with `...` for an empty one."""
+    return [
+        word >> 2 if word & 3 == 3 else _object_at(word & ~1) if word > 1 else ...
+        for word in _words(frame, first, end)
+    ]
