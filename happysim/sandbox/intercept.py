@@ -104,7 +104,12 @@ METHODS: dict[str, dict[str, dict[str, str]]] = {
     "random": {"Random": {"chance": "seed"}},
     "threading": {"Thread": {"threads": "start"}},
     "concurrent.futures.thread": {"ThreadPoolExecutor": {"threads": "submit"}},
-    "socket": {"socket": {"network": "send sendall recv recv_into recvfrom recvfrom_into"}},
+    "socket": {
+        "socket": {
+            "network": "send sendall sendfile recv recv_into recvfrom recvfrom_into accept shutdown"
+        }
+    },
+    "ssl": {"SSLSocket": {"network": "send read write do_handshake unwrap"}},
 }
 # What the interpreter itself tells of, https://docs.python.org/3/library/audit_events.html.
 EVENTS: dict[str, str] = {

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
 from happysim.programs import packets
 from happysim.programs.packets import ANY_PORT, End, Packet, Port
@@ -36,5 +36,17 @@ def closes_at_exit(open_ends: Iterable[End], sent: Sequence[Packet]) -> list[Pac
     `open_ends` were open before its last step, and it `sent` these packets in that step.
     """
     opened = [each.end.other for each in sent if each.kind in (packets.CONNECT, packets.ACCEPT)]
-    closed = {each.end.other for each in sent if each.kind == packets.CLOSE}
+    closed = {each.end.other for each in sent if each.kind in (packets.CLOSE, packets.RESET)}
     return [Packet(packets.CLOSE, end.other) for end in (*open_ends, *opened) if end not in closed]
+
+
+def resets_for(
+    in_flight: Sequence[Packet], closed: Collection[End], is_open: Callable[[End], bool]
+) -> list[Packet]:
+    """Return the resets that answer the data `in_flight` to `closed` ends, one per open sender."""
+    senders = [
+        each.end.other for each in in_flight if each.kind == packets.DATA and each.end in closed
+    ]
+    answered = {each.end for each in in_flight if each.kind == packets.RESET}
+    waiting = (end for end in dict.fromkeys(senders) if end not in answered and is_open(end))
+    return [Packet(packets.RESET, end) for end in waiting]

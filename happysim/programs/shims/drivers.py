@@ -1,0 +1,223 @@
+"""Keeps compiled code, such as a database driver, from using the real network in a program.
+
+Such code bypasses the `socket` module. There are two guards:
+
+- On Linux, each library that can connect has its calls to the C library intercepted during a step.
+  This covers any driver, and connections that were opened before the program started.
+- The entry points in `_DRIVERS` are rejected. This covers other systems, and drivers that leave
+  their I/O to threads of their own or load a library only when they connect.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import errno
+import importlib
+import os
+import socket
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+from functools import cache, partial
+from typing import Any
+
+from happysim.programs.errors import ProgramError
+from happysim.programs.shims.stand_in import stand_in
+from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
+from happysim.sandbox.elf_imports import Library, imports_of, loaded_libraries, writable_slot
+from happysim.sandbox.intercept import here, surrounded
+
+_INSTEAD = (
+    "compiled code would reach a real server, so nothing was sent. Use SQLite, a fake, or a driver "
+    "that uses Python's sockets (asyncpg, pg8000, PyMySQL) with a program() as its server"
+)
+_CALLS = "UnaryUnary UnaryStream StreamUnary StreamStream".split()
+# By module: its functions, and its classes, whose constructor and public methods are rejected.
+_DRIVERS = {
+    "psycopg": "Connection.connect AsyncConnection.connect",
+    "psycopg2": "_connect",
+    "MySQLdb.connections": "Connection",
+    "mariadb.connections": "Connection",
+    "_mysql_connector": "MySQL",
+    "pyodbc": "connect Connection Cursor",
+    "cx_Oracle": "Connection Cursor SessionPool",
+    "oracledb.thick_impl": "ThickConnImpl ThickCursorImpl ThickPoolImpl",
+    "pymssql._mssql": "MSSQLConnection",
+    "pycurl": "Curl.perform CurlMulti.perform CurlMulti.socket_action",
+    "confluent_kafka.cimpl": "Producer Consumer _AdminClientImpl",
+    "grpc._channel": " ".join(["Channel", *(f"_{each}MultiCallable" for each in _CALLS)]),
+    "grpc.aio._channel": " ".join(["Channel", *(f"{each}MultiCallable" for each in _CALLS)]),
+    "grpc._server": "_Server",
+    "grpc.aio._server": "Server",
+    "zmq.sugar.socket": "Socket.connect Socket.bind Socket.send Socket.recv",
+}
+# Their threads must not wait for the GIL in an interceptor: its holder may be waiting for them.
+_THREADED = ("zmq", "grpc", "rdkafka")
+# Python's own sockets are rejected by `sandbox/intercept.py`.
+_OF_PYTHON = ("libpython", "_socket.", "libc.", "libc-", "ld-", "libresolv", "libnss_")
+# By C function: its number of arguments, and what it returns if it fails.
+_LOOKUPS = {"getaddrinfo": (4, socket.EAI_FAIL), "gethostbyname": (1, 0)}
+_SENDS = {"send": 4, "sendto": 6, "sendmsg": 3, "sendmmsg": 4, "write": 3, "writev": 3}
+_FUNCTIONS = {"connect": (3, -1), **_LOOKUPS, **{name: (n, -1) for name, n in _SENDS.items()}}
+_IMMUTABLE_TYPE, _FLAGS_OFFSET = 1 << 8, 21 * ctypes.sizeof(ctypes.c_void_p)
+_LEFT_ALONE = ("close", "stop")
+_CTYPES: Any = ctypes
+_IMPORTS: Any = importlib._bootstrap
+
+
+# -- calls to the C library ----------------------------------------------------------------------
+
+
+@cache
+def _interceptor(name: str, library: str) -> Any:
+    """Return the C function that `library` calls instead of `name`."""
+    count, failure = _FUNCTIONS[name]
+    kind = ctypes.CFUNCTYPE(ctypes.c_ssize_t, *[ctypes.c_size_t] * count, use_errno=True)
+    real = kind((name, ctypes.CDLL(None)))
+
+    def call(*args: int) -> int:
+        around = here.surroundings
+        if type(around) is not Around or "network" in around.loop.start.allows:
+            return int(real(*args))
+        if name in _SENDS and not surrounded(None, _cut_off, ctypes.c_int(args[0]).value):
+            return int(real(*args))
+        with suppress(ProgramError):  # It cannot pass through C. The step ends with it.
+            around.loop.refuse(f"uses the real network by {name}() in {library}", _INSTEAD)
+        ctypes.set_errno(errno.EACCES)
+        return failure
+
+    return kind(call)
+
+
+def _cut_off(descriptor: int) -> bool:
+    """Return whether `descriptor` is a socket that leads outside, and if so shut it down.
+
+    Otherwise its driver would wait for the answer to what was never sent.
+    """
+    if descriptor <= 2:
+        return False
+    try:
+        sock = socket.SocketType(fileno=descriptor)
+    except OSError:
+        return False
+    try:
+        with suppress(OSError):  # It is not connected.
+            if not sock.getpeername() and not sock.getsockname():  # a socket pair
+                return False
+            sock.shutdown(socket.SHUT_RDWR)
+        return True
+    finally:
+        sock.detach()
+
+
+# -- entry points of known drivers ---------------------------------------------------------------
+
+
+def _rejected(name: str, around: Around, real: Any, *args: Any, **how: Any) -> Any:
+    if "network" not in around.loop.start.allows:
+        around.loop.refuse(f"uses the real network by {name}()", _INSTEAD)
+    return real(*args, **how)
+
+
+def _reject_entry(module: Any, path: str) -> None:
+    name, _, method = path.partition(".")
+    found = getattr(module, name, None)
+    if isinstance(found, type):
+        public = [each for each in dir(found) if each[0] != "_" and each not in _LEFT_ALONE]
+        own = [each for each in ("__init__", "__call__") if each in vars(found)]
+        for each in [method] if method else [*own, *public]:
+            _reject_method(found, each)
+    elif found is not None:  # Another version may not have it.
+        stand_in(module, name, partial(_rejected, f"{module.__name__}.{name}"))
+
+
+def _reject_method(kind: type, name: str) -> None:
+    method = next((vars(base)[name] for base in kind.__mro__ if name in vars(base)), None)
+    is_of_class = isinstance(method, classmethod)
+    if isinstance(method, staticmethod) or not (is_of_class or callable(method)):
+        return
+    if not hasattr(method, "__get__"):
+        return
+    holder = type("Holder", (), {name: getattr(method, "__func__", method)})
+    title = f"{kind.__module__.partition('.')[0]}.{kind.__name__}.{name}"
+    stand_in(holder, name, partial(_rejected, title.removesuffix(".__init__")))
+    made = vars(holder)[name]
+    # Unlike a write to its namespace, `setattr` also redirects the constructor of a class in C.
+    flags = ctypes.c_ulong.from_address(id(kind) + _FLAGS_OFFSET)
+    immutable = kind.__flags__ & _IMMUTABLE_TYPE if flags.value == kind.__flags__ else 0
+    flags.value &= ~immutable
+    try:
+        setattr(kind, name, classmethod(made) if is_of_class else made)
+    finally:
+        flags.value |= immutable
+
+
+# -- both ----------------------------------------------------------------------------------------
+
+
+class _Guard:
+    """Armed during each step of a program."""
+
+    def __init__(self) -> None:
+        self._seen: set[Library] = set()
+        # Each slot, with the addresses of the real function and of its interceptor.
+        self._slots: list[tuple[Any, int, int]] = []
+        self._waiting = dict(_DRIVERS)
+        self._modules = self._depth = 0
+        self._loaders: Any = None
+
+    def arm(self) -> None:
+        """Intercept all libraries, including those that are loaded before `disarm`."""
+        if len(sys.modules) != self._modules:
+            self._scan()
+        self._depth += 1
+        if self._depth == 1:
+            for slot, _, interceptor in self._slots:
+                slot.value = interceptor
+            load, load_library = self._loaders = _IMPORTS._find_and_load, vars(ctypes)["_dlopen"]
+            _IMPORTS._find_and_load = partial(self._load, load)
+            _CTYPES._dlopen = partial(self._load, load_library)
+
+    def disarm(self) -> None:
+        self._depth -= 1
+        if not self._depth:
+            _IMPORTS._find_and_load, _CTYPES._dlopen = self._loaders
+            for slot, real, _ in self._slots:
+                slot.value = real
+
+    def _load(self, load: Callable[..., Any], name: Any, *args: Any) -> Any:
+        is_known = name in sys.modules
+        loaded = load(name, *args)
+        if not is_known and here.surroundings is not None:
+            surrounded(None, self._scan)
+        return loaded
+
+    def _scan(self) -> None:
+        self._modules = len(sys.modules)
+        for name in self._waiting.keys() & sys.modules.keys():
+            module = sys.modules[name]
+            spec = getattr(module, "__dict__", {}).get("__spec__")
+            if spec is not None and not getattr(spec, "_initializing", False):
+                for path in self._waiting.pop(name).split():
+                    _reject_entry(module, path)
+        for library in loaded_libraries():
+            if library not in self._seen:
+                self._seen.add(library)
+                self._intercept(library)
+
+    def _intercept(self, library: Library) -> None:
+        file = os.path.basename(library.path)
+        is_threaded = any(each in library.path.rpartition("-packages")[2] for each in _THREADED)
+        found = (
+            [] if is_threaded or file.startswith(_OF_PYTHON) else imports_of(library, _FUNCTIONS)
+        )
+        # A library that can only write is writing to files.
+        for name, address in () if {"write", "writev"}.issuperset(dict(found)) else found:
+            slot = writable_slot(library, address)
+            made = ctypes.cast(_interceptor(name, file), ctypes.c_void_p).value or 0
+            self._slots.append((slot, slot.value, made))
+            if self._depth:
+                slot.value = made
+
+
+GUARD = _Guard()
