@@ -2,7 +2,55 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import NamedTuple
+
+
+class Line(NamedTuple):
+    """One frame of a stack. `is_own` if it runs the user's code."""
+
+    file: str
+    number: int
+    function: str
+    is_own: bool
+
+
+class Stack(NamedTuple):
+    """A traceback, or the await chain of a blocked task or thread. `lines` are outermost first.
+
+    `ending` is the exception, or what is waited for. `causes` are chained and grouped exceptions.
+    """
+
+    title: str
+    lines: tuple[Line, ...]
+    ending: str = ""
+    causes: tuple[Stack, ...] = ()
+
+
+class Details(NamedTuple):
+    """What is displayed of a program's state, but never saved or compared.
+
+    `names` pairs the text of a task with its name. `ready` are the tasks that run in the next turn.
+    """
+
+    names: tuple[tuple[str, str], ...] = ()
+    ready: tuple[str, ...] = ()
+    logged: tuple[Stack, ...] = ()
+
+
+class Place(str):
+    """Where a program failed, with the `stacks` that explain it.
+
+    They name lines of Python and of libraries, so they are displayed, but never saved or compared.
+    """
+
+    stacks: tuple[Stack, ...] = ()
+
+    @classmethod
+    def of(cls, text: str, stacks: Iterable[Stack]) -> Place:
+        made = cls(text)
+        made.stacks = tuple(stacks)
+        return made
 
 
 class Raised(NamedTuple):
@@ -42,6 +90,12 @@ class RaisedReason(str):
 def raised_in(reason: str | None) -> Raised | None:
     """Return the exception that `reason` describes, or None if it is any other text."""
     return reason.raised if isinstance(reason, RaisedReason) else None
+
+
+def stacks_of(reason: str | None) -> tuple[Stack, ...]:
+    """Return the tracebacks and await chains behind `reason`, if a program failed."""
+    raised = raised_in(reason)
+    return raised.where.stacks if raised and isinstance(raised.where, Place) else ()
 
 
 def is_deadlock(reason: str | None) -> bool:

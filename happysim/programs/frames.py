@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import sys
 import traceback
 from collections.abc import Iterable, Iterator
 from types import CoroutineType, FrameType
 from typing import Any
 
+from happysim.model.raised import Line, Place, Stack
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.sandbox.refusal import is_free
 
 # Python 3.11 is slow to look up a member of an enum.
 _USER, _LIBRARY = Owner.USER, Owner.LIBRARY
+# So many exceptions of a chain, and of a group, are shown.
+_CAUSES_MAX = 5
 
 
 def package_of(frame: FrameType) -> str:
@@ -102,3 +106,71 @@ def place_of_error(error: BaseException, ownership: Ownership) -> str:
     lines = dict(traceback.walk_tb(error.__traceback__))
     frame = nearest_own(reversed(lines), ownership)
     return "" if frame is None else place(frame, lines[frame])
+
+
+def lines_of(outer_first: Iterable[tuple[FrameType, int]], owners: Ownership) -> tuple[Line, ...]:
+    """Return frames with their line numbers as plain data, without happysim's own frames."""
+    return tuple(
+        Line(frame.f_code.co_filename, number, frame.f_code.co_qualname, owner is _USER)
+        for frame, number in outer_first
+        if (owner := owners.of_frame(frame)) is not Owner.ENGINE
+    )
+
+
+def name_of(task: object) -> str:
+    """Return the name that the program gave `task`, or an empty text."""
+    if not isinstance(task, asyncio.Task):
+        return ""
+    # `get_name` of a subclass may assign a serial number, which is part of the state.
+    name = asyncio.Task.get_name(task)
+    loop: Any = task.get_loop()
+    is_ours = name == loop.start.name or (loop.start.is_app and name == "request")
+    return "" if is_ours or re.fullmatch(r"None|Task-\d+", name) else name
+
+
+def error_stack(title: str, error: BaseException, ownership: Ownership) -> Stack:
+    """Return the traceback of `error`, with its causes and the members of its group."""
+    seen: set[int] = set()
+
+    def stack(title: str, error: BaseException, depth: int) -> Stack:
+        seen.add(id(error))
+        members = error.exceptions if isinstance(error, BaseExceptionGroup) else ()
+        related = [("which contains", each) for each in members[:_CAUSES_MAX]]
+        if error.__cause__ is not None:
+            related.append(("caused by", error.__cause__))
+        elif error.__context__ is not None and not error.__suppress_context__:
+            related.append(("while handling", error.__context__))
+        causes = (stack(*each, depth - 1) for each in related if depth and id(each[1]) not in seen)
+        lines = lines_of(traceback.walk_tb(error.__traceback__), ownership)
+        text = "".join(traceback.format_exception_only(error)).strip()
+        return Stack(title, lines, text, tuple(causes))
+
+    return stack(title, error, _CAUSES_MAX)
+
+
+def logged_stack(message: str, error: BaseException, loop: Any, task: object = None) -> Stack:
+    """Describe an error that the program of `loop` has only logged, as `message`."""
+    name, first = name_of(task), message.partition("\n")[0]
+    title = f"program {loop.start.name} logged: {first}{name and f' (task {name!r})'}"
+    return error_stack(title, error, loop.start.ownership)
+
+
+def logged_kinds(loop: Any) -> list[str]:
+    """Return the classes of the logged errors.
+
+    They keep states apart, or a counterexample could show the errors of another way to its state.
+    """
+    return (
+        sorted({each.ending.partition(":")[0] for each in logged_by(loop)}) if loop.logged else []
+    )
+
+
+def with_traceback(at: str, error: BaseException, loop: Any, name: str = "") -> Place:
+    """Add the traceback of `error` and the logged errors to `at`. `name` is that of its task."""
+    title = f"traceback{name and f' of task {name!r}'}"
+    return Place.of(at, [error_stack(title, error, loop.start.ownership), *logged_by(loop)])
+
+
+def logged_by(loop: Any) -> tuple[Stack, ...]:
+    """Return the errors that the program of `loop` has logged."""
+    return tuple(each for each in loop.logged if isinstance(each, Stack))

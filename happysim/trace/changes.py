@@ -223,7 +223,7 @@ def raised(run: Run) -> str | None:
     last = run.schedule[-1]
     found = find(run.worlds[-1], last)
     if found is not None and isinstance(found[2], Move):
-        return str(found[2].raised)
+        return found[2].raised and found[2].raised.reason
     raise ScenarioError(f"the last choice of this run is not enabled in its last world: {last}")
 
 

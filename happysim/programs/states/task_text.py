@@ -33,11 +33,16 @@ def is_shown(task: asyncio.Task[Any]) -> bool:
     return shown_frame(task) is not None
 
 
-def task_texts(tasks: Iterable[asyncio.Task[Any]]) -> list[str]:
-    """Of those that are shown, in order; each as `buy, line 12: left=1, item='pear'`."""
-    frames = filter(None, map(shown_frame, tasks))
+def task_text(task: asyncio.Task[Any]) -> str:
+    """Describe `task` as `buy, line 12: left=1, item='pear'`, if it is shown."""
+    frame = shown_frame(task)
     # A task that is running is paused with its thread.
-    return sorted(_frame_text(each, locals_of(each)) for each in frames if each.f_back is None)
+    return _frame_text(frame, locals_of(frame)) if frame and frame.f_back is None else ""
+
+
+def task_texts(tasks: Iterable[asyncio.Task[Any]]) -> list[str]:
+    """Describe those of `tasks` that are shown, in sorted order."""
+    return sorted(filter(None, map(task_text, tasks)))
 
 
 def thread_texts(threads: Threads) -> list[str]:
@@ -54,10 +59,10 @@ def thread_waits(thread: ProgramThread, ownership: Ownership) -> tuple[FrameType
     if own is None or not is_own(ownership, own):
         return None, ""
     inner = reversed(frames[: frames.index(own)])
-    return own, next(filter(None, map(_called, inner)), "")
+    return own, next(filter(None, map(called_in, inner)), "")
 
 
-def _called(frame: FrameType) -> str:
+def called_in(frame: FrameType) -> str:
     """Return the name of the function in `frame`; of a shim, that of the real function."""
     if package_of(frame) != "happysim":
         return f"{frame.f_code.co_qualname}()"

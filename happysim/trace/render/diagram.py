@@ -33,6 +33,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import Run
 from happysim.trace.changes import raised
 from happysim.trace.render.captions import STRAY, Caption, captions, states_of
+from happysim.trace.render.causes import cause_lines
 from happysim.trace.render.program_captions import columns_of
 
 _WIDTH = 100
@@ -381,6 +382,10 @@ class _Picture:
         for line in [*lines, *(f"  {other}" for other in others)]:
             wrapped = textwrap.wrap(line, max(self.width, 8), subsequent_indent="    ")
             rows += [[(text, self._end_style)] for text in wrapped]
+        for line in cause_lines(self.run, self.error or reason):
+            indent = " " * (len(line) - len(line.lstrip()) + 6)
+            wrapped = textwrap.wrap(f"  {line}", max(self.width, 8), subsequent_indent=indent)
+            rows += [[(text, "")] for text in wrapped]
         return rows
 
 

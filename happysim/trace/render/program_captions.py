@@ -5,15 +5,18 @@ from __future__ import annotations
 import ast
 import re
 from collections import Counter
+from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
 from happysim.model.choice import Choice, Kind
+from happysim.model.raised import Details, Stack
 from happysim.worlds.world import World
 
 # How a step says whether more may reach a program before it rests.
 PACES = ("to its end", "turn by turn")
 # How it says that a thread was not preempted before a line.
 _NEXT_LINE = "next line"
+_GOES_ON = "it goes on"
 _PACKET = re.compile(r"(?:(drop|duplicate) )?(\S+) -> (\S+): (.*)")
 _FAULT = re.compile(r"(crash|restart) (\S+)|(partition|heal)\b.*")
 # Of what programs send each other in time.
@@ -62,19 +65,51 @@ def program_step(choice: Choice, before: World, after: World | None) -> ProgramS
         word = "" if choice.kind is Kind.DELIVER else choice.kind.value
         event = f"{word} {_BOOKKEEPING.sub(')', choice.what)}".strip()
     elif node.happysim_goes_on:
-        event, *rest = picks_of(choice, node.options)
+        # A step that was rejected has not recorded which of several choices it was.
+        event, *rest = picks_of(choice, node.options) or (f"one of: {'; '.join(node.options)}",)
         picks = tuple(rest)
         if node.happysim_members or names[1:]:
             drawn, event = _drawn(event, names)
     else:
         event = ast.literal_eval(choice.what.removeprefix("next "))
+    if event == _GOES_ON and (ready := _details(before, drawn.node).ready):
+        event += f" with {', '.join(ready)}"
     if draws := [str(each) for each in picks if each not in (*PACES, _NEXT_LINE)]:
         event += f", choosing {', '.join(draws)}"
     notes = []
     for name in names if after is not None else ():
         new = Counter((after or before)[name].tasks) - Counter(before[name].tasks)
-        notes += [text if name == drawn.node else f"{name}: {text}" for text in new.elements()]
+        was, now = _details(before, name), _details(after or before, name)
+        texts = [*_named(new.elements(), was, now)]
+        texts += [f"logged {each.ending}" for each in now.logged if each not in was.logged]
+        texts = [text.partition("\n")[0] for text in texts]
+        notes += [text if name == drawn.node else f"{name}: {text}" for text in texts]
     return ProgramStep(drawn, event, tuple(notes))
+
+
+def logged_in(world: World) -> list[Stack]:
+    """Return the errors that the programs of `world` have logged."""
+    programs = [each for each in world.own_nodes() if each.happysim_is_program]
+    names = [name for each in programs for name in each.happysim_members or [each.name]]
+    return [each for name in names for each in _details(world, name).logged]
+
+
+def _details(world: World, name: str) -> Details:
+    program: Any = world[name]
+    if not hasattr(program, "happysim_local") and hasattr(program, "happysim_member"):
+        program = program.happysim_member(name)
+    local = getattr(program, "happysim_local", lambda: None)()
+    return getattr(local, "details", Details())
+
+
+def _named(texts: Iterable[str], was: Details, now: Details) -> Iterator[str]:
+    """Put the name of its task before each of `texts`, if the task has one."""
+    moved = [each for each in now.names if each not in was.names]
+    for text in texts:
+        pair = next((each for each in moved if each[0] == text), None)
+        if pair is not None:
+            moved.remove(pair)
+        yield f"task {pair[1]!r}: {text}" if pair else text
 
 
 def _drawn(text: str, names: list[str]) -> tuple[Choice, str]:

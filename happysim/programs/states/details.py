@@ -1,0 +1,107 @@
+"""What a counterexample displays of a state: task names, ready tasks, and full await chains."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+from collections.abc import Iterator
+from types import AsyncGeneratorType, CoroutineType, FrameType, GeneratorType
+from typing import Any
+
+from happysim.model.raised import Details, Line, Place, Stack
+from happysim.programs.frames import lines_of, logged_by, name_of, package_of
+from happysim.programs.states.task_text import called_in, shown_frame, task_text
+from happysim.programs.threads.state import paused
+from happysim.programs.threads.switching import is_own
+from happysim.programs.threads.thread import ProgramThread
+from happysim.sandbox.ownership import Ownership
+
+# The prefix of the attributes `_frame` and `_await`.
+_PREFIXES = {CoroutineType: "cr", AsyncGeneratorType: "ag", GeneratorType: "gi"}
+# These hold a coroutine or an async generator, but have no attribute for it.
+_WRAPPERS = frozenset(
+    {"async_generator_asend", "async_generator_athrow", "coroutine_wrapper", "anext_awaitable"}
+)
+_NOTHING = Details()
+
+
+def details_of(loop: Any) -> Details:
+    """Return the details of the state that `loop` is in."""
+    named = ((each, name) for each in loop.tasks if (name := name_of(each)))
+    names = tuple((task_text(each), name) for each, name in named)
+    owners = (getattr(each._callback, "__self__", None) for each in loop._ready)
+    ready = tuple(filter(None, (_caption(each) for each in owners if each is not None)))
+    if names or ready or loop.logged:
+        return Details(names, tuple(dict.fromkeys(ready)), logged_by(loop))
+    return _NOTHING
+
+
+def with_waits(at: str, loop: Any) -> Place:
+    """Add the await chains of the blocked tasks and threads, and the logged errors, to `at`."""
+    ownership = loop.start.ownership
+    tasks = [each for each in loop.tasks if isinstance(each, asyncio.Task) and not each.done()]
+    stacks = [_task_stack(each, ownership) for each in tasks]
+    stacks += [_thread_stack(each, ownership) for each in paused(loop.threads) if not each.is_idle]
+    blocked = [each for each in stacks if each is not None and each.lines]
+    # The user's tasks come first, because a long list is cut short.
+    blocked.sort(key=lambda each: not any(line.is_own for line in each.lines))
+    return Place.of(at, [*logged_by(loop), *blocked])
+
+
+def _caption(task: object) -> str:
+    """Return the name of `task` or else of its function, if it is a task in the program's code."""
+    if not issubclass(type(task), asyncio.Task):
+        return ""
+    frame = shown_frame(task)  # type: ignore[arg-type]
+    return "" if frame is None else name_of(task) or frame.f_code.co_name
+
+
+def _title(task: asyncio.Task[Any]) -> str:
+    name = name_of(task)
+    return f"task {name!r}" if name else f"task {getattr(task.get_coro(), '__name__', '')}()"
+
+
+def _task_stack(task: Any, ownership: Ownership) -> Stack | None:
+    waiter = task._fut_waiter
+    if waiter is None:  # It is running, so it is blocked with its thread.
+        return None
+    awaited = waiter._children if type(waiter).__name__ == "_GatheringFuture" else [waiter]
+    others = [
+        _title(each) for each in awaited if isinstance(each, asyncio.Task) and not each.done()
+    ]
+    ending = f"waits for {', '.join(others)}" if others else ""
+    return Stack(
+        f"{_title(task)} is blocked", _lines([*_chain(task.get_coro())], ownership), ending
+    )
+
+
+def _chain(awaited: Any) -> Iterator[FrameType]:
+    """Yield the frames of a suspended awaitable, outermost first, also in async generators."""
+    while awaited is not None:
+        kind = type(awaited)
+        if kind.__name__ in _WRAPPERS:
+            awaited = next(iter(gc.get_referents(awaited)), None)
+            continue
+        prefix = _PREFIXES.get(kind)
+        frame = getattr(awaited, f"{prefix}_frame") if prefix else None
+        # What a running frame awaits cannot be read safely.
+        if frame is None or frame.f_back is not None:
+            return
+        yield frame
+        awaited = awaited.gi_yieldfrom if prefix == "gi" else getattr(awaited, f"{prefix}_await")
+
+
+def _thread_stack(thread: ProgramThread, ownership: Ownership) -> Stack | None:
+    frames = thread.strand.frames()[::-1]
+    if not any(is_own(ownership, each) for each in frames):
+        return None
+    last = max(at for at, each in enumerate(frames) if package_of(each) != "happysim")
+    primitive = next(filter(None, map(called_in, frames[last + 1 :])), "")
+    name = vars(thread.face).get("_name", "")
+    is_named = thread.number and not name.startswith(("Thread-", "ThreadPoolExecutor-", "asyncio_"))
+    title = f"{thread.title} ({name!r})" if is_named else thread.title
+    return Stack(f"{title} is blocked", _lines(frames, ownership), primitive and f"in {primitive}")
+
+
+def _lines(frames: list[FrameType], ownership: Ownership) -> tuple[Line, ...]:
+    return lines_of(((each, each.f_lineno) for each in frames), ownership)

@@ -1,0 +1,66 @@
+"""The text below a program's counterexample: tracebacks, await chains and logged errors."""
+
+from __future__ import annotations
+
+import linecache
+import sysconfig
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from itertools import groupby
+from pathlib import Path
+
+from happysim.model.raised import Line, Stack, stacks_of
+from happysim.search.schedule import Run
+from happysim.trace.render.program_captions import logged_in
+
+_STACKS_MAX = 12
+# Of a longer stack, the middle is left out.
+_LINES_MAX = 30
+_ENDING_LINES_MAX = 4
+_SITE_FOLDERS = ("site-packages", "dist-packages")
+
+
+def cause_lines(run: Run, reason: str) -> list[str]:
+    """Return what explains `reason`, the failure that ends `run`. It is empty without programs."""
+    counts = Counter(stacks_of(reason))
+    counts.update([each for each in logged_in(run.world) if each not in counts])
+    lines = []
+    for stack, count in list(counts.items())[:_STACKS_MAX]:
+        lines += _stack_lines(stack._replace(title=stack.title + f" ({count} times)" * (count > 1)))
+    if len(counts) > _STACKS_MAX:
+        lines.append(f"and {len(counts) - _STACKS_MAX} more")
+    return lines
+
+
+def _stack_lines(stack: Stack) -> Iterator[str]:
+    yield f"{stack.title}:"
+    yield from (f"  {each}" for each in _frame_lines(stack.lines))
+    yield from (f"  {each}" for each in stack.ending.splitlines()[:_ENDING_LINES_MAX])
+    for cause in stack.causes:
+        yield from (f"  {each}" for each in _stack_lines(cause))
+
+
+def _frame_lines(lines: Sequence[Line]) -> Iterator[str]:
+    """Leave out the frames that only call the user's code: of a framework, a loop or a thread."""
+    first = next((at for at, each in enumerate(lines) if each.is_own), 0)
+    runs = [(line, len([*same])) for line, same in groupby(lines[first:])]
+    half = _LINES_MAX // 2
+    for at, (line, count) in enumerate(runs):
+        if half <= at < len(runs) - half:
+            if at == half:
+                yield "..."
+            continue
+        times = f" ({count} times)" * (count > 1)
+        yield f"{_short(line.file)}:{line.number}, in {line.function}{times}"
+        if line.is_own and (source := linecache.getline(line.file, line.number).strip()):
+            yield f"    {source}"
+
+
+def _short(file: str) -> str:
+    """Return `file` relative to the folder of installed packages, of Python, or the current one."""
+    path = Path(file)
+    roots = [each for each in path.parents if each.name in _SITE_FOLDERS]
+    for root in (*roots, Path(sysconfig.get_path("stdlib")), Path.cwd()):
+        if path.is_relative_to(root):
+            return path.relative_to(root).as_posix()
+    return file
