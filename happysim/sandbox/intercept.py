@@ -124,6 +124,8 @@ EVENTS: dict[str, str] = {
     }.items()
     for event in events.split()
 }
+# By audit event: a function that is called first, with the surroundings and the event's arguments.
+LISTENERS: dict[str, Callable[[Surroundings, tuple[Any, ...]], None]] = {}
 _WRITES = sys.modules["os"].O_WRONLY | sys.modules["os"].O_RDWR | sys.modules["os"].O_CREAT
 
 
@@ -250,6 +252,8 @@ def _put_methods(owner: type, kind: str, names: list[str]) -> None:
 
 
 def _hear(event: str, args: tuple[Any, ...]) -> None:
+    if event in LISTENERS and here.surroundings is not None:
+        LISTENERS[event](here.surroundings, args)
     if event == "import":
         if args[0] in _missing:
             # Before whoever imports it takes functions out of it.

@@ -13,7 +13,6 @@ from __future__ import annotations
 import ctypes
 import errno
 import importlib
-import os
 import socket
 import sys
 from collections.abc import Callable
@@ -31,7 +30,7 @@ _INSTEAD = (
     "compiled code would reach a real server, so nothing was sent. Use SQLite, a fake, or a driver "
     "that uses Python's sockets (asyncpg, pg8000, PyMySQL) with a program() as its server"
 )
-_CALLS = "UnaryUnary UnaryStream StreamUnary StreamStream".split()
+_CALLS = ("UnaryUnary", "UnaryStream", "StreamUnary", "StreamStream")
 # By module: its functions, and its classes, whose constructor and public methods are rejected.
 _DRIVERS = {
     "psycopg": "Connection.connect AsyncConnection.connect",
@@ -206,7 +205,7 @@ class _Guard:
                 self._intercept(library)
 
     def _intercept(self, library: Library) -> None:
-        file = os.path.basename(library.path)
+        file = library.path.rpartition("/")[2]
         is_threaded = any(each in library.path.rpartition("-packages")[2] for each in _THREADED)
         found = (
             [] if is_threaded or file.startswith(_OF_PYTHON) else imports_of(library, _FUNCTIONS)

@@ -96,7 +96,7 @@ def test_a_known_driver_is_rejected_if_it_is_imported_late(tmp_path, monkeypatch
     monkeypatch.setitem(drivers.GUARD._waiting, "late_driver", "Client")
 
     async def main():
-        from late_driver import Client
+        from late_driver import Client  # noqa: PLC0415
 
         with contextlib.suppress(Exception):
             Client()
