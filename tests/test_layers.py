@@ -66,6 +66,7 @@ ORDERS = {
         "config errors frames packets pending",
         "clock heap scheduler tasks",
         "threads timers",
+        "other_loop",
         "loop",
         "net",
         "http_clients shims",

@@ -20,6 +20,7 @@ from happysim.errors import HappysimError
 from happysim.programs.config import Start
 from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.frames import own_caller, place
+from happysim.programs.other_loop import OtherLoop
 from happysim.programs.pending import Pending
 from happysim.programs.tasks import Future, Task, eager_task
 from happysim.programs.threads.executor import TransientWorkers
@@ -30,8 +31,8 @@ from happysim.programs.timers import TimedLoop
 __all__ = ["OWN_LOOP", "Future", "Loop", "Pending", "Task", "settle"]
 
 OWN_LOOP = (
-    "starts a second event loop, as asyncio.run() and uvloop do",
-    "it has one, which is the checker's; await the coroutine there",
+    "replaces or re-enters its event loop, as uvloop and a nested asyncio.run() do",
+    "it runs on the checker's; give program() the coroutine function, or await it",
 )
 # In `TimedLoop.due`: what came during a turn goes before the timers that were set in it.
 _ARRIVED, _FIRED = -math.inf, -1e300
@@ -179,10 +180,10 @@ class Loop(TimedLoop):
 
     # -- a loop that a plain function runs -------------------------------------------------------
 
-    def lend(self) -> Loop:
-        """Emulate `asyncio.new_event_loop`. A program has one loop at a time."""
+    def lend(self) -> asyncio.AbstractEventLoop:
+        """Emulate `asyncio.new_event_loop`: return this loop, unless it is in use."""
         if self.is_lent or not self.start.is_plain:
-            self.refuse(*OWN_LOOP)
+            return OtherLoop(self)
         self.is_lent = True
         return self
 

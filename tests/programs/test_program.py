@@ -297,7 +297,7 @@ async def nests():
 
 
 async def asks_for_a_loop():
-    asyncio.new_event_loop()
+    await asyncio.new_event_loop().create_server(asyncio.Protocol, port=80)
 
 
 async def runs_a_child():
@@ -334,7 +334,7 @@ async def writes(path):
     [
         (connects_elsewhere, (), ProgramError, "connects to shop.example: it can reach only"),
         (spins, (), ProgramError, r"never rests \(test_program.py, line \d+, in spins\)"),
-        (nests, (), ProgramError, r"second event loop.*test_program.py, line \d+, in nests"),
+        (nests, (), ProgramError, r"re-enters its event loop.*test_program.py, line \d+, in nests"),
         (asks_for_a_loop, (), ProgramError, r"second event loop.*in asks_for_a_loop"),
         (runs_a_child, (), ProgramError, r"starts a subprocess \(test_program.py"),
         (waits_for_a_signal, (), ProgramError, r"waits for a signal \(test_program.py"),

@@ -187,15 +187,19 @@ def _new_loop(around: Around, *args: Any, **how: Any) -> Any:
 def _get_loop(around: Around, real: Any, policy: Any) -> Any:
     """Emulate `get_event_loop` on a thread that runs no loop."""
     loop, me = around.loop, around.loop.threads.current
-    if me is not None and me.number and not me.has_loop:
+    if me is not None and me.event_loop is not None:
+        return me.event_loop
+    if me is not None and me.number:
         raise RuntimeError(f"There is no current event loop in thread {me.face.name!r}.")
     loop.is_lent = loop.start.is_plain
     return loop
 
 
 def _set_loop(around: Around, real: Any, policy: Any, loop: Any) -> None:
-    if (me := around.loop.threads.current) is not None and me.number:
-        me.has_loop = loop is not None
+    me = around.loop.threads.current
+    # The main thread of an async program always has its running loop.
+    if me is not None and (me.number or around.loop.start.is_plain):
+        me.event_loop = loop
 
 
 _POLICY = next(each for each in vars(asyncio.events) if each.endswith("BaseDefaultEventLoopPolicy"))

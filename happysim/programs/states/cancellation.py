@@ -16,7 +16,8 @@ from happysim.sandbox.ownership import Owner
 def cancellable(tasks: list[Any], main: asyncio.Future[Any], start: Start) -> list[Task]:
     """Return those of `tasks` that have started and may be cancelled."""
     waiting = (each for each in tasks if type(each) is Task and _is_suspended(each))
-    return [each for each in waiting if each is not main and _is_target(each, start)]
+    own = (each for each in waiting if each is not main and each.get_loop() is main.get_loop())
+    return [each for each in own if _is_target(each, start)]
 
 
 def cancel_text(task: Task) -> str:

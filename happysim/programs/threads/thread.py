@@ -47,8 +47,10 @@ class ProgramThread:
     owes_delay = False
     # How often it was preempted since it last blocked.
     preempted = 0
-    # Whether its last wait has timed out, and whether it has called `asyncio.set_event_loop`.
-    has_timed_out = has_loop = False
+    # Whether its last wait has timed out.
+    has_timed_out = False
+    # What it has given to `asyncio.set_event_loop`.
+    event_loop: Any = None
     # Identifies the last step in which it ran; empty during that step.
     last_step = ""
     # What it had when it paused.

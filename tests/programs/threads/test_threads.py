@@ -366,6 +366,17 @@ async def job_calls_back():
     return tuple(box.get_nowait() for _ in range(3))
 
 
+async def loop_in_a_job():
+    outer = asyncio.get_running_loop()
+
+    async def inner():
+        order = await asyncio.gather(asyncio.sleep(0.02, "a"), asyncio.sleep(0.01, "b"))
+        asked = asyncio.run_coroutine_threadsafe(asyncio.sleep(0, "c"), outer)
+        return *order, await asyncio.wrap_future(asked), asyncio.get_running_loop() is outer
+
+    return await asyncio.to_thread(lambda: asyncio.run(inner()))
+
+
 async def loop_blocks():
     other = asyncio.create_task(asyncio.sleep(0.001))
     await asyncio.sleep(0)
@@ -385,6 +396,7 @@ def on_stock(function):
     [
         *(timeouts, misuse, barrier_and_condition, pool_options, pool_from_import_time, timer),
         *(loops_one_after_another, loop_in_a_thread, what_a_job_sees, job_calls_back, loop_blocks),
+        loop_in_a_job,
     ],
 )
 def test_a_program_without_a_race_has_the_outcome_of_stock_python(function) -> None:

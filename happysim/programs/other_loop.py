@@ -1,0 +1,106 @@
+"""A further event loop of a program, such as `asyncio.run` creates in a worker thread.
+
+It is asyncio's own loop, which blocks its thread where it would call the selector. It has no
+sockets, and its timers have one order.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING, Any
+
+from happysim.programs.clock import EXACTLY
+from happysim.programs.heap.fingerprint import tell_by
+from happysim.programs.tasks import Future, Task
+from happysim.programs.threads.thread import Wait
+
+
+def _of_main(name: str) -> property:
+    return property(
+        lambda self: getattr(self.main, name), lambda self, value: setattr(self.main, name, value)
+    )
+
+
+class OtherLoop(asyncio.BaseEventLoop):
+    """Its tasks are listed, numbered and reported with those of the `main` loop."""
+
+    _ready: Any
+    _scheduled: Any
+    _stopping: bool
+
+    start, tasks, made, hashed = map(_of_main, ("start", "tasks", "made", "hashed"))
+    lists_tasks = True
+
+    def __init__(self, main: Any) -> None:
+        self.main = main
+        super().__init__()
+        self._selector = self
+        self.set_task_factory(Task)
+
+    def __del__(self) -> None:
+        """A run that is discarded leaves it open."""
+
+    def parts(self) -> Any:
+        """Return its part of the state."""
+        timers = [(each.when(), each) for each in self._scheduled]
+        names = "_stopping", "_closed", "_default_executor", "_exception_handler", "_task_factory"
+        return self._ready, timers, self.is_running(), [vars(self)[name] for name in names]
+
+    def time(self) -> float:
+        self.main.clock.keep_time()
+        return float(self.main.clock.peek(EXACTLY))
+
+    def set_debug(self, enabled: bool) -> None:
+        self._debug = False
+
+    def create_future(self) -> asyncio.Future[Any]:
+        return Future(loop=self)
+
+    def call_at(self, *args: Any, **how: Any) -> Any:  # type: ignore[override]
+        self.main.note(f"timers of further event loops of program {self.start.name} had one order")
+        return super().call_at(*args, **how)
+
+    def call_soon_threadsafe(self, *args: Any, **how: Any) -> Any:  # type: ignore[override]
+        self.main.threads.switch()
+        return super().call_soon_threadsafe(*args, **how)
+
+    def call_exception_handler(self, context: dict[str, Any]) -> None:
+        if self.main.is_entered and self.get_exception_handler():
+            super().call_exception_handler(context)
+        else:
+            self.main.call_exception_handler(context)
+
+    # -- in place of a selector ------------------------------------------------------------------
+
+    def select(self, timeout: float | None) -> list[Any]:
+        if timeout == 0:
+            self.main.threads.switch()
+        else:
+            self.main.threads.wait(self._has_work, timeout, Wait.SIGNAL)
+        return []
+
+    def _has_work(self) -> bool:
+        return bool(self._ready)
+
+    def _process_events(self, events: Any) -> None:
+        """There are none."""
+
+    def _write_to_self(self) -> None:
+        """Its thread wakes as soon as a callback is ready."""
+
+    def _no_sockets(self, *args: Any, **how: Any) -> None:
+        self.main.refuse(
+            "uses sockets, pipes or signals on a second event loop",
+            "only its first loop has these; await the coroutine there",
+        )
+
+    if not TYPE_CHECKING:
+        create_connection = create_server = create_datagram_endpoint = _no_sockets
+        create_unix_connection = create_unix_server = connect_accepted_socket = _no_sockets
+        sock_connect = sock_accept = sock_recv = sock_recv_into = sock_sendall = _no_sockets
+        sock_recvfrom = sock_recvfrom_into = sock_sendto = sock_sendfile = _no_sockets
+        add_reader = add_writer = add_signal_handler = _no_sockets
+        connect_read_pipe = connect_write_pipe = subprocess_exec = subprocess_shell = _no_sockets
+
+
+tell_by({f"{__name__}.OtherLoop": OtherLoop.parts})
