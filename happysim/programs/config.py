@@ -60,6 +60,8 @@ class Start:
     # Of the world: all its programs, its faults, and which calls to the outside it allows.
     names: tuple[str, ...] = ()
     faults: Faults = field(default_factory=Faults)
+    # Also true if the program crashes as a node, which `faults` does not show.
+    may_crash: bool = False
     allows: frozenset[str] = frozenset()
     remarks: Remarks = field(default_factory=Remarks)
     # Its nodes and scripts, and its scripts alone.

@@ -12,7 +12,7 @@ import math
 import re
 import traceback
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextvars import copy_context
 from typing import Any, NoReturn
 
@@ -52,6 +52,8 @@ class Loop(TimedLoop):
         self.made = self.hashed = 0
         # Whether the program may ask for `all_tasks`, which shows the order they were made in.
         self.lists_tasks = False
+        # The names that the program's code uses.
+        self.words: Collection[str] = ()
         # Whether it may notice the idle workers of the default executor.
         self.keeps_workers = True
         # Where a real loop has looked at its timers already, what arrives waits for the next turn.

@@ -53,6 +53,9 @@ class OtherLoop(asyncio.BaseEventLoop):
     def set_debug(self, enabled: bool) -> None:
         self._debug = False
 
+    def _set_coroutine_origin_tracking(self, enabled: bool) -> None:
+        """The checker has set it."""
+
     def create_future(self) -> asyncio.Future[Any]:
         return Future(loop=self)
 

@@ -26,6 +26,7 @@ from happysim.programs.shims.libraries import lead_libraries
 from happysim.programs.shims.time_and_random import ProgramSurroundings
 from happysim.programs.states.cancellation import cancellable
 from happysim.programs.states.isolation import Isolation
+from happysim.programs.states.leftovers import mark_coroutines
 from happysim.programs.states.main_function import run_main
 from happysim.programs.threads.executor import TELLS_WORKERS_APART, TransientWorkers
 from happysim.programs.threads.locks import SCHEDULED
@@ -79,6 +80,7 @@ class Running:
         if "Task" in isolation.reachable.words:
             self.loop.watch_other_tasks()
         self.loop.lists_tasks = "all_tasks" in isolation.reachable.words or self.start.is_plain
+        self.loop.words = isolation.reachable.words
         self.loop.keeps_workers = bool(
             isolation.thread_locals or not TELLS_WORKERS_APART.isdisjoint(isolation.reachable.words)
         )
@@ -97,7 +99,7 @@ class Running:
         self.failed: list[Any] = []
         # One object in all steps: generators hold it, so it is part of their content.
         self._finalizer = self._finalize
-        self._changed = surrounded(None, isolation.fresh)
+        self._changed, self._origins = surrounded(None, isolation.fresh), 0
         self.loop.threads.prepare = self._prepare_thread
         if isolation.outside_threads:
             self.surroundings.locks.on_use = self._check_lock
@@ -113,6 +115,7 @@ class Running:
         self.surroundings.patches.swap()
         sys.set_asyncgen_hooks(None, self._finalizer)
         events._set_running_loop(self.loop)
+        self._origins = mark_coroutines()
         SCHEDULED.__enter__()
         here.surroundings, self.loop.is_entered = self.surroundings, True
         return self
@@ -120,6 +123,7 @@ class Running:
     def __exit__(self, *error: object) -> None:
         here.surroundings, loop, hooks, collects = self._outer
         SCHEDULED.__exit__()
+        sys.set_coroutine_origin_tracking_depth(self._origins)
         self.loop.is_entered, self.loop.scheduler = False, UNSCHEDULED
         events._set_running_loop(loop)
         sys.set_asyncgen_hooks(*hooks)
@@ -130,6 +134,7 @@ class Running:
 
     def _prepare_thread(self) -> None:
         sys.set_asyncgen_hooks(None, self._finalizer)
+        mark_coroutines()
         here.surroundings = self.surroundings
 
     def _check_lock(self, lock: Any) -> None:
@@ -371,9 +376,6 @@ class Running:
                         task.get_coro().close()
                         break
             loop.tasks = []
-            # They may hold coroutines that were never awaited.
-            loop._ready.clear()
-            loop.due.clear()
         for each in self.surroundings.at_end:
             each()
         if self.surroundings.folder is not None:

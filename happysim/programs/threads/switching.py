@@ -245,12 +245,19 @@ class Threads:
 
     def switch(self, why: Wait = Wait.TURN) -> None:
         """Let other threads run, and other events happen, if there are any."""
-        if not self.all or not self._has_rivals() or is_aside():
-            return
+        if self.all and self._has_rivals() and not is_aside():
+            self._preempt(why)
+
+    def _preempt(self, why: Wait) -> None:
         me = self._pausable()
         me.preempted = (me.preempted + 1) % _POLLING_AFTER
         self._pause(me, _always, why if me.preempted else Wait.SIGNAL)
         me.is_fresh = False
+
+    def switch_for_packets(self) -> None:
+        """Switch even if no other thread can run, so that a polled socket can receive."""
+        if self.loop.scheduler is not UNSCHEDULED and not self.loop.refused and not is_aside():
+            self._preempt(Wait.TURN)
 
     def switch_before_io(self) -> None:
         """Switch before a statement or a request, unless a worker has only just taken its job."""
@@ -378,8 +385,9 @@ class Threads:
             else "but not between other lines, which preemptions=1 adds"
         )
         self.loop.note(
-            f"threads of program {start.name} switched at locks, queues, sleeps, sockets, SQL "
-            f"statements and calls into the event loop, {lines}"
+            f"threads of program {start.name} switched at locks, queues, sleeps, sockets, "
+            f"file operations, SQL statements and calls into the event loop, "
+            f"{lines}"
         )
 
 
