@@ -58,7 +58,7 @@ ARROWS = {
 # Inside these layers, each module or sub-package imports only those in earlier rows.
 ORDERS = {
     "sandbox": [
-        "cpython determinism intercept ownership",
+        "cpython determinism elf_imports intercept ownership",
         "current_handler early_bindings hidden_state reachable_code refusal stacks virtual",
         "type_calls watchdog",
     ],

@@ -10,13 +10,13 @@ from __future__ import annotations
 import asyncio
 import math
 import re
-import traceback
 from collections import deque
 from collections.abc import Callable, Collection
 from contextvars import copy_context
 from typing import Any, NoReturn
 
 from happysim.errors import HappysimError
+from happysim.model.raised import Stack
 from happysim.programs.config import Start
 from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.frames import own_caller, place
@@ -72,7 +72,7 @@ class Loop(TimedLoop):
         # What ends the program, though its main task has not raised it.
         self.failure: BaseException | None = None
         # The last errors that asyncio or `threading` would have logged, with their tracebacks.
-        self.logged: deque[str] = deque(maxlen=_LOGGED_MAX)
+        self.logged: deque[Stack] = deque(maxlen=_LOGGED_MAX)
         self.set_task_factory(Task)
 
     def refuse(self, what: str, instead: str) -> NoReturn:
@@ -166,16 +166,19 @@ class Loop(TimedLoop):
             context = {**context, "message": message}
         if isinstance(error, BaseException):
             is_noted = "future" not in context or isinstance(context["future"], asyncio.Task)
-            self.unheard(error, str(message), is_noted)
+            task = context.get("future") or context.get("task")
+            self.unheard(error, str(message), is_noted, task)
         if not is_assertion(error):
             super().call_exception_handler(context)
 
-    def unheard(self, error: BaseException, message: str, is_noted: bool = True) -> None:
+    def unheard(
+        self, error: BaseException, message: str, is_noted: bool = True, task: object = None
+    ) -> None:
         """Record an error that Python would only log. A failed assertion fails the program."""
         if is_assertion(error):
             self.failure = self.failure or error
         elif not self.is_over and not isinstance(error, asyncio.CancelledError):
-            self.logged.append("".join([f"{message}\n", *traceback.format_exception(error)]))
+            self.logged.append(logged_stack(message, error, self, task))
             if is_noted:
                 name = type(error).__name__
                 self.note(f"program {self.start.name} raised {name} where nobody awaited it")

@@ -15,12 +15,13 @@ from itertools import filterfalse, islice
 from typing import Any, TypeVar
 
 from happysim.programs.errors import ProgramError, is_assertion
-from happysim.programs.frames import own_frame, place, place_of_error
+from happysim.programs.frames import name_of, own_frame, place, place_of_error, with_traceback
 from happysim.programs.loop import OWN_LOOP, Task
 from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.pending import Pending
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 from happysim.programs.shims.captures import take_over
+from happysim.programs.shims.drivers import GUARD
 from happysim.programs.shims.files import Disk, Folder
 from happysim.programs.shims.libraries import lead_libraries
 from happysim.programs.shims.time_and_random import ProgramSurroundings
@@ -117,11 +118,13 @@ class Running:
         events._set_running_loop(self.loop)
         self._origins = mark_coroutines()
         SCHEDULED.__enter__()
+        GUARD.arm()
         here.surroundings, self.loop.is_entered = self.surroundings, True
         return self
 
     def __exit__(self, *error: object) -> None:
         here.surroundings, loop, hooks, collects = self._outer
+        GUARD.disarm()
         SCHEDULED.__exit__()
         sys.set_coroutine_origin_tracking_depth(self._origins)
         self.loop.is_entered, self.loop.scheduler = False, UNSCHEDULED
@@ -310,6 +313,8 @@ class Running:
         """What the program has raised, with its line; also forgets the tasks that have ended."""
         loop, main = self.loop, self.main
         ended = [*filter(asyncio.Future.done, loop.tasks)]
+        # Not the tasks themselves, because `_hear_of` counts the references to them.
+        names = {id(each._exception): name_of(each) for each in ended}
         if ended or self.failed:
             loop.tasks = [*filterfalse(asyncio.Future.done, loop.tasks)]
             self._hear_of(ended)
@@ -325,7 +330,7 @@ class Running:
                 loop.note(PytestOutcome.of(how, str(raised)))
             else:
                 error = error or raised
-        return None if error is None else self._placed(error)
+        return None if error is None else self._placed(error, names.get(id(error), ""))
 
     def _hear_of(self, ended: list[Any]) -> None:
         ended[:0], self.failed = self.failed, []
@@ -348,18 +353,17 @@ class Running:
         errors = [each._exception for each in (*self.failed, *self.loop.threads.failed)]
         return next((self._placed(each) for each in errors if is_assertion(each)), None)
 
-    def _placed(self, error: BaseException) -> Exception:
+    def _placed(self, error: BaseException, task: str = "") -> Exception:
         while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
             error = error.exceptions[0]
         at, name = place_of_error(error, self.start.ownership), self.start.name
         if _is_from_nested_run(error):
             raise ProgramError(f"program {name} {OWN_LOOP[0]} ({at}): {OWN_LOOP[1]}")
+        at = with_traceback(at or "in no line of its own", error, self.loop, task)
         if hasattr(error, "pytrace"):
             error = AssertionError(str(error))
         found = error if isinstance(error, Exception) else RuntimeError(f"it ends by {error!r}")
-        vars(found).update(
-            happysim_place=at or "in no line of its own", happysim_where=f"program {name}"
-        )
+        vars(found).update(happysim_place=at, happysim_where=f"program {name}")
         return found
 
     def close(self) -> None:
