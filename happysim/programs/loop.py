@@ -19,7 +19,7 @@ from happysim.errors import HappysimError
 from happysim.model.raised import Stack
 from happysim.programs.config import Start
 from happysim.programs.errors import ProgramError, is_assertion
-from happysim.programs.frames import own_caller, place
+from happysim.programs.frames import logged_stack, own_caller, place
 from happysim.programs.other_loop import OtherLoop
 from happysim.programs.pending import Pending
 from happysim.programs.tasks import Future, Task, eager_task

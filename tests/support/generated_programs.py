@@ -38,6 +38,7 @@ _OF_TASKS = st.one_of(
     st.tuples(st.sampled_from(["cancel", "join"]), st.integers(0, 2)),
 )
 _OF_JOBS = _named("add", "read", "offer", "poll", "signal", "check", "call_back", "ask_loop")
+_NEAR_JOBS = st.sampled_from([("read",), ("pause",), ("sleep", 1), ("cancel", 0), ("cancel", 1)])
 _OF_STORES = _named("append", "load", "insert", "select")
 _OF_SOCKETS = _named("send", "receive", "reply", "hear", "shut", "post", "fetch")
 _OF_THREADS = _named("add", "read", "offer", "poll", "signal", "check", "take", "give", "expect")
@@ -62,6 +63,13 @@ def _actors(operations, least, most, length):
     return st.lists(actor, min_size=least, max_size=most).map(tuple)
 
 
+def _beside(first, others):
+    """Return programs of two actors, of which one starts with the operation `first`."""
+    one = st.tuples(first) | st.tuples(first, others)
+    pair = st.tuples(one, st.lists(others, min_size=1, max_size=2).map(tuple))
+    return pair.flatmap(lambda actors: st.permutations(actors).map(tuple))
+
+
 def _with_distinct_delays(program):
     """Give each delay its own power of two, so that no two deadlines are equal."""
     powers = (2**each for each in count())
@@ -84,9 +92,9 @@ FAMILIES = {
     "tasks": (_actors(_nested(_OF_TASKS), 2, 3, 2), False),
     "tasks without ties": (_actors(_nested(_OF_TASKS), 2, 3, 3).map(_with_distinct_delays), True),
     "one task": (_actors(_ALONE, 1, 1, 4), True),
-    "jobs": (_actors(_OF_TASKS | _named("read") | _in_a_job(_OF_JOBS), 2, 2, 2), False),
-    "stores": (_actors(_in_a_job(_OF_STORES) | _named("load", "pause"), 2, 2, 2), False),
-    "sockets": (_actors(_OF_SOCKETS | _OF_SOCKETS | _OF_TASKS, 2, 2, 2), False),
+    "jobs": (_beside(_in_a_job(_OF_JOBS), _in_a_job(_OF_JOBS) | _NEAR_JOBS), False),
+    "stores": (_beside(_in_a_job(_OF_STORES), _in_a_job(_OF_STORES) | _named("load")), False),
+    "sockets": (_beside(_OF_SOCKETS, _OF_SOCKETS | _NEAR_JOBS), False),
     "threads": (_actors(_OF_THREADS, 2, 2, 2), False),
 }
 
