@@ -95,6 +95,19 @@ def names_in(code: types.CodeType) -> set[str]:
     return {name for each in nested_code(code) for name in each.co_names}
 
 
+@lru_cache(maxsize=4096)
+def imports_in(code: types.CodeType) -> list[tuple[str, Any, int]]:
+    """Return the module name, member names and level of each import in or below `code`."""
+    found = []
+    for part in nested_code(code):
+        if dis.opmap["IMPORT_NAME"] in part.co_code[::2]:
+            steps = [each for each in dis.get_instructions(part) if each.opname != "EXTENDED_ARG"]
+            for level, members, step in zip(steps, steps[1:], steps[2:], strict=False):
+                if step.opname == "IMPORT_NAME":
+                    found.append((step.argval, members.argval, level.argval))
+    return found
+
+
 def awaits_next(frame: types.FrameType) -> bool:
     """Return whether `frame` awaits the result of the call that it is making."""
     later = (each for each in frame.f_code.co_code[frame.f_lasti + 2 :: 2] if each not in _OF_CALL)

@@ -25,6 +25,7 @@ from hashlib import blake2b
 from typing import Any, NamedTuple, TypeVar
 
 from happysim.content.codec import native_part
+from happysim.programs.heap.addresses import without_addresses
 from happysim.sandbox.cpython import ATOMS, base_in_c, dict_of, slots_of, suspended_state
 
 # Of these a name says all.
@@ -89,11 +90,18 @@ def digest(*parts: Any, known: dict[int, str] | None = None) -> tuple[str, list[
     return with_walk(told, known or {})
 
 
+def hashed(encoding: bytes) -> str:
+    """Return the fingerprint for the output of a walk."""
+    return blake2b(encoding, digest_size=16).hexdigest()
+
+
 def with_walk(function: Callable[[Walk], _T], known: dict[int, str]) -> _T:
     """What a function returns that is given a new walk. It may be called twice."""
     if _NativeWalk is not None:
         with suppress(RecursionError):  # Python says what is too deep, with either kernel.
-            return function(_NativeWalk(known, id(known), _PLANS))
+            walk = _NativeWalk(known, id(known), _PLANS)
+            walk.known = known
+            return function(walk)
     return function(Walk(known))
 
 
@@ -180,9 +188,13 @@ class Walk:
                 self.orders[at] = []
                 self.unordered(waiting, may_wait=False)
 
-    def digest(self) -> str:
+    def encoding(self) -> bytes:
+        """Finish the walk, and return its output without the addresses of the objects in it."""
         self.finish()
-        return blake2b(self.out, digest_size=16).hexdigest()
+        return without_addresses(bytes(self.out), self.kept, self.known)
+
+    def digest(self) -> str:
+        return hashed(self.encoding())
 
     def in_order(self, values: list[_T]) -> list[_T]:
         """By their content; those that were met, as they were met."""

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import _random
 import threading
 from collections import OrderedDict, deque
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
-from happysim.sandbox.cpython import FIELD_ATOMS, slot_values, slots_of
+from happysim.sandbox.cpython import FIELD_ATOMS, dict_of, slot_values, slots_of
 
 Held = tuple[Any, ...]
 _GONE = object()
@@ -18,6 +19,8 @@ class Place:
     """`first` is what it held when it was found: of a namespace its keys, then its values."""
 
     is_namespace = True
+    # Whether `gc.get_referents(owner)` shows changes that `views` does not.
+    has_referents = False
 
     def __init__(self, name: str, owner: Any) -> None:
         self.name, self.owner = name, owner
@@ -29,6 +32,10 @@ class Place:
     def write(self, held: Held) -> None:
         raise NotImplementedError
 
+    def views(self) -> tuple[Iterable[Any], ...] | None:
+        """Return live iterables that show each change, or None if it has to be read."""
+        return None
+
     @staticmethod
     def pairs(held: Held) -> Iterator[tuple[Any, Any]]:
         """Keys with their values."""
@@ -37,9 +44,13 @@ class Place:
     def changes(self, held: Held) -> list[tuple[str, Any]]:
         """What differs from the first, by name. What Python notes for itself is left out."""
         first, now = dict(self.pairs(self.first)), dict(self.pairs(held))
-        keys = [key for key in sorted(first | now) if not str(key).startswith("__")]
+        keys = [key for key in sorted(first | now) if not _is_noted(key, now.get(key))]
         changed = [key for key in keys if _differ(first.get(key, _GONE), now.get(key, _GONE))]
         return [(f"{self.name}.{key}", now.get(key, ...)) for key in changed]
+
+
+def _is_noted(key: Any, value: Any) -> bool:
+    return str(key).startswith("__") and not callable(value)
 
 
 def _differ(one: Any, other: Any) -> bool:
@@ -60,11 +71,14 @@ class Entries(Place):
 
     def __init__(self, name: str, owner: Any, is_namespace: bool = False) -> None:
         self.is_namespace = is_namespace
-        self.kind: Any = OrderedDict if isinstance(owner, OrderedDict) else dict
+        self.kind: Any = OrderedDict if issubclass(type(owner), OrderedDict) else dict
         super().__init__(name, owner)
 
     def read(self) -> Held:
         return (*self.kind.keys(self.owner), *self.kind.values(self.owner))
+
+    def views(self) -> tuple[Iterable[Any], ...]:
+        return self.kind.keys(self.owner), self.kind.values(self.owner)
 
     def write(self, held: Held) -> None:
         if self.is_namespace:
@@ -82,11 +96,15 @@ class Items(Place):
     """A list, set, deque or bytearray."""
 
     def __init__(self, name: str, owner: Any) -> None:
-        self.kind: Any = next(k for k in (list, set, deque, bytearray) if isinstance(owner, k))
+        kinds = (list, set, deque, bytearray)
+        self.kind: Any = next(each for each in kinds if issubclass(type(owner), each))
         super().__init__(name, owner)
 
     def read(self) -> Held:
         return tuple(self.kind.__iter__(self.owner))
+
+    def views(self) -> tuple[Iterable[Any], ...] | None:
+        return (self.owner,) if type(self.owner).__iter__ is self.kind.__iter__ else None
 
     def write(self, held: Held) -> None:
         self.kind.clear(self.owner)
@@ -100,6 +118,11 @@ class Items(Place):
 
 class Cell(Place):
     """A variable of a closure."""
+
+    has_referents = True
+
+    def views(self) -> tuple[Iterable[Any], ...] | None:
+        return () if self.first else None
 
     def read(self) -> Held:
         try:
@@ -117,24 +140,63 @@ class Cell(Place):
         return [(self.name, held[0] if held else ...)]
 
 
+class Generator(Place):
+    """The state of a `random.Random`."""
+
+    def read(self) -> Held:
+        now = (_random.Random.getstate(self.owner),)
+        return self.first if now == vars(self).get("first") else now
+
+    def write(self, held: Held) -> None:
+        _random.Random.setstate(self.owner, held[0])
+
+    def changes(self, held: Held) -> list[tuple[str, Any]]:
+        return [(self.name, hash(held[0]))]
+
+
 class Attributes(Place):
     """The `__dict__` of an object."""
 
+    has_referents = True
+
     @classmethod
     def of(cls, name: str, owner: Any) -> Place | None:
-        has_one = type(owner).__dictoffset__ or isinstance(owner, threading.local)
-        return cls(name, owner) if has_one and hasattr(owner, "__dict__") else None
+        if issubclass(type(owner), threading.local):
+            return OfThread(name, owner)
+        has_one = type(owner).__dictoffset__ and dict_of(owner) is dict_of(owner)
+        return cls(name, owner) if has_one else None
+
+    def space(self) -> Any:
+        return dict_of(self.owner)
 
     def read(self) -> Held:
-        space = self.owner.__dict__
+        space = self.space()
         return (*space, *space.values())
 
+    def views(self) -> tuple[Iterable[Any], ...] | None:
+        return self.space().keys(), self.space().values()
+
     def write(self, held: Held) -> None:
-        _update(self.owner.__dict__, held)
+        _update(self.space(), held)
+
+
+class OfThread(Attributes):
+    """The attributes of a `threading.local` in the calling thread."""
+
+    def space(self) -> Any:
+        return threading.local.__getattribute__(self.owner, "__dict__")
+
+    def views(self) -> None:
+        return None
 
 
 class OfClass(Attributes):
     """The attributes of a class."""
+
+    has_referents = False
+
+    def space(self) -> Any:
+        return type.__getattribute__(self.owner, "__dict__")
 
     def write(self, held: Held) -> None:
         now, space = dict(self.pairs(held)), vars(self.owner)
@@ -147,6 +209,8 @@ class OfClass(Attributes):
 
 class Slots(Place):
     """The `__slots__` of an object."""
+
+    has_referents = True
 
     def __init__(self, name: str, owner: Any, slots: Mapping[str, Any]) -> None:
         self.slots = slots
@@ -161,6 +225,10 @@ class Slots(Place):
     def read(self) -> Held:
         found = slot_values(self.owner)
         return (*found, *found.values())
+
+    def views(self) -> tuple[Iterable[Any], ...] | None:
+        # The referents do not show which slots are empty.
+        return () if len(self.first) == 2 * len(self.slots) else None
 
     def write(self, held: Held) -> None:
         now = dict(self.pairs(held))

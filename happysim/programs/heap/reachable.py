@@ -7,28 +7,39 @@ standard library, and frameworks that keep only caches in their modules.
 from __future__ import annotations
 
 import asyncio
-import dis
 import enum
 import functools
 import gc
 import logging
 import os
+import random  # noqa: TID251 - its generators are isolated
 import re
 import sys
 import threading
 import types
 import weakref
-from collections import deque
-from collections.abc import Iterator
+from collections import defaultdict, deque
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from contextvars import ContextVar
+from importlib.util import resolve_name
 from operator import is_
 from typing import Any
 
+from happysim.programs.heap.copies import CACHED, ITERATORS, cache_entries
 from happysim.programs.heap.fingerprint import Opaque, digest
 from happysim.programs.heap.patches import assigned_in
-from happysim.programs.heap.places import Attributes, Cell, Entries, Items, OfClass, Place, Slots
-from happysim.sandbox.cpython import ATOMS, is_in_c, names_in, nested_code
+from happysim.programs.heap.places import (
+    Attributes,
+    Cell,
+    Entries,
+    Generator,
+    Items,
+    OfClass,
+    Place,
+    Slots,
+)
+from happysim.sandbox.cpython import ATOMS, imports_in, is_in_c, names_in, nested_code
 from happysim.sandbox.early_bindings import gate_defaults, gated
 from happysim.sandbox.ownership import Owner, Ownership
 
@@ -39,8 +50,8 @@ _FRAMEWORKS = {"aiohttp", "aiosqlite", "anyio", "attr", "attrs", "fastapi", "h11
 _FRAMEWORKS |= {"httpx", "multidict", "numpy", "pandas", "pydantic", "redis", "sqlalchemy"}
 _FRAMEWORKS |= {"starlette", "uvicorn", "uvloop", "websockets", "yarl"}
 _CONSTANT = (
-    *(logging.Logger, asyncio.AbstractEventLoop, type(os.environ), ContextVar),
-    *(types.CodeType, types.GetSetDescriptorType, types.MemberDescriptorType, weakref.ref),
+    *(logging.Logger, asyncio.AbstractEventLoop, type(os.environ)),
+    *(types.CodeType, types.GetSetDescriptorType, types.MemberDescriptorType),
     *(types.WrapperDescriptorType, types.MethodDescriptorType, types.GenericAlias),
 )
 _WRAPPERS = (
@@ -48,9 +59,9 @@ _WRAPPERS = (
     *(types.BuiltinFunctionType, types.MethodWrapperType, types.MappingProxyType),
 )
 _PLAIN = (object, dict, list, set, deque, bytearray, types.SimpleNamespace, threading.local)
-# As the `side_effect` of a mock.
-ITERATORS: tuple[type, ...] = (type(iter([])), type(iter(())), type(iter(range(0))))
 _CAPTURES = ("LogCaptureFixture", "CaptureFixture", "WarningsRecorder")
+# Code with one of these names may find a module by a string.
+_BY_STRING = frozenset({"modules", "import_module", "__import__"})
 _Found = Iterator[tuple[str, Any]]
 
 
@@ -79,21 +90,47 @@ class Reachable:
         # Fixtures of pytest that hear what is logged, printed or warned of.
         self.captures: list[Any] = []
         self._kept: list[Any] = []
-        self._taken: set[str] = set()
-        waiting = deque(roots.items())
+        self._searched: dict[int, type] = {}
+        self._taken: dict[str, int] = {}
+        self._functions: list[types.FunctionType] = []
+        self._classes: list[type] = []
+        self._walk(roots.items())
+
+    def extend(self, roots: Iterable[tuple[str, Any]]) -> None:
+        """Add `roots`, and what known code can reach now that more modules are loaded."""
+        again = [each for function in self._functions for each in self._named_by(function)]
+        self._walk([*roots, *again])
+
+    def _walk(self, roots: Iterable[tuple[str, Any]]) -> None:
+        waiting, known = deque(roots), len(self.places)
         while waiting:
-            name, value = waiting.popleft()
-            if type(value) in (tuple, frozenset):
-                waiting += _numbered(name, value)
-            elif type(value).__name__ in _CAPTURES and not is_followed(type(value).__module__):
-                self.captures.append(value)
-                waiting.append(("caplog.records", getattr(value, "records", None)))
-            elif issubclass(type(value), type) and not is_followed(value.__module__):
-                waiting += _fakes_in(value, ownership)
-            elif _may_change(value) and (name := self._named(name, value)):
-                waiting += self._inside(name, value)
-        for place in self.places:
+            self._visit(*waiting.popleft(), waiting)
+            if not waiting and "__subclasses__" in self.words:
+                kinds = (each for kind in self._classes for each in type.__subclasses__(kind))
+                waiting += [(each.__name__, each) for each in kinds]
+                self._classes = []
+        for place in self.places[known:]:
             _rebind(place)
+
+    def _visit(self, name: str, value: Any, waiting: deque[tuple[str, Any]]) -> None:
+        kind = type(value)
+        if kind in ATOMS or id(value) in self.names:
+            return
+        if kind in (tuple, frozenset):
+            waiting += _numbered(name, value)
+        elif issubclass(kind, weakref.ref):
+            waiting.append((name, weakref.ref.__call__(value)))
+        elif kind is ContextVar:
+            waiting += ((value.name, each) for each in (*gc.get_referents(value), value.get(None)))
+        elif kind.__name__ in _CAPTURES and not is_followed(kind.__module__):
+            self.captures.append(value)
+            waiting.append(("caplog.records", getattr(value, "records", None)))
+        elif issubclass(kind, type) and not _is_isolated(value):
+            if id(value) not in self._searched:
+                self._searched[id(value)] = value
+                waiting += _fakes_in(value, self._ownership)
+        elif _may_change(value):
+            waiting += self._inside(self._named(name, value), value)
 
     def where(self, name: str) -> str:
         """The first function that was found to use an object of that name, in brackets."""
@@ -107,9 +144,11 @@ class Reachable:
         """A name that no other object has; empty where it has one already."""
         if id(value) in self.names:
             return ""
-        while name in self._taken:
+        namesakes = self._taken[name] = self._taken.get(name, -1) + 1
+        name += "'" * namesakes
+        while namesakes and self._taken.setdefault(name, -1) >= 0:
             name += "'"
-        self._taken.add(name)
+        self._taken[name] = max(0, self._taken[name])
         self._kept.append(value)
         self.names[id(value)] = name
         return name
@@ -121,11 +160,7 @@ class Reachable:
         elif issubclass(kind, types.ModuleType):
             yield from self._in_module(vars(value), [n for n in vars(value) if n[:2] != "__"])
         elif issubclass(kind, type):
-            self.places.append(OfClass(value.__name__, value))
-            yield from ((each.__name__, each) for each in value.__mro__)
-            for key, held in vars(value).items():
-                if not key.startswith(("__", "_abc_")) or type(held) is types.FunctionType:
-                    yield f"{value.__name__}.{key}", held
+            yield from self._in_class(name, value)
         elif kind is types.CellType:
             self.places.append(Cell(name, value))
             yield from ((name, each) for each in self.places[-1].first)
@@ -138,9 +173,20 @@ class Reachable:
         else:
             yield from self._in_object(name, value)
 
+    def _in_class(self, name: str, kind: type) -> _Found:
+        is_mock = _is_mock_class(kind)
+        name = name if is_mock else kind.__name__
+        self.places.append(OfClass(name, kind))
+        self._classes.append(kind)
+        yield from ((each.__name__, each) for each in kind.__mro__)
+        for key, held in vars(kind).items():
+            is_method = type(held) in (types.FunctionType, classmethod, staticmethod)
+            if not key.startswith(("__", "_abc_")) or is_method or (is_mock and callable(held)):
+                yield f"{name}.{key}", held
+
     def _in_object(self, name: str, value: Any) -> _Found:
         kind = type(value)
-        yield kind.__name__, kind
+        yield f"type({name})" if _is_mock_class(kind) else kind.__name__, kind
         if issubclass(kind, dict):
             self.places.append(Entries(name, value))
             for at, (key, held) in enumerate(dict.items(value)):
@@ -148,17 +194,22 @@ class Reachable:
                 yield f"{name}[{key if type(key) in ATOMS else at!r}]", held
             yield (
                 f"{name}.default_factory",
-                value.default_factory if hasattr(kind, "default_factory") else None,
+                value.default_factory if issubclass(kind, defaultdict) else None,
             )
         elif issubclass(kind, list | set | deque | bytearray):
             self.places.append(Items(name, value))
-            yield from _numbered(name, value)
+            held = self.places[-1].first
+            yield from _numbered(name, set(held) if issubclass(kind, set) else held)
         elif issubclass(kind, tuple | frozenset):
             yield from _numbered(name, value)
+        elif issubclass(kind, random.Random):
+            self.places.append(Generator(name, value))
         elif _hides(kind):
             self.hiding.append(value)
             if kind in ITERATORS:
                 yield from _numbered(name, gc.get_referents(value))
+            elif kind is CACHED and is_followed(value.__module__):
+                yield f"{name}.cache", tuple(cache_entries(value))
         for place in (Attributes.of(name, value), Slots.of(name, value)):
             if place is not None:
                 self.places.append(place)
@@ -174,22 +225,34 @@ class Reachable:
         gate_defaults(function)
         defaults = (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
         yield f"defaults of {function.__name__}", defaults
+        for word in (*names_in(code), *code.co_freevars):
+            self.words.setdefault(word, code)
+        if self._ownership.of_function(function) is not Owner.LIBRARY:
+            for each in nested_code(code):
+                self.assigned += assigned_in(each, function.__globals__, is_followed)
+        self._functions.append(function)
+        yield from self._named_by(function)
+
+    def _named_by(self, function: types.FunctionType) -> _Found:
+        """Yield the globals that `function` names, in its module and in those that it uses."""
+        code = function.__code__
         words = sorted(names_in(code))
-        self.words = dict.fromkeys((*words, *code.co_freevars), code) | self.words
         is_own = self._ownership.of_function(function) is not Owner.LIBRARY
-        for each in nested_code(code) if is_own else ():
-            self.assigned += assigned_in(each, function.__globals__, is_followed)
         if "id" in words:
             self.call_id.add(id(function.__globals__))
         if "globals" in words:
             words += [each for each in function.__globals__ if each[:2] != "__"]
-        spaces = [function.__globals__, *map(vars, _imported(function) if is_own else ())]
+        if not _BY_STRING.isdisjoint(words):
+            texts = [each for part in nested_code(code) for each in part.co_consts]
+            texts += [function.__module__] * ("__name__" in words)
+            yield from ((each, sys.modules.get(each)) for each in texts if type(each) is str)
+        spaces = [function.__globals__, *map(vars, _imported(function, is_own))]
         for space in spaces:
             if is_own and not is_followed(space.get("__name__")):
                 yield from _in_library(space, words, self._ownership)
             for key, held in self._in_module(space, words):
                 # Of a module only that counts which is named, as in `config.limit`.
-                if not isinstance(held, types.ModuleType) or "getattr" in words:
+                if not issubclass(type(held), types.ModuleType) or "getattr" in words:
                     yield key, held
                 elif not any(vars(held) is each for each in spaces):
                     spaces.append(vars(held))
@@ -232,7 +295,18 @@ def _is_fake(value: Any, ownership: Ownership) -> bool:
     if type(value) is types.FunctionType:
         # That of `autospec` holds its mock.
         return "mock" in vars(value) or _is_authors(value.__globals__.get("__name__"), ownership)
-    return hasattr(type(value), "mock_calls") or _is_authors(type(value).__module__, ownership)
+    return _is_mock_class(type(value)) or _is_authors(type(value).__module__, ownership)
+
+
+def _is_mock_class(kind: type) -> bool:
+    """Each mock has a class of its own, which holds its magic methods and properties."""
+    bases = kind.__bases__
+    is_copy = bool(bases) and bases[-1].__name__ == kind.__name__
+    return is_copy and any(each.__name__ == "NonCallableMock" for each in kind.__mro__)
+
+
+def _is_isolated(kind: type) -> bool:
+    return is_followed(kind.__module__) or _is_mock_class(kind)
 
 
 def _is_authors(module: Any, ownership: Ownership) -> bool:
@@ -243,8 +317,12 @@ def _may_change(value: Any) -> bool:
     kind = type(value)
     if kind in ATOMS or issubclass(kind, _CONSTANT):
         return False
-    if issubclass(kind, type | enum.Enum):
-        return is_followed(value.__module__)
+    if issubclass(kind, type):
+        return _is_isolated(value)
+    if issubclass(kind, enum.Enum):
+        return is_followed(kind.__module__)
+    if kind.__name__ == "MagicProxy":  # A mock has scores of them, and they never change.
+        return False
     return str(kind.__module__).partition(".")[0] not in _APART
 
 
@@ -257,23 +335,21 @@ def _hides(kind: type) -> bool:
 
 def _numbered(name: str, values: Any) -> _Found:
     held = list(values)
-    if isinstance(values, set | frozenset):
+    if issubclass(type(values), set | frozenset):
         held = [each for each in held if type(each) not in ATOMS]
         with suppress(Opaque):  # Then their names differ between processes, and nothing else.
             held.sort(key=lambda each: digest(each)[0])
     return ((f"{name}[{at}]", each) for at, each in enumerate(held) if type(each) not in ATOMS)
 
 
-def _imported(function: types.FunctionType) -> Iterator[types.ModuleType]:
-    """The modules that the author's function imports when it runs. They are imported now."""
-    for code in nested_code(function.__code__):
-        if dis.opmap["IMPORT_NAME"] not in code.co_code[::2]:
-            continue
-        steps = [each for each in dis.get_instructions(code) if each.opname != "EXTENDED_ARG"]
-        for level, names, step in zip(steps, steps[1:], steps[2:], strict=False):
-            if step.opname == "IMPORT_NAME":
-                # The program meets the error itself, if it comes there.
-                with suppress(Exception):
-                    yield __import__(
-                        step.argval, function.__globals__, None, names.argval, level.argval
-                    )
+def _imported(function: types.FunctionType, is_own: bool) -> Iterator[types.ModuleType]:
+    """Yield the modules that `function` imports. Those of the user's code are loaded now."""
+    space = function.__globals__
+    for name, members, level in imports_in(function.__code__):
+        # The program gets the error itself, if it runs that line.
+        with suppress(Exception):
+            if is_own:
+                yield __import__(name, space, None, members, level)
+            else:
+                whole = resolve_name("." * level + name, space.get("__package__"))
+                yield sys.modules[whole if members else whole.partition(".")[0]]

@@ -7,46 +7,45 @@ otherwise must not change.
 
 from __future__ import annotations
 
-import array
-import copy
-import functools
-import io
-import itertools
-import random  # noqa: TID251 - those of a program are copied
 import sqlite3
 import sys
 import threading
 import warnings
-from ast import literal_eval
 from builtins import id
 from collections.abc import Callable
 from contextvars import copy_context
-from operator import is_
+from types import ModuleType
 from typing import Any
+from weakref import WeakSet
 
 from happysim.programs.config import Start
-from happysim.programs.errors import ProgramError
+from happysim.programs.errors import ProgramError, StartAgain
+from happysim.programs.heap.changes import Scanner, differ
+from happysim.programs.heap.copies import CACHED, COPIES, ITERATORS
 from happysim.programs.heap.fingerprint import Opaque, digest
 from happysim.programs.heap.places import Held, Place
-from happysim.programs.heap.reachable import ITERATORS, Reachable, is_followed
+from happysim.programs.heap.reachable import Reachable, is_followed
 from happysim.programs.shims.sqlite import Connection, image
 from happysim.programs.shims.time_and_random import program_id
+from happysim.programs.states import late_imports
 from happysim.programs.threads.thread import is_pooled
-from happysim.sandbox.ownership import Owner
 
-Changed = dict[Place, Held]
-_CACHED = type(functools.cache(len))
-_COPIES: dict[type, Callable[[Any], Any]] = {
-    itertools.count: lambda made: itertools.count(*literal_eval(f"[{repr(made)[6:-1]}]")),
-    _CACHED: lambda made: functools.lru_cache(**made.cache_parameters())(made.__wrapped__),
-    sqlite3.Connection: Connection.copy_of,
-    **dict.fromkeys((random.Random, array.array, io.StringIO, io.BytesIO, *ITERATORS), copy.copy),
-}
+_COPIES = {**COPIES, sqlite3.Connection: Connection.copy_of}
 _INSTEAD = "let the program make it when it begins"
+# An import concerns the isolations of all programs.
+_ALIVE: WeakSet[Isolation] = WeakSet()
+
+
+class Changed(dict[Place, Held]):
+    """The places that differ from their first content: for a run, or outside of it."""
+
+    # The `Isolation.version` with which the run began.
+    version = 0
+    is_outside = False
 
 
 class Isolation:
-    """What the runs of one program begin with."""
+    """The state with which each run of one program begins."""
 
     def __init__(self, start: Start) -> None:
         self.start, self.context = start, copy_context()
@@ -54,18 +53,35 @@ class Isolation:
             getattr(start.target, "__name__", "app"): start.target,
             "arguments": start.arguments,
         }
-        found = Reachable({} if "state" in start.allows else roots, start.ownership)
-        self.reachable = found
+        self.reachable = Reachable({} if "state" in start.allows else roots, start.ownership)
+        # Whether a run has found that its event loop needs a thread of its own.
+        self.needs_thread = False
+        self.loaded: set[str] = set()
+        # It grows when runs that began earlier become useless.
+        self.version = 0
+        # What was in force before each run that is entered now.
+        self._outer: list[Changed] = []
+        self._has_stepped = False
+        self._marks: dict[int, tuple[Any, Any]] = {}
+        self._survey()
+        _ALIVE.add(self)
+
+    def _survey(self) -> None:
+        """Derive all that depends on the reachable objects, while no run's changes are in force."""
+        found = self.reachable
+        self._scanner = Scanner(found.places)
         hiding = [
             each
             for each in found.hiding
-            if type(each) is not _CACHED or is_followed(each.__module__)
+            if type(each) is not CACHED or is_followed(each.__module__)
         ]
         self._copied = {id(each): each for each in hiding if type(each) in _COPIES}
-        self._holders = [each for each in found.places if self._copied.keys() & map(id, each.first)]
+        holders = found.places if self._copied else ()
+        self._holders = [each for each in holders if self._copied.keys() & map(id, each.first)]
         self._modules_with_id = [each for each in found.places if id(each.owner) in found.call_id]
-        self._marks = [(each, mark) for each in hiding if (mark := self._first_mark(each))]
-        self._modules = len(sys.modules)
+        self._marks = {
+            id(each): (each, mark) for each in hiding if (mark := self._first_mark(each))
+        }
         owners = {id(each.owner): each.owner for each in found.places}.values()
         self.thread_locals = [each for each in owners if issubclass(type(each), threading.local)]
         # Real threads that the program can reach, but not schedule. A pool gets new workers.
@@ -76,8 +92,6 @@ class Isolation:
             and each is not threading.main_thread()
             and not is_pooled(each)
         ]
-        # Whether a run has found that its event loop needs a thread of its own.
-        self.needs_thread = False
 
     def _first_mark(self, value: Any) -> Any:
         name = f"`{self.reachable.names[id(value)]}`, a {type(value).__name__}"
@@ -90,7 +104,7 @@ class Isolation:
                 )
         try:
             return _mark(value)
-        except Opaque:
+        except (Opaque, RecursionError):
             remarks = self.start.remarks
             remarks.fixed.add(f"{name} without content, was taken to stay as it is")
             return None
@@ -98,38 +112,102 @@ class Isolation:
     def fresh(self) -> Changed:
         """What a run has for itself from its beginning."""
         copies = {key: _COPIES[type(each)](each) for key, each in self._copied.items()}
-        found = {
-            place: tuple(copies.get(id(each), each) for each in place.first)
-            for place in self._holders
-        }
+        found = Changed()
+        found.version = self.version
+        for place in self._holders:
+            found[place] = tuple(copies.get(id(each), each) for each in place.first)
         for place in self._modules_with_id:
             space = {"id": program_id, **dict(place.pairs(found.get(place, place.first)))}
             found[place] = (*space, *space.values())
         return found
 
-    def changed(self) -> Changed:
-        """What is other now than it was at first."""
-        return {
-            place: held
-            for place in self.reachable.places
-            if len(held := place.read()) != len(place.first) or not all(map(is_, held, place.first))
-        }
+    def changed(self) -> dict[Place, Held]:
+        """Return the places that differ from their first content."""
+        return self._scanner.changed()
 
     def swap(self, wanted: Changed) -> Changed:
-        """Let these changes be in force, and return those that were."""
+        """Enter or leave a run: put `wanted` in force, and return the changes that were."""
+        found = Changed(self._put(wanted))
+        found.version, found.is_outside = wanted.version, not wanted.is_outside
+        if wanted.is_outside:
+            self._outer.pop()
+            late_imports.leave()
+        else:
+            self._outer.append(found)
+            late_imports.enter(self)
+        return found
+
+    def _put(self, wanted: dict[Place, Held]) -> dict[Place, Held]:
         found = self.changed()
         for place in found:
             if place not in wanted:
                 place.write(place.first)
         for place, held in wanted.items():
             place.write(held)
-        self._modules = len(sys.modules)
         return found
 
+    def lacks(self, module: ModuleType) -> bool:
+        """Return whether the globals of `module` still have to be isolated."""
+        is_new = type(module) is ModuleType and id(module) not in self.reachable.names
+        return is_new and is_followed(module.__name__) and "state" not in self.start.allows
+
+    def extend(self, load: Callable[[], Any], name: str) -> Any:
+        """Call `load` with the run's changes swapped out, and isolate the module `name`.
+
+        What `load` changes becomes part of the state with which all programs begin.
+        """
+        path = {place: held for place, held in self.changed().items() if place.owner is sys.path}
+        inside, modules = self._put(self._outer[-1] | path), set(sys.modules)
+        before = {each: each.changed() for each in _ALIVE}
+        try:
+            return load()
+        finally:
+            has_more = any(map(is_followed, sys.modules.keys() - modules))
+            for isolation, earlier in before.items():
+                roots = [(name, sys.modules.get(name))] if name and isolation is self else []
+                isolation._adopt(earlier, roots, has_more)
+            # The run is discarded, but until then it must not touch what the others begin with.
+            self._put(self.fresh() | inside)
+
+    def _adopt(self, before: dict[Place, Held], roots: list[Any], has_more: bool) -> None:
+        """Make all that changed since `before` a part of the first state."""
+        now = self.changed()
+        moved = [
+            each
+            for each in now | before
+            if differ(now.get(each, each.first), before.get(each, each.first))
+        ]
+        if not (moved or roots or has_more):
+            return
+        for place in moved:
+            old = set(map(id, place.first))
+            place.first = now.pop(place, place.first)
+            new = [each for each in place.first if id(each) not in old]
+            roots += [(place.name, each) for each in new if type(each) is not ModuleType]
+            for outer in self._outer:
+                outer.pop(place, None)
+        for place in now:
+            place.write(place.first)
+        words, count = dict(self.reachable.words), len(self.reachable.names)
+        self.reachable.extend(roots)
+        if self._has_stepped:  # They decide what a run asks, and earlier steps must replay alike.
+            self.reachable.words = words
+        if moved or len(self.reachable.names) > count:
+            self.version += 1
+            self._survey()
+        for place, held in now.items():
+            place.write(held)
+
     def check(self) -> None:
-        """Raise `ProgramError` where a run has changed what cannot be put back."""
+        """Raise `ProgramError` if the run has changed what cannot be restored.
+
+        Raises `StartAgain` if it began before an import that it has to know about.
+        """
+        if self._outer and self._outer[-1].version != self.version:
+            raise StartAgain
+        self._has_stepped = True
         cannot = f"program {self.start.name} cannot be isolated"
-        for value, mark in self._marks:
+        for value, mark in self._marks.values():
             if _mark(value) != mark:
                 name = self.reachable.names[id(value)].rstrip("'")
                 raise ProgramError(
@@ -137,21 +215,14 @@ class Isolation:
                     f"{type(value).__name__} that was there before it began"
                     f"{self.reachable.where(name)}; {_INSTEAD}"
                 )
-        if len(sys.modules) > self._modules and "state" not in self.start.allows:
-            for name, module in list(sys.modules.items())[self._modules :]:
-                is_own = self.start.ownership.of_module(name) is Owner.USER
-                if is_own and is_followed(name) and getattr(module, "__file__", None):
-                    raise ProgramError(
-                        f"{cannot}: it loads {name} while it runs; name it in an `import` statement"
-                    )
 
 
 def _mark(value: Any) -> Any:
     if isinstance(value, sqlite3.Connection):
         return value.total_changes, image(value)
-    if type(value) is _CACHED:
+    if type(value) is CACHED:
         return value.cache_info()
     if type(value) in ITERATORS:  # How far it is: what it goes over has places of its own.
         return [value.__length_hint__()]
     with warnings.catch_warnings(action="ignore"):
-        return value.getstate() if type(value) is random.Random else digest(value)[0]
+        return digest(value)[0]

@@ -10,7 +10,7 @@ from weakref import ref
 
 from happysim.programs.errors import Stuck
 from happysim.programs.frames import own_frame, place
-from happysim.programs.heap.fingerprint import Walk, digest, with_walk
+from happysim.programs.heap.fingerprint import Walk, digest, hashed, with_walk
 from happysim.programs.heap.fingerprint_rules import cancel_messages
 from happysim.programs.loop import Future, Pending, Task
 from happysim.programs.net.connections import Numbering
@@ -119,6 +119,8 @@ class Content:
         self.numbering: Numbering = {}
         self.accidents: Any = None
         self._has_lost_lock, self.size_bytes = False, 0
+        # The bytes that were hashed, for `first_difference`.
+        self.encoding = b""
 
     def _pending(self, key: int) -> Pending:
         return self.running.loop.pending[key][0]
@@ -182,8 +184,9 @@ class Content:
         if running.start.cancels:
             numbers = [each._happysim_number for each in walk.in_order(loop.tasks)]
             self.accidents += loop.made, numbers
-        self.size_bytes = len(walk.out)
-        return walk.digest()
+        self.encoding = walk.encoding()
+        self.size_bytes = len(self.encoding)
+        return hashed(self.encoding)
 
     def _tell_connections(self, walk: Walk) -> Numbering:
         ends = self.running.loop.network.ends

@@ -1,0 +1,39 @@
+"""Removes addresses from the encoding of a state: libraries keep `id(x)`, and texts with it."""
+
+from __future__ import annotations
+
+import re
+from builtins import id
+from hashlib import blake2b
+from typing import Any
+
+_DIGITS_MIN = 12
+_AS_ZEROS = bytes.maketrans(b"123456789abcdef", b"0" * 15)
+# Decimal or hexadecimal, with the widths that addresses have on 64-bit systems.
+_ADDRESS = re.compile(rb"(?<![0-9])[0-9]{14,15}(?![0-9])|(?<![0-9a-f])[0-9a-f]{12}(?![0-9a-f])")
+
+
+def without_addresses(encoding: bytes, objects: list[Any], known: dict[int, str]) -> bytes:
+    """Replace the address of each of `objects` by its position, and of a `known` one by its name.
+
+    A replacement has the length of the address, so the encoding can still be parsed.
+    """
+    if b"0" * _DIGITS_MIN not in encoding.translate(_AS_ZEROS):
+        return encoding
+    positions: dict[int, int] = {}
+
+    def replace(match: re.Match[bytes]) -> bytes:
+        text = match[0]
+        address = int(text, 16 if len(text) == _DIGITS_MIN else 10)
+        if address % 8:
+            return text
+        if not positions:
+            positions.update(zip(map(id, objects), range(len(objects)), strict=True))
+        if address in positions:
+            return (b"\0%d" % positions[address]).rjust(len(text), b"@")
+        if address in known:
+            name = blake2b(ascii(known[address]).encode()).hexdigest().encode()
+            return b"\0" + name[: len(text) - 1]
+        return text
+
+    return _ADDRESS.sub(replace, encoding)

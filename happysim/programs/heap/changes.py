@@ -1,0 +1,62 @@
+"""Finds the places that differ from their first content, with few Python calls.
+
+Places are compared in blocks, by iterators written in C. Only the places of a block that differs
+are read one by one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from gc import get_referents
+from itertools import chain
+from operator import is_
+from typing import Any
+
+from happysim.programs.heap.places import Held, Place
+
+_BLOCK = 24
+# Follows each container, so that an item cannot move to its neighbour unnoticed.
+_END = (object(),)
+_flat = chain.from_iterable
+
+
+class _Block:
+    def __init__(self, places: Sequence[Place]) -> None:
+        self.places = places
+        self.views = [view for place in places for view in (*(place.views() or ()), _END)]
+        self.items = list(_flat(self.views))
+        self.holders = [place.owner for place in places if place.has_referents]
+        self.referents = get_referents(*self.holders)
+
+    def is_unchanged(self) -> bool:
+        if not all(map(is_, _flat(self.views), self.items)):
+            return False
+        now: list[Any] = get_referents(*self.holders) if self.holders else []
+        return len(now) == len(self.referents) and all(map(is_, now, self.referents))
+
+
+class Scanner:
+    """Compares `places`, which must hold their first content when it is created."""
+
+    def __init__(self, places: Sequence[Place]) -> None:
+        self._order = {place: number for number, place in enumerate(places)}
+        self._single = [each for each in places if each.views() is None]
+        fast = [each for each in places if each.views() is not None]
+        self._blocks = [_Block(fast[at : at + _BLOCK]) for at in range(0, len(fast), _BLOCK)]
+
+    def changed(self) -> dict[Place, Held]:
+        """Return the content of each place that has changed, in the order of the places."""
+        suspects = (block.places for block in self._blocks if not block.is_unchanged())
+        found = {
+            place: held
+            for place in chain(self._single, _flat(suspects))
+            if differ(held := place.read(), place.first)
+        }
+        if len(found) > 1 and self._single:
+            return {place: found[place] for place in sorted(found, key=self._order.__getitem__)}
+        return found
+
+
+def differ(one: Held, other: Held) -> bool:
+    """Return whether two contents of a place differ in the identity of any object."""
+    return len(one) != len(other) or not all(map(is_, one, other))
