@@ -18,8 +18,8 @@ import sys
 import types
 import warnings
 import weakref
-from collections import defaultdict, deque
-from collections.abc import Callable, Mapping
+from collections import Counter, OrderedDict, defaultdict, deque
+from collections.abc import Callable, Mapping, Set
 from contextlib import suppress
 from hashlib import blake2b
 from typing import Any, NamedTuple, TypeVar
@@ -62,6 +62,13 @@ _VIEWS: tuple[type, ...] = (type({}.keys()), type({}.values()), type({}.items())
 # Attributes that say when something was made, not what it is.
 _LEFT_OUT = ("_source_traceback", "_log_destroy_pending", "_happysim_number", "_happysim_hash")
 _CONSTANTS = {None: b"N", True: b"T", False: b"F"}
+# The methods by which `__reduce_ex__` may run code of a subclass.
+_PICKLING = frozenset(
+    {"__reduce_ex__", "__reduce__", "__getstate__", "__getnewargs__", "__getnewargs_ex__"}
+    | {"__getattr__", "__getattribute__"}
+)
+_FUTURE = asyncio.Future
+_SORTING_MAX = 2
 _T = TypeVar("_T")
 # By `module.Class`: what gives the parts that objects of it, and of its subclasses, are told by.
 _PARTS: dict[str, Callable[[Any], Any]] = {}
@@ -107,6 +114,9 @@ def with_walk(function: Callable[[Walk], _T], known: dict[int, str]) -> _T:
 
 class Walk:
     """Writes the content of objects to `out`. Numbers have one width, so they sort as bytes do."""
+
+    # How many sets are being sorted around the current object.
+    sorting = 0
 
     def __init__(self, known: dict[int, str]) -> None:
         self.known = known
@@ -164,7 +174,7 @@ class Walk:
     def alone(self, value: Any) -> bytes:
         """What would be told of an object next. Nothing is."""
         walk = Walk(self.known)
-        walk.seen = dict(self.seen)
+        walk.seen, walk.sorting = dict(self.seen), self.sorting
         walk.tell(value)
         return bytes(walk.out)
 
@@ -203,10 +213,14 @@ class Walk:
     # -- rules -----------------------------------------------------------------------------------
 
     def name(self, value: Any) -> None:
-        found = getattr(value, "__qualname__", None) or getattr(value, "name", None) or repr(value)
-        self.say(f"{getattr(value, '__module__', '')}.{found}")
-        if type(value) is types.ModuleType and sys.modules.get(value.__name__) is not value:
-            self._named({name: each for name, each in vars(value).items() if name[:2] != "__"})
+        if not issubclass(type(value), types.ModuleType):
+            found = getattr(value, "__qualname__", None) or getattr(value, "name", None)
+            self.say(f"{getattr(value, '__module__', '')}.{found or value}")
+            return
+        space = dict_of(value)  # A module may have a `__getattr__`.
+        self.say(str(space.get("__name__")))
+        if sys.modules.get(space.get("__name__", "")) is not value:
+            self._named({name: each for name, each in space.items() if name[:2] != "__"})
 
     def function(self, value: Any) -> None:
         name = value.__qualname__
@@ -233,26 +247,34 @@ class Walk:
 
     def queue(self, value: Any) -> None:
         self.tell(value.maxlen)
-        self.all(value)
+        self.all(deque.__iter__(value))
+
+    def items(self, value: Any) -> None:
+        """Add the items of a list or tuple whose class has an `__iter__` of its own."""
+        kind: Any = list if issubclass(type(value), list) else tuple
+        self.all(kind.__iter__(value))
 
     def weak(self, value: Any) -> None:
         self.tell(value())
 
     def pairs(self, value: Any) -> None:
-        for key, held in value.items():
+        kind: Any = OrderedDict if issubclass(type(value), OrderedDict) else dict
+        for key, held in list(kind.items(value)):
             self.tell(key)
             self.tell(held)
-        if isinstance(value, defaultdict):
+        if issubclass(type(value), defaultdict):
             self.tell(value.default_factory)
         if type(value) is not dict:
             self.attributes(value)
 
     def unordered(self, value: Any, may_wait: bool = True) -> None:
-        held = list(value)
+        kind: Any = next(each for each in (set, frozenset, tuple) if issubclass(type(value), each))
+        held = list(kind.__iter__(value))
         if len(held) > 1:
-            texts = list(map(repr if ATOMS.issuperset(map(type, held)) else self.alone, held))
-            order = sorted(range(len(held)), key=texts.__getitem__)  # type: ignore[arg-type]
-            if may_wait and len(set(texts)) < len(held) and not any(map(asyncio.isfuture, held)):
+            texts = self._sort_keys(held)
+            order = sorted(range(len(held)), key=texts.__getitem__)
+            is_tied = len(set(texts)) < len(held)
+            if may_wait and is_tied and not any(issubclass(type(each), _FUTURE) for each in held):
                 # Of equal objects, their addresses would say which comes first.
                 self.say("later")
                 self.all([texts[at] for at in order])
@@ -261,6 +283,22 @@ class Walk:
             self.orders.append(order)
             held = [held[at] for at in order]
         self.all(held)
+
+    def _sort_keys(self, held: list[Any]) -> list[bytes]:
+        """Return a key for each element of a set. Only elements that look alike are walked.
+
+        To walk each one would take time exponential in the nesting of sets, as in task groups.
+        """
+        outlines = [_outline(each) for each in held]
+        counts = Counter(outlines)
+        if len(counts) == len(held) or self.sorting == _SORTING_MAX:
+            return outlines
+        self.sorting += 1
+        try:
+            pairs = zip(outlines, held, strict=True)
+            return [text + self.alone(each) if counts[text] > 1 else text for text, each in pairs]
+        finally:
+            self.sorting -= 1
 
     def _named(self, held: Mapping[str, Any]) -> None:
         for name, each in sorted(held.items()):
@@ -318,6 +356,15 @@ class Walk:
             raise Opaque(str(error)) from None
         self.tell(made)
 
+    def reduced_by_base(self, value: Any) -> None:
+        """Add an object of a class in C without calling the hooks that a subclass defines."""
+        base = base_in_c(type(value))
+        hooks = (vars(base).get(name) for name in ("__getnewargs__", "__reduce__"))
+        if (hook := next(filter(None, hooks), None)) is None:
+            raise Opaque(f"a {type(value).__name__}, which extends {base.__name__}")
+        self.tell(hook(value))
+        self.attributes(value)
+
     def coroutine(self, value: Any) -> None:
         self.suspended(value, value.cr_frame)
 
@@ -347,12 +394,25 @@ class Walk:
         self._named(vars(value))
 
     def error(self, value: Any) -> None:
-        self.all((value.args, value.__cause__, isinstance(value, OSError) and value.filename))
+        self.all([part.__get__(value) for part in _OF_ERRORS])
+        self.tell(issubclass(type(value), OSError) and value.filename)
         self.attributes(value)
 
 
-_OF_ITEMS = (Walk.all, Walk.queue, Walk.unordered, Walk.buffer)
+_OF_ERRORS = [vars(BaseException)[each] for each in ("args", "__cause__", "__context__")]
+_OF_ITEMS = (Walk.all, Walk.items, Walk.queue, Walk.unordered, Walk.buffer)
 _OF_FRAMES = (types.CodeType, types.FrameType)
+
+
+def _outline(value: Any) -> bytes:
+    """Return the class of `value`; of an atom its value, and of a task where it is."""
+    kind = type(value)
+    if kind in ATOMS:
+        return ascii(value).encode()
+    coroutine = value._coro if issubclass(kind, asyncio.Task) and not value.done() else None
+    if type(coroutine) is types.CoroutineType and coroutine.cr_suspended:
+        return f"{coroutine.__qualname__} {coroutine.cr_frame.f_lasti} ".encode()
+    return f"{kind.__name__} ".encode()
 
 
 def _nothing(walk: Walk, value: Any) -> None:
@@ -365,18 +425,37 @@ def _teller(kind: type) -> Callable[[Walk, Any], None]:
     names = (f"{base.__module__}.{base.__name__}" for base in kind.__mro__)
     if parts := next((_PARTS[each] for each in names if each in _PARTS), None):
         return lambda walk, value: walk.tell(parts(value))
-    if hasattr(kind, "happysim_untold"):
+    if _untold(kind) is not None:
         return Walk.sparse
     for kinds, teller in _TELLERS:
         if issubclass(kind, kinds):
+            is_plain = teller is not Walk.all or not _overrides(kind, {"__iter__"})
+            chosen = teller if is_plain else Walk.items
             has_more = kind.__dictoffset__ or _hashed_slots(kind)
-            return _with_attributes(teller) if has_more and teller in _OF_ITEMS else teller
+            return _with_attributes(chosen) if has_more and chosen in _OF_ITEMS else chosen
     if name in _TRANSPARENT:
         return Walk.referents
     if kind.__module__ == "_thread":
         return lambda walk, value: walk.say(str(value.locked()))
     # A class written in Python has its attributes, and nothing else, unless a base of it is in C.
-    return Walk.attributes if base_in_c(kind) is object else Walk.reduced
+    if base_in_c(kind) is object:
+        return Walk.attributes
+    return Walk.reduced_by_base if _overrides(kind, _PICKLING) else Walk.reduced
+
+
+def _overrides(kind: type, names: Set[str]) -> bool:
+    """Return whether a class outside the standard library defines one of `names` in Python."""
+    return any(
+        type(vars(base).get(name)) is types.FunctionType
+        for base in kind.__mro__
+        if str(base.__module__).partition(".")[0] not in sys.stdlib_module_names
+        for name in names
+    )
+
+
+def _untold(kind: type) -> Any:
+    spaces = map(vars, kind.__mro__)  # A metaclass may have a `__getattr__`.
+    return next((each["happysim_untold"] for each in spaces if "happysim_untold" in each), None)
 
 
 def _with_attributes(teller: Callable[[Walk, Any], None]) -> Callable[[Walk, Any], None]:
@@ -405,7 +484,7 @@ class _Plans(dict[type, _Plan]):
     def __missing__(self, kind: type) -> _Plan:
         teller = None if kind in ATOMS else _teller(kind)
         rule = [*_NATIVE_RULES, teller].index(teller)
-        details = getattr(kind, "happysim_untold", None) or _hashed_slots(kind)
+        details = _untold(kind) or _hashed_slots(kind)
         return self.setdefault(kind, _Plan(rule, kind.__qualname__, teller, details))
 
 
@@ -426,7 +505,7 @@ _TELLERS: tuple[tuple[Any, Callable[[Walk, Any], None]], ...] = (
     (_NAMED, Walk.name),
     (_SKIPPED, _nothing),
     (contextvars.Context, Walk.context),
-    (enum.Enum, lambda walk, value: walk.say(str(value))),
+    (enum.Enum, lambda walk, value: walk.tell(value._name_ or value._value_)),
     ((list, tuple), Walk.all),
     (deque, Walk.queue),
     (weakref.ref, Walk.weak),

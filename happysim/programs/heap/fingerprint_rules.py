@@ -2,21 +2,25 @@
 
 from __future__ import annotations
 
+import _random
 import asyncio
 import gc
 import io
 import re
 import sys
+import weakref
 from collections.abc import Callable
 from functools import cache, partial
+from operator import itemgetter
 from types import FunctionType
 from typing import Any
 
 from happysim.programs.heap.fingerprint import Opaque, tell_by
 from happysim.programs.heap.reachable import is_followed
-from happysim.sandbox.cpython import is_in_c, local_values
+from happysim.sandbox.cpython import attributes_of, dict_of, is_in_c, local_values
 
 _ADDRESS = re.compile(r"\b(0x)?[0-9a-f]{9,}\b")
+_HASHES = ("_hashlib.HASH", "_hashlib.HMAC", "_blake2.blake2b", "_blake2.blake2s")
 _OF_REAL_THREADS = (
     *("_ident", "_native_id", "_handle", "_os_thread_handle", "_tstate_lock", "_is_stopped"),
     *("_stderr", "_invoke_excepthook", "_happysim_hash"),
@@ -29,9 +33,8 @@ def _nothing(value: Any) -> None:
 
 def _without(*names: str) -> Callable[[Any], Any]:
     def parts(value: Any) -> Any:
-        held = object.__getstate__(value)
-        held = {**(held[0] or {}), **held[1]} if isinstance(held, tuple) else held or {}
-        return {name: held[name] for name in sorted(held) if name not in names}  # type: ignore[index, call-overload]
+        held = attributes_of(value)
+        return {name: held[name] for name in sorted(held) if name not in names}
 
     return parts
 
@@ -58,6 +61,33 @@ def cancel_messages(held: list[Any]) -> list[Any]:
         for each in futures
         if (message := each._cancel_message) is not None
     ]
+
+
+def kept_for(owner: Any) -> list[Any]:
+    """Return what `WeakKeyDictionary` objects hold for `owner`, as anyio's `RunVar` for a loop."""
+    found = []
+    for reference in weakref.getweakrefs(owner):
+        callback = reference.__callback__
+        if getattr(callback, "__qualname__", "").startswith("WeakKeyDictionary."):
+            table = callback.__defaults__[0]()  # type: ignore[index]
+            if table is not None and reference in table.data:
+                found.append(table.data[reference])
+    return found
+
+
+def _of_mock(mock: Any) -> Any:
+    """Its own class holds its magic methods and properties."""
+    own = vars(type(mock)).items()
+    special = [(key, each) for key, each in own if type(each).__name__ not in ("MagicProxy", "str")]
+    return sorted(dict_of(mock).items()), sorted(special, key=itemgetter(0))
+
+
+def _of_hash(made: Any) -> Any:
+    return made.name, made.digest() if made.digest_size else made.digest(32)
+
+
+def _of_generator(made: Any) -> Any:
+    return hash(_random.Random.getstate(made)), dict_of(made)
 
 
 def _of_redirection(made: Any) -> Any:
@@ -93,6 +123,7 @@ def tell_parts() -> None:
         "happysim.programs.threads.strand.Strand",
         "happysim.programs.threads.switching.Threads",
         "_queue.SimpleQueue",
+        "_thread._ThreadHandle",
         "functools._lru_list_elem",
         "_pytest.logging.LogCaptureFixture",
         "_pytest.monkeypatch.MonkeyPatch",
@@ -105,6 +136,10 @@ def tell_parts() -> None:
     tell_by(
         {
             **dict.fromkeys(constant, _nothing),
+            **dict.fromkeys(_HASHES, _of_hash),
+            "_random.Random": _of_generator,
+            "random.SystemRandom": _nothing,
+            "unittest.mock.NonCallableMock": _of_mock,
             "builtins.type": _of_class,
             "builtins.memoryview": lambda view: (bytes(view), view.readonly or view.obj),
             "builtins.mappingproxy": dict,

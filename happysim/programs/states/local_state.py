@@ -8,16 +8,18 @@ from itertools import groupby
 from typing import Any, NamedTuple
 from weakref import ref
 
+from happysim.model.raised import Details
 from happysim.programs.errors import Stuck
-from happysim.programs.frames import own_frame, place
+from happysim.programs.frames import logged_kinds, own_frame, place
 from happysim.programs.heap.fingerprint import Walk, digest, hashed, with_walk
-from happysim.programs.heap.fingerprint_rules import cancel_messages
+from happysim.programs.heap.fingerprint_rules import cancel_messages, kept_for
 from happysim.programs.loop import Future, Pending, Task
 from happysim.programs.net.connections import Numbering
 from happysim.programs.packets import End, Port
 from happysim.programs.shims.captures import heard
 from happysim.programs.shims.files import Disk
 from happysim.programs.states.cancellation import cancel_text
+from happysim.programs.states.details import details_of, with_waits
 from happysim.programs.states.instance import Running
 from happysim.programs.states.task_text import (
     globals_text,
@@ -39,6 +41,9 @@ from happysim.programs.threads.thread import Wait
 # How the main task of a server waits for nothing in particular; "" is a future, or `gather`.
 _IDLE = (
     "",
+    "Server.serve_forever()",
+    "Server.wait_closed()",
+    "BaseSelectorEventLoop.sock_accept()",
     "Listener.serve_forever()",
     "Listener.wait_closed()",
     "Event.wait()",
@@ -89,6 +94,7 @@ class Local:
     awaits: tuple[int, ...] = ()
     reads: bool = False
     tasks: tuple[str, ...] = ()
+    details: Details = field(default_factory=Details)
     cancellable: tuple[tuple[str, int], ...] = ()
     # What is wrong if nothing happens any more; a server may wait for ever.
     stuck: Exception | None = None
@@ -137,7 +143,7 @@ class Content:
     def _name(self, walk: Walk) -> str:
         running = self.running
         loop, around, network = running.loop, running.surroundings, running.loop.network
-        walk.all((running.main, running.has_exited, self.changes, self.disk))
+        walk.all((running.main, running.has_exited, self.changes, self.disk, *logged_kinds(loop)))
         if not running.is_done:
             walk.all((loop.has_rung, loop.clock.parts(), around.uniques, running.was_cancelled))
             walk.all((loop.threads.failed or None, loop.threads.named))
@@ -145,6 +151,7 @@ class Content:
             walk.all((around.folder and around.folder.descriptors(), around.identified))
             walk.tell([network.bound[key] for key in sorted(network.bound, key=repr)])
             walk.all((*running.given_to_loop(), *around.patches.parts()))
+            walk.all(walk.in_order(kept_for(loop)))
             if around.listeners:
                 walk.all(heard(around))
             if loop.mail is not None:
@@ -254,6 +261,7 @@ class Content:
         """Note in a new state what the world has to know. Its `tasks` may be known."""
         running, loop = self.running, self.running.loop
         local.is_done, local.disk = running.is_done, self.disk
+        local.details = details_of(loop)
         if loop.hashed > 1 or (self.accidents and self.accidents[0]):
             loop.note("loops over a set had one order")
         local.calls = tuple(sorted(running.surroundings.calls))
@@ -307,6 +315,6 @@ def stuck(running: Running) -> Exception | None:
     }
     frames = (*(at for at, _ in waits), *(at for _, at, _ in blocked))
     frame = own_frame(running.main) or next(filter(None, frames), None)
-    error = Stuck(place(frame), ", ".join(sorted(texts)))
+    error = Stuck(with_waits(place(frame), loop), ", ".join(sorted(texts)))
     vars(error)["happysim_where"] = f"program {start.name}"
     return error

@@ -32,6 +32,10 @@ class ProgramView:
         self.name = states.start.name
         self.is_up, self.is_done, self.tasks = local.is_up, local.is_done, local.tasks
 
+    def happysim_local(self) -> Local:
+        """Return its state."""
+        return self._local
+
     def __repr__(self) -> str:
         return f"<{self.name}: {'; '.join(self.tasks)}>"
 

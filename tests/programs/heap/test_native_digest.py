@@ -2,6 +2,7 @@
 
 import asyncio
 import hashlib
+import zlib
 
 import pytest
 
@@ -102,8 +103,9 @@ def test_what_is_deep_is_told_and_what_is_too_deep_raises():
 
 def test_no_state_is_overlooked_in_private_slots_or_in_c():
     assert content.digest(Slotted(1))[0] != content.digest(Slotted(2))[0]
+    assert content.digest(hashlib.sha256(b"a"))[0] != content.digest(hashlib.sha256(b"b"))[0]
     with pytest.raises(content.Opaque):
-        content.digest(hashlib.sha256(b"a"))
+        content.digest(zlib.compressobj())
 
 
 class Twin:
