@@ -13,7 +13,9 @@ from happysim.programs.frames import package_of
 # so that the time is a choice.
 NEVER, ROUGHLY, EXACTLY = range(3)
 # These read a clock for their timeouts and statistics, at nearly every step.
-ROUGH_READERS = frozenset({"aiohttp", "anyio", "httpcore", "httpx", "redis", "uvicorn"})
+ROUGH_READERS = frozenset(
+    {"aiohttp", "anyio", "httpcore", "httpx", "redis", "sqlalchemy", "uvicorn"}
+)
 _NS_PER_US, _NS_PER_S = 1000, 10**9
 
 
@@ -52,9 +54,7 @@ class Clock:
         package = package_of(caller)
         if package in ROUGH_READERS:
             self.looks = max(self.looks, ROUGHLY)
-            self._loop.note(
-                "libraries of the network found the earliest possible time on their clocks"
-            )
+            self._loop.note("frameworks read the earliest possible time from their clocks")
             return self._now_us(ROUGHLY)
         if package != "asyncio":
             self.keep_time()

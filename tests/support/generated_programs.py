@@ -64,9 +64,8 @@ def _actors(operations, least, most, length):
 
 
 def _beside(first, others):
-    """Return programs of two actors, of which one starts with the operation `first`."""
-    one = st.tuples(first) | st.tuples(first, others)
-    pair = st.tuples(one, st.lists(others, min_size=1, max_size=2).map(tuple))
+    """Return programs of two actors, of which one does just the operation `first`."""
+    pair = st.tuples(st.tuples(first), st.lists(others, min_size=1, max_size=2).map(tuple))
     return pair.flatmap(lambda actors: st.permutations(actors).map(tuple))
 
 

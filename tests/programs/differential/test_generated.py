@@ -15,7 +15,7 @@ from collections import Counter
 import pytest
 from hypothesis import HealthCheck, Phase, given, settings
 
-from happysim import World, always, check, dfs, program, unlimited
+from happysim import World, always, check, dfs, program, uniform, unlimited
 from properties.sizes import sized
 from tests.support.generated_programs import FAMILIES, run_tasks, run_threads, uses_sockets
 from tests.support.stock_loop import SkippingLoop
@@ -63,9 +63,14 @@ def searched(family, actors, wanted):
                 last.append(result)
             return result not in last
 
-        verdict = check(some_are_missing, by=dfs(), max_worlds=200_000)
-    assert verdict.of is some_are_missing, verdict
-    assert verdict.holds or verdict.broken, verdict
+        # Random runs reach the common outcomes long before a depth-first search does.
+        quick = [] if wanted is None else [uniform(seed=1, runs=20)]
+        for policy in (*quick, dfs()):
+            verdict = check(some_are_missing, by=policy, max_worlds=200_000)
+            assert verdict.of is some_are_missing, verdict
+            if verdict.broken:
+                return found
+    assert verdict.holds, verdict
     return found
 
 
