@@ -64,6 +64,8 @@ class Loop(TimedLoop):
         self.yields = False
         # True while no thread is free to run a turn.
         self.is_blocked = start.is_plain
+        # True if a thread has scheduled a callback, and has not woken the loop.
+        self.is_asleep = False
         # Whether `new_event_loop` has given this loop to a plain function.
         self.is_lent = False
         # False between steps, when garbage may be collected; `is_over` once nobody looks any more.
@@ -107,6 +109,7 @@ class Loop(TimedLoop):
     def call_soon_threadsafe(self, callback: Any, *args: Any, context: Any = None) -> Any:  # type: ignore[override]
         self.threads.switch_before_callback()
         handle = self.call_soon(callback, *args, context=context)
+        self.is_asleep = False
         self.threads.switch_after_callback()
         return handle
 
@@ -242,14 +245,15 @@ class Loop(TimedLoop):
     @property
     def has_work(self) -> bool:
         """True if a turn would run something now."""
-        return bool(self._ready or self.due) and not self.is_blocked
+        return bool(self._ready or self.due) and not (self.is_blocked or self.is_asleep)
 
     def happen(self, key: int) -> bool:
         """Deliver a pending event. Return True if that has run a thread."""
         what, payload = self.take(key)
         if type(payload) is ProgramThread:
-            self.threads.resume(payload)
+            self._run_thread(payload)
             return True
+        self.is_asleep = False
         handles = self.in_firing_order(payload) if payload else ()
         if self.left or self.is_blocked:
             self.due += [(_FIRED if what.is_timer else _ARRIVED, each) for each in handles]
@@ -258,10 +262,21 @@ class Loop(TimedLoop):
             self._ready.extend(handles)
         return False
 
+    def _run_thread(self, thread: ProgramThread) -> None:
+        """A loop that rests is in its selector, and only `call_soon_threadsafe` wakes it."""
+        was_asleep, self.is_asleep = self.is_asleep, not (self.has_work or self.is_blocked)
+        self.threads.resume(thread)
+        self.is_asleep &= bool(self._ready or self.due)
+        if self.is_asleep and not was_asleep:
+            message = f"{thread.title.capitalize()} has not woken the event loop"
+            error = RuntimeError("asyncio is not thread-safe; use loop.call_soon_threadsafe()")
+            self.unheard(error, message, is_noted=False)
+
     def between_turns(self, arrival: Callable[[Any], None], what: Any) -> None:
         """Call `arrival(what)`. What it schedules during a turn waits for the next one."""
         count = len(self._ready)
         arrival(what)
+        self.is_asleep &= len(self._ready) == count
         if self.left or self.is_blocked:
             late = [self._ready.pop() for _ in range(len(self._ready) - count)]
             self.due += [(_ARRIVED, each) for each in reversed(late)]

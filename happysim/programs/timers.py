@@ -62,7 +62,6 @@ class TimedLoop(asyncio.BaseEventLoop):
     def call_at(self, when: float, callback: Any, *args: Any, context: Any = None) -> Any:  # type: ignore[override]
         if when is None:
             raise TypeError("when cannot be None")
-        self._check_closed()
         is_rough = package_of(sys._getframe(1)) in ROUGH_READERS
         now = self._now(ROUGHLY if is_rough else self.clock.looks)
         handle = _Timer(when, callback, args, self, context)
@@ -80,9 +79,6 @@ class TimedLoop(asyncio.BaseEventLoop):
         handle = _Timer(now + delay, callback, args, self, context)
         self._set(handle, delay, is_sleep)
         return handle
-
-    def _check_closed(self) -> None:
-        """Nothing can use the loop of a program once it is closed."""
 
     def _timer_handle_cancelled(self, handle: Any) -> None:
         if handle.key in self.pending:

@@ -153,6 +153,7 @@ class Running:
         loop = self.loop
         found = [loop.get_exception_handler(), *islice(vars(loop).items(), self._of_loop, None)]
         factory: Any = loop.get_task_factory()
+        found += [True] * loop.is_asleep
         executor = vars(loop)["_default_executor"]
         if type(executor) is not TransientWorkers or executor._threads:
             found += [executor] * (executor is not None)
@@ -213,7 +214,7 @@ class Running:
         elif kind == DUE:
             self.has_turned = loop.happen(what)
         elif kind == CANCEL:
-            self.was_cancelled = True
+            self.was_cancelled, loop.is_asleep = True, False
             next(task for task in self.cancellable() if task._happysim_number == what).cancel()
         else:
             if kind == BEGIN:
@@ -299,15 +300,24 @@ class Running:
         return self.main.done() and not (self.loop.threads.all and self._has_jobs())
 
     def _has_jobs(self) -> bool:
-        """Return whether `asyncio.run` would still wait for a job of the default executor."""
-        workers = getattr(vars(self.loop)["_default_executor"], "_threads", ())
-        jobs = [each for each in self.loop.threads.all if each.face in workers and not each.is_idle]
-        if not jobs or self.start.is_plain:
+        """Return whether the threads of an async program go on after its main coroutine.
+
+        `asyncio.run` waits for the default executor. Other threads run until they block or sleep.
+        """
+        loop = self.loop
+        left = [each for each in loop.threads.all if each.number and not each.face.daemon]
+        left = [each for each in left if not each.is_idle]
+        if not left or self.start.is_plain:
             return False
+        workers = getattr(vars(loop)["_default_executor"], "_threads", ())
+        jobs = [each for each in left if each.face in workers]
+        if any(each.wake for each in left) or any(each.timer for each in jobs):
+            return True
         # A blocked job may be released when the remaining tasks are cancelled, which is not done.
-        return any(each.wake or each.timer for each in jobs) or all(
-            each.done() for each in self.loop.tasks
-        )
+        if jobs and all(each.done() for each in loop.tasks):
+            return True
+        loop.note(f"program {self.start.name} ended while one of its threads was still waiting")
+        return False
 
     def error(self) -> Exception | None:
         """What the program has raised, with its line; also forgets the tasks that have ended."""

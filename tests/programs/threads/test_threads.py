@@ -234,6 +234,20 @@ def test_a_loop_that_blocks_on_itself_is_a_deadlock() -> None:
     assert "the main thread waits in Future.result()" in str(verdict)
 
 
+async def signal_from_a_thread(is_safe):
+    loop, event = asyncio.get_running_loop(), asyncio.Event()
+    signal = (lambda: loop.call_soon_threadsafe(event.set)) if is_safe else event.set
+    threading.Timer(0.01, signal).start()
+    await event.wait()
+
+
+def test_a_thread_wakes_the_loop_only_by_call_soon_threadsafe() -> None:
+    assert_holds(verdict_on(program("main", signal_from_a_thread, True)))
+    text = show(verdict_on(program("main", signal_from_a_thread, False)))
+    assert "awaits Event.wait()" in text
+    assert "use loop.call_soon_threadsafe()" in text
+
+
 # -- as on stock Python --------------------------------------------------------------------------
 
 COLOUR = contextvars.ContextVar("colour", default="none")
@@ -469,11 +483,17 @@ async def forget_a_job():
     asyncio.get_running_loop().run_in_executor(None, fail)
 
 
+async def forget_a_thread():
+    threading.Thread(target=fail).start()
+
+
 def forget_a_future():
     futures.ThreadPoolExecutor().submit(fail)
 
 
-@pytest.mark.parametrize("function", [forget_a_job, forget_a_future, lambda: together(fail)])
+@pytest.mark.parametrize(
+    "function", [forget_a_job, forget_a_thread, forget_a_future, lambda: together(fail)]
+)
 def test_an_assertion_that_nobody_retrieves_fails_the_program(function) -> None:
     assert "AssertionError: in a thread" in str(verdict_on(program("main", function)))
 
