@@ -50,6 +50,7 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     cancellable: Sequence[str] = (),
     reorder_timers: bool = True,
     real_clocks: bool = False,
+    shutdown_after: float | tuple[float, float] | None = None,
 ) -> Program:
     """Run unmodified asyncio or threaded code as a process. Other programs reach it by `name`.
 
@@ -66,7 +67,8 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     are on a virtual disk. A run ends once every program that is not a `daemon` has ended.
 
     Timers that are due together fire in any order, unless `reorder_timers` is False. The clocks
-    start at a fixed time, or with `real_clocks` at the real time of this call.
+    start at a fixed time, or with `real_clocks` at the real time of this call. An ASGI app is
+    shut down gracefully, as by SIGTERM, after `shutdown_after` seconds.
 
     Raises `ProtocolError` for an invalid target or option.
     """
@@ -97,12 +99,14 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     with suppress(FreezeError):
         arguments = thaw(freeze(arguments))
     is_app = main is asgi.serve
+    if shutdown_after is not None and not is_app:
+        raise ProtocolError(f"{where}: shutdown_after= is for an ASGI app; leave it out")
     made = Program(name)  # type: ignore[arg-type]
     vars(made)["happysim_start"] = Start(
         name,
         target,
         main,
-        (target,) if is_app else tuple(map(gated, arguments)),
+        (target, *_shutdown(shutdown_after, where)) if is_app else tuple(map(gated, arguments)),
         is_app,
         (least, most),
         longer,
@@ -120,6 +124,14 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
         real_clocks=surrounded(None, _real_clocks) if real_clocks else None,
     )
     return made
+
+
+def _shutdown(after: float | tuple[float, float] | None, where: str) -> list[tuple[int, ...]]:
+    """Return the argument of `asgi.serve` that says when to shut down, if there is one."""
+    if after is None:
+        return []
+    pair = seconds_pair(after, f"{where}, shutdown_after")
+    return [tuple(round(each * US_PER_S) for each in pair)]
 
 
 def _real_clocks() -> RealClocks:
