@@ -7,7 +7,8 @@
 - So is a property that a test module defines, unless the module's own code uses it.
 - Every `*.trace` file of ours is a test item that replays it. A property that `must_break` has to
   be broken exactly as recorded, a `reachable` one has to be reached; any other has to hold now.
-- An `async def` test with the mark `every_order` is judged over every order of what may happen.
+- A test with the mark `every_order` is checked over all its schedules. With `--every-order`, so is
+  every async test.
 
 Every run of pytest loads this module where happysim is installed, also for a project that has
 nothing to do with it. So it imports only what takes no time; `property_items` and `trace_items`
@@ -16,6 +17,7 @@ come where there is a file for them.
 
 from __future__ import annotations
 
+import inspect
 import sys
 from collections.abc import Generator
 from importlib import import_module
@@ -35,6 +37,9 @@ from happysim.front.discovery.source_files import (
     seems_to_state_properties,
 )
 
+MARK = "every_order"
+# On the definition of a fixture: its function before any other plugin has wrapped it.
+DECLARED = "happysim_declared"
 # Where counterexamples of failing tests are kept, below the root of the tests.
 _KEPT = ".happysim"
 # Seconds of searches from which on it matters which kernel makes them.
@@ -66,7 +71,23 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--happysim-strict",
         action="store_true",
-        help="a property does not hold where a declared fault never happened",
+        help="fail a property if a declared fault never happened or behaviour was not explored, "
+        "and a test in every order if it was only sampled or is unsupported",
+    )
+    group.addoption(
+        "--every-order",
+        action="store_true",
+        help="check every async test for race conditions and deadlocks, over all its schedules",
+    )
+    group.addoption(
+        "--every-order-option",
+        action="append",
+        default=[],
+        metavar="NAME=VALUE",
+        help="an option of the every_order mark, for tests without the mark: max_worlds=5000",
+    )
+    parser.addini(
+        "every_order_options", "as --every-order-option, a line each", type="linelist", default=[]
     )
     group.addoption(
         "--happysim-save",
@@ -217,28 +238,57 @@ def pytest_configure(config: pytest.Config) -> None:
     )
     config.addinivalue_line(
         "markers",
-        "every_order(latency=(0, 0.1), ...): judge an `async def` test over every order of what "
-        "may happen to it; the other arguments are those of happysim.explore",
+        f"{MARK}(latency=(0, 0.1), ...): check a test for race conditions and deadlocks, over all "
+        "its schedules; the arguments are those of happysim.program and happysim.explore",
     )
+    if config.getoption("every_order"):
+        _loaded("plugin.order_options").of_flag(config)  # Reports a wrong option at once.
+
+
+_checked = pytest.StashKey[bool]()
+
+
+def _is_checked(item: pytest.Item) -> bool:
+    """Return whether `item` runs over all its schedules. The first answer stays."""
+    if _checked not in item.stash:
+        item.stash[_checked] = isinstance(item, pytest.Function) and (
+            item.get_closest_marker(MARK) is not None
+            or (item.config.getoption("every_order") and _is_async(item.obj))
+        )
+        item.stash[_checked] &= not hasattr(item, "prop")
+    return item.stash[_checked]
+
+
+def _is_async(test: Any) -> bool:
+    if hypothesis := getattr(test, "hypothesis", None):
+        test = getattr(hypothesis.inner_test, "_anyio_original_func", hypothesis.inner_test)
+    return inspect.iscoroutinefunction(test)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Keep checked tests and others from sharing the async fixtures of a wider scope."""
+    if _is_checked(item):
+        _loaded("plugin.async_fixtures").evict_real_values(item)
+    elif plugin := sys.modules.get("happysim.front.plugin.async_fixtures"):
+        plugin.evict_placeholders(item)
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_call(item: pytest.Item) -> None:
-    """Take a test that has the mark, before another plugin for async tests runs it once."""
-    mark = item.get_closest_marker("every_order")
-    if mark is not None and isinstance(item, pytest.Function):
-        vars(item)["runtest"] = lambda: _loaded("plugin.program_tests").judge(item, mark)
+    """Take a checked test, before another plugin for async tests runs it once."""
+    if _is_checked(item):
+        item.user_properties.append((MARK, ""))
+        vars(item)["runtest"] = lambda: _loaded("plugin.program_tests").check_test(item)
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
-def pytest_fixture_setup(
-    fixturedef: Any, request: pytest.FixtureRequest
-) -> Generator[None, object, object]:
-    """Leave the async fixtures of such a test to its runs."""
-    if fixturedef.scope != "function" or not request.node.get_closest_marker("every_order"):
+def pytest_fixture_setup(fixturedef: Any, request: Any) -> Generator[None, object, object]:
+    """Leave the async fixtures of a checked test to its runs."""
+    vars(fixturedef).setdefault(DECLARED, fixturedef.func)
+    if not _is_checked(request._pyfuncitem):
         return (yield)
-    with _loaded("plugin.async_fixtures").deferring(fixturedef, request):
-        return (yield)
+    return (yield from _loaded("plugin.async_fixtures").set_up(fixturedef, request))
 
 
 def pytest_sessionstart(session: pytest.Session) -> None:
@@ -269,15 +319,17 @@ def _has_properties(config: pytest.Config) -> bool:
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
     """Print what was not checked, policies that settings changed, and with -v each verdict."""
-    lines, seconds, notes = [], 0.0, set[str]()
+    lines, checked, seconds, notes = [], [], 0.0, set[str]()
     for reports in terminalreporter.stats.values():
         for report in reports:
             said = dict(getattr(report, "user_properties", ()))
             notes.update(said.get(name, "") for name in ("policy", "unexplored"))
+            if MARK in said and getattr(report, "when", "") == "call":
+                checked.append(report)
             if "verdict" in said and getattr(report, "when", "") == "call":
                 lines.append(f"{report.nodeid}: {said['verdict']}; {said['worlds']:,} worlds")
                 seconds += report.duration
-    for note in [*sorted(filter(None, notes)), *_left_to_tests(config)]:
+    for note in [*sorted(filter(None, notes)), *_left_to_tests(config), *_orders(checked, config)]:
         terminalreporter.line(f"happysim: {note}")
     if lines and seconds >= _LONG and (slower := _loaded("commands.doctor").slower_kernel()):
         terminalreporter.line(f"happysim: {slower}")
@@ -285,3 +337,13 @@ def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> Non
         terminalreporter.section("verdicts")
         for line in lines:
             terminalreporter.line(line)
+
+
+def _orders(reports: list[Any], config: pytest.Config) -> list[str]:
+    """Return the summary of the checked tests."""
+    has_flag = config.getoption("every_order") and not config.getoption("collectonly")
+    if not reports and not has_flag:
+        return []
+    assumed = _loaded("plugin.order_options").of_flag(config) if has_flag else {}
+    is_verbose = config.getoption("verbose") >= 1
+    return [*_loaded("plugin.order_summary").summary(reports, assumed, is_verbose)]

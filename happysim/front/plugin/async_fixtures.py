@@ -1,4 +1,4 @@
-"""Defers the async fixtures of an `every_order` test, so that each run sets up its own.
+"""Defers the fixtures that belong to an event loop, so that each run of a test sets up its own.
 
 pytest gets a placeholder for such a fixture and for each one that depends on it. So it does for a
 fixture that asserts in its teardown, which would see no effects outside the runs.
@@ -9,62 +9,136 @@ from __future__ import annotations
 import asyncio
 import dis
 import inspect
-from collections.abc import Callable, Iterator
-from contextlib import AsyncExitStack, contextmanager
-from dataclasses import dataclass
+from collections.abc import Callable, Generator, Iterable
+from dataclasses import dataclass, field
 from functools import partial
-from itertools import dropwhile
+from itertools import count, dropwhile
 from types import MethodType
-from typing import Any
+from typing import Any, NoReturn
 
 import pytest
 
+from happysim.front.plugin import other_loops
+from happysim.front.plugin.captured_output import capture_bytes, capture_text
+from happysim.front.plugin.inside_runs import Call, mentions
+from happysim.front.pytest_plugin import DECLARED
 from happysim.sandbox.ownership import Owner, Ownership
 
-# A function with the arguments that are there; and the others, each by the number of its fixture.
-_Call = tuple[Callable[..., Any], tuple[tuple[str, int], ...]]
-_DEFERRED = pytest.StashKey[list[_Call]]()
+# Fixtures of pytest that would hear all runs, and what each run sets up instead.
+_OF_PYTEST: dict[tuple[str, str], Callable[..., Any] | None] = {
+    ("_pytest.capture", "capsys"): capture_text,
+    ("_pytest.capture", "capsysbinary"): capture_bytes,
+    ("_pytest.recwarn", "recwarn"): None,
+}
+# The fixtures of a wider scope whose cached value is a placeholder.
+_WIDER = pytest.StashKey[list[Any]]()
 
 
-@dataclass(frozen=True)
+class _NeedsRun(Exception):
+    """A fixture has used the placeholder that `request.getfixturevalue` gave it."""
+
+
+@dataclass(frozen=True, eq=False)
 class SetUpInEachRun:
     """Stands for the value of a fixture outside of the runs."""
 
-    number: int
+    name: str
+    function: Callable[..., Any]
+    given: dict[str, Any]
+    number: float = field(default_factory=count().__next__)
+
+    def __getattr__(self, name: str) -> NoReturn:
+        if name.startswith("_"):
+            raise AttributeError(name)
+        raise _NeedsRun(f"the fixture `{self.name}` has a value only inside a run of the test")
+
+    def __call__(self, *args: Any, **how: Any) -> NoReturn:
+        self.__getattr__("call")
 
 
-@contextmanager
-def deferring(definition: Any, request: pytest.FixtureRequest) -> Iterator[None]:
-    """While pytest sets up a fixture for one such test."""
-    function = declared = definition.func
+def set_up(definition: Any, request: Any) -> Generator[None, object, object]:
+    """Wrap pytest's setup of one fixture for a checked test."""
+    function, names = _declared(definition, request)
+    given = {name: request.getfixturevalue(name) for name in names}
+    key = getattr(function, "__module__", ""), definition.argname
+    ownership = Ownership.of(request._pyfuncitem.module.__name__)
+    is_own = inspect.isroutine(function) and ownership.of_module(key[0]) is not Owner.LIBRARY
+    if instead := _OF_PYTEST.get(key):
+        function, given = instead, {}
+    placeholder = SetUpInEachRun(definition.argname, function, given)
+    if (
+        key in _OF_PYTEST
+        or _is_async(function)
+        or any(type(each) is SetUpInEachRun for each in given.values())
+        or (is_own and mentions(function, "get_event_loop"))
+        or (is_own and definition.scope == "function" and _asserts_at_its_end(function))
+    ):
+        real, definition.func = definition.func, lambda **_: placeholder
+        try:
+            value = yield
+        finally:
+            definition.func = real
+    else:
+        try:
+            value = yield
+        except _NeedsRun:
+            value = placeholder
+        if issubclass(type(value), asyncio.AbstractEventLoop):
+            instead = other_loops.in_place_of(value, f"the fixture `{definition.argname}`")
+            value = SetUpInEachRun(definition.argname, instead, {}) if instead else placeholder
+        elif is_own and type(value) is not SetUpInEachRun and other_loops.is_held_by(value):
+            value = placeholder
+    if type(value) is SetUpInEachRun:
+        definition.cached_result = value, definition.cache_key(request), None
+        if definition.scope != "function":
+            request.config.stash.setdefault(_WIDER, []).append(definition)
+    return value
+
+
+def evict_placeholders(item: pytest.Item) -> None:
+    """Before a test that is not checked, drop the placeholders that wider scopes have cached."""
+    wider = item.config.stash.get(_WIDER, [])
+    while wider:
+        wider.pop().finish(getattr(item, "_request", None))
+
+
+def evict_real_values(item: pytest.Function) -> None:
+    """Before a checked test, tear down the fixtures that another test has left on a real loop."""
+    for definitions in item._fixtureinfo.name2fixturedefs.values():
+        for each in definitions:
+            if each.cached_result is None or type(value := each.cached_result[0]) is SetUpInEachRun:
+                continue
+            function = _unwrapped(vars(each).get(DECLARED, each.func))
+            if _is_async(function) or issubclass(type(value), asyncio.AbstractEventLoop):
+                each.finish(item._request)  # type: ignore[arg-type]
+
+
+def _declared(definition: Any, request: Any) -> tuple[Callable[..., Any], list[str]]:
+    """Return a fixture's function and parameters, without what other plugins have added."""
+    function = _unwrapped(vars(definition)[DECLARED])
     if inspect.ismethod(function) and isinstance(request.instance, type(function.__self__)):
         function = MethodType(function.__func__, request.instance)
-
-    def defer(**given: Any) -> SetUpInEachRun:
-        calls = request.node.stash.setdefault(_DEFERRED, [])
-        calls.append(_call(function, given))
-        return SetUpInEachRun(len(calls) - 1)
-
-    values = map(request.getfixturevalue, definition.argnames)
-    is_async = inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function)
-    if (
-        is_async
-        or _asserts_at_its_end(function, Ownership.of(request.module.__name__))
-        or any(type(each) is SetUpInEachRun for each in values)
-    ):
-        definition.func = defer
-    try:
-        yield
-    finally:
-        definition.func = declared
+    parameters = inspect.signature(function).parameters
+    return function, [name for name in definition.argnames if name in parameters]
 
 
-def _asserts_at_its_end(function: Any, ownership: Ownership) -> bool:
-    """True where a fixture of the author's has `assert`, a mock's or `fail` after its `yield`."""
-    code = getattr(function, "__code__", None)
-    if code is None or ownership.of_function(function) is Owner.LIBRARY:
+def _unwrapped(function: Any) -> Any:
+    """Before its release 1.0, pytest-asyncio wraps fixtures when it collects them."""
+    module = getattr(function, "__globals__", {}).get("__name__", "")
+    if module.startswith("pytest_asyncio.") and hasattr(function, "__wrapped__"):
+        return function.__wrapped__
+    return function
+
+
+def _is_async(function: Any) -> bool:
+    return inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function)
+
+
+def _asserts_at_its_end(function: Any) -> bool:
+    """Return whether a fixture has `assert`, a mock's assertion or `fail` after its `yield`."""
+    if not inspect.isgeneratorfunction(function):
         return False
-    steps = dropwhile(lambda step: step.opname != "YIELD_VALUE", dis.get_instructions(code))
+    steps = dropwhile(lambda step: step.opname != "YIELD_VALUE", dis.get_instructions(function))
     return any(
         step.argval == "fail" or "assert" in f"{step.opname} {step.argrepr}".lower()
         for step in steps
@@ -72,37 +146,23 @@ def _asserts_at_its_end(function: Any, ownership: Ownership) -> bool:
     )
 
 
-def with_fixtures(item: pytest.Function) -> Callable[[], Any]:
-    """The test as a coroutine function without parameters."""
-    call = _call(item.obj, {name: item.funcargs[name] for name in item._fixtureinfo.argnames})
-    deferred = item.stash.get(_DEFERRED, [])
-    return partial(_run, *deferred, call) if deferred else call[0]
+def calls_of(test: Callable[..., Any], given: dict[str, Any], others: Iterable[Any]) -> list[Call]:
+    """Return the deferred fixtures among `given` and `others` in their order, and then `test`."""
+    found: list[SetUpInEachRun] = []
+    values = [*given.values(), *others]
+    for each in values:
+        if type(each) is SetUpInEachRun and each not in found:
+            found.append(each)
+            values += each.given.values()
+    found.sort(key=lambda each: each.number)
+
+    def call(name: str, function: Callable[..., Any], given: dict[str, Any]) -> Call:
+        later = {key: found.index(each) for key, each in given.items() if _is_deferred(each)}
+        now = {key: each for key, each in given.items() if key not in later}
+        return name, partial(function, **now), tuple(later.items())
+
+    return [*(call(each.name, each.function, each.given) for each in found), call("", test, given)]
 
 
-def _call(function: Callable[..., Any], given: dict[str, Any]) -> _Call:
-    later = {name: each.number for name, each in given.items() if type(each) is SetUpInEachRun}
-    now = {name: each for name, each in given.items() if name not in later}
-    return partial(function, **now), tuple(later.items())
-
-
-async def _run(*calls: _Call) -> None:
-    values: list[Any] = []
-    async with AsyncExitStack() as ends:
-        try:
-            for function, later in calls:
-                made = function(**{name: values[number] for name, number in later})
-                if inspect.isasyncgenfunction(function):
-                    values.append(await anext(made))
-                    ends.push_async_callback(anext, made, None)
-                elif inspect.isgeneratorfunction(function):
-                    values.append(next(made))
-                    ends.callback(next, made, None)
-                else:
-                    values.append(await made if inspect.iscoroutinefunction(function) else made)
-        except pytest.xfail.Exception:
-            raise
-        except (Exception, pytest.fail.Exception) as error:
-            # The counterexample ends here, however long it takes to tear the fixtures down.
-            loop: Any = asyncio.get_running_loop()
-            loop.failure = loop.failure or error
-            raise
+def _is_deferred(value: Any) -> bool:
+    return type(value) is SetUpInEachRun

@@ -1,71 +1,205 @@
-"""The `every_order` mark: model-checks an `async def` test over all schedules."""
+"""Model-checks a test over all schedules: one with the `every_order` mark, or under the flag."""
 
 from __future__ import annotations
 
-import inspect
+from collections.abc import Callable
+from functools import partial
+from typing import Any, NamedTuple, NoReturn
 from unittest import TestCase
 
 import pytest
 
-from happysim.front.plugin.async_fixtures import with_fixtures
+from happysim.errors import DeterminismError, HappysimError, NotReproduced
+from happysim.front.plugin import order_options, other_loops
+from happysim.front.plugin.async_fixtures import SetUpInEachRun, calls_of
+from happysim.front.plugin.inside_runs import ENDED, FixtureNeeded, main_of, run_case
+from happysim.front.plugin.order_summary import EXHAUSTIVE, SAMPLED, UNSUPPORTED, record
 from happysim.front.plugin.settings import search_settings
 from happysim.front.policies import policy_text
+from happysim.front.pytest_plugin import MARK
 from happysim.front.reporting.counterexamples import show, shrink_and_prove
 from happysim.front.reporting.errors_as_text import error_as_text
+from happysim.model.unexplored import Unexplored
+from happysim.programs.errors import ProgramError
 from happysim.programs.program import program
 from happysim.programs.schedulers.nontermination import NeverEnds
 from happysim.programs.states.instance import PytestOutcome
-from happysim.search.check import explore
+from happysim.search.uniform import uniform
 from happysim.search.until_raised import until_raised
+from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Holds, Verdict
 from happysim.worlds.world import World
 
-MARK = "every_order"
-_OF_PROGRAM, _OF_WORLD = tuple(program.__kwdefaults__ or ()), ("faults", "allows")
-_OPTIONS = sorted({*_OF_PROGRAM, *_OF_WORLD, *(explore.__kwdefaults__ or ())})
+_UNSUPPORTED = (ProgramError, DeterminismError, NotReproduced)
+# Once the budget of worlds is used up: how many random runs follow, and how long each may be.
+_RUNS, _STEPS_MAX = 3, 20_000
+# The examples of a Hypothesis test get this part of the flag's budget each.
+_SHARE_OF_EXAMPLE = 10
 
 
-def judge(item: pytest.Function, mark: pytest.Mark) -> None:
+class _Search(NamedTuple):
+    """How one test is checked."""
+
+    item: pytest.Function
+    options: dict[str, Any]
+    is_marked: bool
+
+
+def check_test(item: pytest.Function) -> None:
     """Search all that may happen to a test; it fails with the shortest run that breaks it."""
-    if isinstance(item.instance, TestCase):
-        pytest.fail(f"{item.name}: {MARK} runs no unittest.TestCase; use fixtures", pytrace=False)
-    if not inspect.iscoroutinefunction(item.obj):
-        pytest.fail(f"{item.name}: only an `async def` test runs in {MARK}", pytrace=False)
-    if wrong := [*mark.args, *(name for name in mark.kwargs if name not in _OPTIONS)]:
-        known = ", ".join(f"{name}=" for name in _OPTIONS)
-        pytest.fail(f"{MARK} has no option {wrong[0]!r}; it takes {known}", pytrace=False)
-    main = with_fixtures(item)
-    main.__module__ = item.module.__name__  # Makes an installed test's package the user's.
-    options = {"folder": item.funcargs.get("tmp_path"), **mark.kwargs}
-    own = {name: options.pop(name) for name in _OF_PROGRAM if name in options}
-    world = {name: options.pop(name) for name in _OF_WORLD if name in options}
-
-    def scenario() -> World:
-        return World.of(program(item.originalname, main, **own), **world)
-
-    try:
+    mark = item.get_closest_marker(MARK)
+    if mark is None:
+        search = _Search(item, order_options.of_flag(item.config), is_marked=False)
+    else:
         chosen, budgets = search_settings(item.config)
+        options = budgets | order_options.of_mark(mark)
         policy = chosen.for_default(options.get("by"))
         if policy is not None and policy is not options.get("by"):
             item.user_properties.append(("policy", f"{item.name}: by={policy_text(policy)}"))
-        verdict, _ = until_raised(scenario, **{**budgets, **options, "by": policy})
-    except Exception as error:
-        refused = error_as_text(error)
+        search = _Search(item, {**options, "by": policy}, is_marked=True)
+    given = {name: item.funcargs[name] for name in item._fixtureinfo.argnames}
+    try:
+        if isinstance(item.instance, TestCase):
+            sampled = _check_case(search, item.instance)
+        elif hasattr(item.obj, "hypothesis"):
+            sampled = _check_examples(search, given)
+        else:
+            sampled = _check(search, item.obj, given)
+    except _UNSUPPORTED as error:
+        kind, reason = UNSUPPORTED, error_as_text(error)
+    except HappysimError as error:
+        kind, reason = "", error_as_text(error)
     else:
-        refused = ""
-    if refused:
-        pytest.fail(refused, pytrace=False)
-    _conclude(item, verdict)
+        kind, reason = SAMPLED if sampled else EXHAUSTIVE, sampled
+    _conclude(search, kind, reason)
 
 
-def _conclude(item: pytest.Function, verdict: Verdict) -> None:
+def _conclude(search: _Search, kind: str, reason: str) -> None:
+    item, is_strict = search.item, search.item.config.getoption("happysim_strict")
+    if not kind:
+        _fail(reason)
+    record(item, kind, reason)
+    if kind == UNSUPPORTED and not search.is_marked and not is_strict:
+        raise pytest.skip.Exception(f"{kind}: {reason}", _use_item_location=True)
+    if kind == UNSUPPORTED:
+        _fail(reason)
+    if kind == SAMPLED and is_strict:
+        _fail(f"{item.name} was only sampled, and --happysim-strict is set: {reason}")
+
+
+def _fail(text: str) -> NoReturn:
+    pytest.fail(text, pytrace=False)
+
+
+def _check_case(search: _Search, case: TestCase) -> str:
+    """Check a test of unittest."""
+    if hasattr(search.item.obj, "hypothesis"):
+        raise ProgramError(
+            f"{search.item.name} uses Hypothesis in a unittest class; move it to a function"
+        )
+    if hasattr(case, "_asyncioTestContext"):
+        case._asyncioTestContext = None  # Each run makes its own.
+    return _check(search, partial(run_case, case), {})
+
+
+def _check_examples(search: _Search, fixtures: dict[str, Any]) -> str:
+    """Let Hypothesis generate the examples of a test, and check each one."""
+    from hypothesis import settings  # noqa: PLC0415 - it is slow to import
+    from hypothesis.strategies import DataObject  # noqa: PLC0415
+
+    test = search.item.obj
+    inner = getattr(test.hypothesis.inner_test, "_anyio_original_func", test.hypothesis.inner_test)
+    if not search.is_marked and (worlds := search.options["max_worlds"]):
+        search.options["max_worlds"] = max(1, worlds // _SHARE_OF_EXAMPLE)
+    sampled: list[str] = []
+    rejected: list[HappysimError] = []
+
+    def check_example(*args: Any, **given: Any) -> None:
+        try:
+            if any(isinstance(each, DataObject) for each in (*args, *given.values())):
+                raise ProgramError(
+                    f"{search.item.name} draws from Hypothesis while it runs, by data(); "
+                    "draw the values in @given"
+                )
+            if not rejected:
+                sampled.append(_check(search, partial(inner, *args), given))
+        except HappysimError as error:  # Hypothesis would shrink it as a failure of the test.
+            rejected.append(error)
+
+    function, name = getattr(test, "__func__", test), "_hypothesis_internal_use_settings"
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(test.hypothesis, "inner_test", check_example)
+        patch.setattr(function, name, settings(getattr(function, name), deadline=None))
+        test(**fixtures)
+    if rejected:
+        raise rejected[0]
+    return next(filter(None, sampled), "")
+
+
+def _check(search: _Search, test: Callable[..., Any], given: dict[str, Any]) -> str:
+    """Check one call of `test`. Return why it was only sampled, or "" if it was exhaustive."""
+    item, asked = search.item, list[SetUpInEachRun]()
+    if own_loop := other_loops.of_plugins(item):
+        asked.append(SetUpInEachRun("event loop", own_loop, {}, number=-1))
+    while True:
+        calls = calls_of(test, given, [*asked, *item.funcargs.values()])
+        main = main_of(calls, is_anyio="anyio_backend" in item.funcargs)
+        main.__module__ = item.module.__name__  # Makes an installed test's package the user's.
+        try:
+            return _search(search, main)
+        except FixtureNeeded as needed:
+            if any(each.name == needed.name for each in asked):
+                raise
+            # As an argument of a call its value is isolated, and is found by its name.
+            value = {"value": item._request.getfixturevalue(needed.name)}
+            last = value["value"].number if type(value["value"]) is SetUpInEachRun else -1
+            asked.append(SetUpInEachRun(needed.name, _given, value, number=last + 0.5))
+
+
+def _given(value: Any) -> Any:
+    return value
+
+
+def _search(search: _Search, main: Callable[[], Any]) -> str:
+    item = search.item
+    options = {"folder": item.funcargs.get("tmp_path"), "real_clocks": True, **search.options}
+    own = {name: options.pop(name) for name in order_options.OF_PROGRAM if name in options}
+    world = {name: options.pop(name) for name in order_options.OF_WORLD if name in options}
+    # Once, so that every run and the counterexample start at the same time.
+    made = program(item.originalname, main, **own)
+
+    def scenario() -> World:
+        return World.of(made, **world)
+
+    ended = ENDED.runs
+    verdict, report = until_raised(scenario, **options)
+    _raise_outcome(item, verdict, report)
+    if isinstance(verdict, Holds):
+        gaps = [each for each in verdict.notes if isinstance(each, Unexplored)]
+        return "; ".join(gaps)
+    reason = str(getattr(verdict, "reason", verdict))
+    if report.stopped in (None, "done"):
+        return reason
+    if search.is_marked:
+        _fail(f"{item.name}: {verdict}")
+    if report.stopped == "worlds" or ENDED.runs == ended:
+        # A breadth-first search that is cut short may not have reached the end of a long test.
+        runs = uniform(seed=1, runs=_RUNS, steps=_STEPS_MAX)
+        _raise_outcome(item, *until_raised(scenario, by=runs, seconds=options.get("seconds")))
+    if ENDED.runs == ended:
+        raise ProgramError(f"no run of {item.name} reached its end within the budget ({reason})")
+    return reason
+
+
+def _raise_outcome(item: pytest.Function, verdict: Verdict, report: Report) -> None:
+    """Fail, skip or end the session, if a search has found a reason to."""
     if isinstance(verdict, Broken):
-        pytest.fail(show(shrink_and_prove(verdict)), pytrace=False)
-    if not isinstance(verdict, Holds):
-        pytest.fail(f"{item.name}: {verdict}", pytrace=False)
+        _fail(show(shrink_and_prove(verdict)))
+    if report.stopped == "interrupt":
+        pytest.exit(f"{item.name}: {verdict}", pytest.ExitCode.INTERRUPTED)
     for note in verdict.notes:
         if isinstance(note, NeverEnds):
-            pytest.fail(f"{note}\nWhere that is meant, write {MARK}(daemon=True)", pytrace=False)
+            _fail(f"{note}\nIf that is intended, write {MARK}(daemon=True)")
     for note in verdict.notes:
         if isinstance(note, PytestOutcome):
             getattr(pytest, note.function)(note.reason)

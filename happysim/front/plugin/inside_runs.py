@@ -1,0 +1,226 @@
+"""The main function of a checked test: sets up its deferred fixtures, calls it, tears them down.
+
+It is a coroutine if possible, because that needs no thread. It is a plain function, which runs the
+loop for each async step, if the test or one of its fixtures runs the loop itself.
+
+Calls are plain tuples and partials, because the heap walk skips objects of happysim's classes.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import sys
+import unittest
+from collections.abc import Callable, Generator
+from contextvars import copy_context
+from functools import partial
+from types import SimpleNamespace
+from typing import Any
+from unittest import mock
+
+import pytest
+
+from happysim.programs.errors import ProgramError
+from happysim.sandbox.cpython import names_in
+from happysim.sandbox.intercept import here
+
+# The name of a fixture; its function with the arguments that exist before the run; and the others,
+# each with the position of its call. The test is the last call.
+Call = tuple[str, partial[Any], tuple[tuple[str, int], ...]]
+# The turns that the loop takes between two async steps: under anyio's plugin, and under others.
+_TURNS_OF_ANYIO, _TURNS = 4, 2
+_NO_CLOCK = SimpleNamespace(perf_counter=float)
+# How many runs of this process have reached the end of their test. It is not part of any state.
+ENDED = SimpleNamespace(runs=0)
+
+
+class FixtureNeeded(ProgramError):
+    """A run has asked for a fixture that pytest has not set up."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__(f"request.getfixturevalue({name!r}) is called inside a run")
+        self.name = name
+
+
+def main_of(calls: list[Call], is_anyio: bool) -> Callable[[], Any]:
+    """Return the function that makes `calls`."""
+    *fixtures, test = (function.func for _, function, _ in calls)
+    runs_loop = any(
+        mentions(each, "run_until_complete", "run_forever", "new_event_loop") for each in fixtures
+    )
+    if inspect.iscoroutinefunction(test) and (is_anyio or not runs_loop):
+        return partial(_in_one_task, is_anyio, *calls)
+    return partial(_on_a_thread, *calls)
+
+
+def mentions(function: Any, *names: str) -> bool:
+    """Return whether the code of `function` has one of `names`."""
+    code = getattr(function, "__code__", None)
+    return code is not None and not set(names).isdisjoint(names_in(code))
+
+
+async def _in_one_task(is_anyio: bool, *calls: Call) -> None:
+    errors: list[BaseException] = []
+    if is_anyio:
+        asyncio.get_running_loop().set_exception_handler(partial(_keep_error, errors))
+    steps, turns = _steps(calls), 0
+    try:
+        result = None
+        while (step := steps.send(result)) is not None:
+            for _ in range(turns):
+                await asyncio.sleep(0)
+            result, turns = await step(), _TURNS_OF_ANYIO if is_anyio else _TURNS
+            if errors:
+                raise errors[0]
+    except BaseException as error:
+        if not _ends_quietly(error):
+            raise
+    ENDED.runs += 1
+
+
+def _keep_error(errors: list[BaseException], loop: Any, context: dict[str, Any]) -> None:
+    """Under anyio an error in a callback fails the test. That of a task waits for the collector."""
+    if isinstance(context.get("exception"), Exception) and "future" not in context:
+        errors.append(context["exception"])
+    else:
+        loop.default_exception_handler(context)
+
+
+def _on_a_thread(*calls: Call) -> None:
+    steps, context = _steps(calls), None
+    try:
+        result = None
+        while (step := steps.send(result)) is not None:
+            loop, context = asyncio.get_event_loop(), copy_context()
+            result = loop.run_until_complete(loop.create_task(_awaited(step), context=context))
+            for variable, value in context.items():
+                variable.set(value)
+    except BaseException as error:
+        if not _ends_quietly(error):
+            raise
+    ENDED.runs += 1
+
+
+async def _awaited(step: Callable[[], Any]) -> Any:
+    return await step()
+
+
+def _ends_quietly(error: BaseException) -> bool:
+    """Return whether `error` only rejects an example of Hypothesis. Convert a skip of unittest."""
+    if isinstance(error, unittest.SkipTest):
+        pytest.skip(str(error))
+    errors = sys.modules.get("hypothesis.errors")
+    return errors is not None and isinstance(error, errors.UnsatisfiedAssumption)
+
+
+def _steps(calls: tuple[Call, ...]) -> Generator[Callable[[], Any] | None, Any, None]:
+    """Make the calls, and yield each function whose result has to be awaited; at last, None.
+
+    After a failure nothing is torn down, so the counterexample ends with its cause.
+    """
+    values: list[Any] = []
+    ends: list[tuple[bool, Callable[[], Any]]] = []
+    named: dict[str, Any] = {}
+    for name, function, later in calls:
+        given = {key: values[number] for key, number in later}
+        if isinstance(request := function.keywords.get("request"), pytest.FixtureRequest):
+            given["request"] = _Request(request, named, ends)
+        if inspect.isasyncgenfunction(function):
+            made = function(**given)
+            value = yield partial(anext, made)
+            ends.append((True, partial(anext, made, None)))
+        elif inspect.isgeneratorfunction(function):
+            made = function(**given)
+            value = next(made)
+            ends.append((False, partial(next, made, None)))
+        elif inspect.iscoroutinefunction(function):
+            value = yield partial(function, **given)
+        else:
+            value = function(**given)
+            if not name and inspect.iscoroutine(value):  # An async test in a plain decorator.
+                yield partial(_itself, value)
+        values.append(value)
+        named[name] = value
+    while ends:
+        is_async, end = ends.pop()
+        if is_async:
+            yield end
+        else:
+            end()
+    yield None
+
+
+def _itself(value: Any) -> Any:
+    return value
+
+
+class _Request:
+    """pytest's `request` inside one run, whose fixtures and finalizers are the run's own."""
+
+    def __init__(self, real: Any, named: dict[str, Any], ends: list[Any]) -> None:
+        self._real, self._named, self._ends = real, named, ends
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._real, name)
+
+    def addfinalizer(self, finalizer: Callable[[], Any]) -> None:
+        self._ends.append((False, finalizer))
+
+    def getfixturevalue(self, name: str) -> Any:
+        if name not in self._named:
+            loop = here.surroundings.loop  # type: ignore[union-attr]
+            loop.refused = loop.refused or FixtureNeeded(name)
+            raise loop.refused
+        return self._named[name]
+
+
+def run_case(case: unittest.TestCase) -> None:
+    """Run a test of unittest with its setup, subtests and cleanups. Raise its first error."""
+    result = _Result()
+    if hasattr(case, "_asyncioTestContext"):
+        case._asyncioTestContext = copy_context()
+    # unittest times each test, which would make the time part of every state.
+    with mock.patch.object(unittest.case, "time", _NO_CLOCK, create=True):
+        case(result)  # type: ignore[arg-type]
+    if result.outcome is not None:
+        result.outcome()
+
+
+class _Result:
+    """Takes the outcome of one run of a `unittest.TestCase`."""
+
+    failfast = False
+    outcome: Callable[[], None] | None = None
+
+    def _ignore(self, *args: Any) -> None:
+        """Do nothing, because only the outcome counts."""
+
+    startTest = stopTest = addSuccess = addDuration = _ignore
+
+    def addError(self, test: Any, raised: Any) -> None:
+        if isinstance(raised[1], pytest.skip.Exception | pytest.xfail.Exception):
+            self.outcome = partial(_raise, raised[1])
+        elif not _ends_quietly(raised[1]):
+            loop = here.surroundings.loop  # type: ignore[union-attr]
+            loop.failure = loop.failure or raised[1]
+
+    addFailure = addError
+
+    def addSubTest(self, test: Any, subtest: Any, raised: Any) -> None:
+        if raised is not None:
+            self.addError(test, raised)
+
+    def addSkip(self, test: Any, reason: str) -> None:
+        if not hasattr(test, "test_case"):  # Other subtests go on.
+            self.outcome = partial(pytest.skip, reason)
+
+    def addExpectedFailure(self, test: Any, raised: Any) -> None:
+        self.outcome = partial(pytest.xfail, "expected failure")
+
+    def addUnexpectedSuccess(self, test: Any) -> None:
+        self.outcome = partial(pytest.fail, "unexpected success")
+
+
+def _raise(error: BaseException) -> None:
+    raise error

@@ -1,0 +1,47 @@
+"""The options of a checked test: those of its mark, or the defaults of `--every-order`."""
+
+from __future__ import annotations
+
+import ast
+from typing import Any
+
+import pytest
+
+from happysim.front.pytest_plugin import MARK
+from happysim.programs.program import program
+from happysim.search.check import explore
+
+OF_PROGRAM, OF_WORLD = tuple(program.__kwdefaults__ or ()), ("faults", "allows")
+_NAMES = sorted({*OF_PROGRAM, *OF_WORLD, *(explore.__kwdefaults__ or ())})
+# Existing tests rely on what one machine nearly always does: a packet or a job takes much less than
+# their shortest sleep, and timers of one deadline fire in the order in which they were set. The
+# budget is counted in worlds, so results repeat; the time limit is only a backstop.
+_DEFAULTS = {"latency": (0, 0.0001), "reorder_timers": False, "max_worlds": 500, "seconds": 60}
+
+
+def of_mark(mark: pytest.Mark) -> dict[str, Any]:
+    """Return the options of `mark`. Fails the test for an unknown one."""
+    if wrong := [*mark.args, *(name for name in mark.kwargs if name not in _NAMES)]:
+        pytest.fail(_unknown(MARK, wrong[0]), pytrace=False)
+    return dict(mark.kwargs)
+
+
+def of_flag(config: pytest.Config) -> dict[str, Any]:
+    """Return the options for tests without the mark. Raises `pytest.UsageError`."""
+    found = dict(_DEFAULTS)
+    for line in [*config.getini("every_order_options"), *config.getoption("every_order_option")]:
+        name, _, text = (each.strip() for each in line.partition("="))
+        if name not in _NAMES:
+            raise pytest.UsageError(_unknown("--every-order", name))
+        try:
+            found[name] = ast.literal_eval(text)
+        except (SyntaxError, ValueError):
+            raise pytest.UsageError(
+                f"--every-order: {line!r}: write NAME=VALUE with a Python literal, such as "
+                "latency=(0,0.01)"
+            ) from None
+    return found
+
+
+def _unknown(where: str, name: object) -> str:
+    return f"{where} has no option {name!r}; it takes {', '.join(f'{each}=' for each in _NAMES)}"

@@ -1,0 +1,84 @@
+"""Decides whether the checker's event loop can stand for the one that a test suite asks for."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+from collections.abc import Callable
+from functools import partial
+from types import FrameType, FunctionType, ModuleType
+from typing import Any, NoReturn
+
+import pytest
+
+from happysim.programs.errors import ProgramError
+
+_STOCK = (asyncio.SelectorEventLoop, getattr(asyncio, "ProactorEventLoop", None))
+# How far from the value of a fixture to look for a loop, in references and in objects.
+_DEPTH, _OBJECTS_MAX = 4, 2000
+_SHARED = (type, ModuleType, FunctionType, FrameType, pytest.Config, pytest.FixtureRequest)
+_ONLY_ASYNCIO = "only the event loop of asyncio is emulated"
+
+
+def in_place_of(loop: Any, source: str) -> Callable[[], Any] | None:
+    """Return a function that gives a run its own loop, with the settings of the real `loop`.
+
+    Returns None if `loop` has work or patches, so that its fixture has to be repeated in each run.
+    """
+    if type(loop) not in _STOCK:
+        kind = f"{type(loop).__module__}.{type(loop).__qualname__}"
+        return partial(_reject, f"gets a {kind} from {source}")
+    is_patched = any(hasattr(type(loop), name) for name in vars(loop))
+    if loop._ready or loop._scheduled or loop._default_executor or is_patched:
+        return None
+    return partial(_own_loop, loop.get_task_factory(), loop.get_exception_handler())
+
+
+def _own_loop(task_factory: Any, handler: Any) -> asyncio.AbstractEventLoop:
+    loop = asyncio.get_event_loop()
+    if task_factory is not None:
+        loop.set_task_factory(task_factory)
+    if handler is not None:
+        loop.set_exception_handler(handler)
+    return loop
+
+
+def _reject(what: str) -> NoReturn:
+    loop: Any = asyncio.get_event_loop()
+    loop.refuse(what, _ONLY_ASYNCIO)
+    raise AssertionError("unreachable")
+
+
+def is_held_by(value: Any) -> bool:
+    """Return whether `value` refers to an event loop, as a future or a client does."""
+    level = [value]
+    for _ in range(_DEPTH):
+        level = [each for each in level if not issubclass(type(each), _SHARED)]
+        level = gc.get_referents(*level)[:_OBJECTS_MAX]
+        if any(issubclass(type(each), asyncio.AbstractEventLoop) for each in level):
+            return True
+    return False
+
+
+def of_plugins(item: pytest.Function) -> Callable[[], Any] | None:
+    """Return what gives a run the loop settings that a plugin for async tests has for `item`.
+
+    Raises `ProgramError` if the test is meant for Trio or uvloop.
+    """
+    backend: Any = item.funcargs.get("anyio_backend", "asyncio")
+    name, options = (backend, {}) if isinstance(backend, str) else backend
+    if item.get_closest_marker("trio"):
+        name = "trio"
+    if name != "asyncio" or options.get("use_uvloop"):
+        name = "uvloop" if name == "asyncio" else name
+        raise ProgramError(f"{item.originalname} runs on {name}: {_ONLY_ASYNCIO}")
+    if factory := options.get("loop_factory"):
+        loop = factory()
+        try:
+            return in_place_of(loop, "the options of its backend")
+        finally:
+            loop.close()
+    for key, value in item.funcargs.items():
+        if key.endswith("_scoped_runner") and isinstance(value, asyncio.Runner):
+            return in_place_of(value.get_loop(), "pytest-asyncio")
+    return None
