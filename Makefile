@@ -23,7 +23,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
-.PHONY: help check test test-rust lint lock bench verify mutate soak clean
+.PHONY: help check test test-rust lint lock bench corpus verify mutate soak clean
 
 help: ## Show these commands
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-9s %s\n", $$1, $$2 }' Makefile
@@ -58,13 +58,18 @@ lock: $(NEEDS) ## Pin the development dependencies of pyproject.toml
 		--no-annotate --custom-compile-command "make lock" --output-file $(LOCK) pyproject.toml
 
 # What is measured; the rest of benchmarks/ has commands of its own.
-BENCHMARKS := $(filter-out %/verification.py %/mutation.py,$(wildcard benchmarks/*.py))
+BENCHMARKS := $(filter-out %/verification.py %/mutation.py benchmarks/corpus%,$(wildcard benchmarks/*.py))
 
 bench: $(READY) ## Run every benchmark in turn
 	@for script in $(BENCHMARKS); do \
 		echo "== $$script"; \
 		PYTHONPATH=. $(RUN) "$$script" || exit 1; \
 	done
+
+# CORPUS takes the arguments of the script, such as the name of one package. RELEASES names a folder
+# of scenarios for buggy and fixed releases.
+corpus: $(BUILT) ## Run the tests of published packages on stock asyncio and in every order
+	@$(RUN) benchmarks/corpus.py $(CORPUS) $(if $(RELEASES),--releases $(RELEASES))
 
 verify: $(READY) ## Show how far each scenario is searched, and with what verdicts
 	@PYTHONPATH=. $(RUN) benchmarks/verification.py

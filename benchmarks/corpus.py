@@ -90,7 +90,7 @@ class Scratch:
         environment.pop("PYTHONDONTWRITEBYTECODE", None)
         with (self.results_of(package) / "pytest.log").open("w") as log:
             subprocess.run(
-                [*command, *arguments],
+                [*command, *package.options, *arguments],
                 cwd=self.source_of(package),
                 env=environment,
                 stdin=subprocess.DEVNULL,

@@ -14,6 +14,8 @@ class Package(NamedTuple):
     version: str
     plugins: tuple[str, ...]
     arguments: tuple[str, ...] = ("tests",)
+    # Settings that its sdist lacks.
+    options: tuple[str, ...] = ()
 
 
 def _without(*files: str) -> tuple[str, ...]:
@@ -32,7 +34,9 @@ PACKAGES = (
         (MOCK,),
         _without("autobahn", "test_benchmarks_*", "test_proxy_functional.py", "test_resolver.py"),
     ),
-    Package("aiojobs", "1.4.0", (ASYNCIO, "pytest_aiohttp.plugin")),
+    Package(
+        "aiojobs", "1.4.0", (ASYNCIO, "pytest_aiohttp.plugin"), options=("--asyncio-mode=auto",)
+    ),
     Package("aiolimiter", "1.3.0", (ASYNCIO,)),
     Package("aiometer", "1.0.0", (ASYNCIO, ANYIO)),
     Package("aiosqlite", "0.22.1", (), ("aiosqlite/tests/smoke.py",)),

@@ -14,7 +14,7 @@ import warnings
 from collections.abc import Callable
 from typing import Any
 
-from happysim.programs.frames import is_aside
+from happysim.programs.frames import is_aside, logged_stack
 from happysim.programs.heap.reachable import is_followed
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
 from happysim.sandbox.virtual import WALL_START
@@ -65,6 +65,9 @@ def _is_called_by_author() -> bool:
 
 def _log(around: Around, real: Any, logger: Any, record: Any) -> None:
     """A step that is made again has logged already, and to leave a run is no step."""
+    error = record.exc_info and record.exc_info[1]
+    if error and record.levelno >= logging.ERROR and logger.name != "asyncio":
+        around.loop.logged.append(logged_stack(str(record.msg), error, around.loop))
     if around.listeners:
         vars(record).update(_STAMP)
     elif logger.name == "asyncio":  # A counterexample shows these; see `Loop.logged`.

@@ -5,7 +5,7 @@ from __future__ import annotations
 pytest_plugins = ["pytester"]
 
 TESTS = """
-import asyncio
+import asyncio, subprocess, sys
 import pytest
 
 pytestmark = pytest.mark.every_order
@@ -23,11 +23,11 @@ async def test_in_order(later):
     assert said == ["a", "b"], said
 
 
-async def test_draws(tmp_path):
-    (tmp_path.parent / "made").touch()
+async def test_starts_a_process():
+    subprocess.run([sys.executable, "-c", ""])
 
 
-def test_no_program():
+def test_is_plain():
     pass
 
 
@@ -54,11 +54,10 @@ def test_a_test_fails_with_the_run_that_breaks_it(pytester) -> None:
 def test_what_cannot_be_judged_fails_and_says_why(pytester) -> None:
     pytester.makepyfile(TESTS)
     result = pytester.runpytest("-p", "no:cacheprovider", "-k", "not in_order")
-    result.assert_outcomes(failed=3)
+    result.assert_outcomes(passed=1, failed=2)
     result.stdout.fnmatch_lines(
         [
-            "*which is refused: files below*",
-            "test_no_program: only an `async def` test runs in every_order",
+            "program test_starts_a_process *",
             "test_is_long: Unknown (the budget of worlds ran out*",
         ]
     )
@@ -200,7 +199,7 @@ async def test_in_time():
 
 class Case(unittest.IsolatedAsyncioTestCase):
     async def test_case(self):
-        pass
+        await asyncio.wait_for(asyncio.to_thread(int), 0.05)
 """
 # As those of anyio and aiohttp do.
 RUNS_ONCE = """
@@ -216,7 +215,7 @@ def test_no_other_runner_passes_a_test_in_its_place(pytester) -> None:
     pytester.makepyfile(OF_OTHERS, conftest=RUNS_ONCE)
     result = pytester.runpytest("-p", "no:cacheprovider")
     result.assert_outcomes(failed=2)
-    result.stdout.fnmatch_lines(["*raised TimeoutError*", "test_case: *no unittest.TestCase*"])
+    result.stdout.fnmatch_lines(["*raised TimeoutError*", "*test_case raised TimeoutError*"])
 
 
 AFTERWARDS = """
