@@ -17,7 +17,6 @@ from contextvars import copy_context
 from functools import partial
 from types import SimpleNamespace
 from typing import Any
-from unittest import mock
 
 import pytest
 
@@ -151,6 +150,11 @@ def _steps(calls: tuple[Call, ...]) -> Generator[Callable[[], Any] | None, Any, 
     yield None
 
 
+def _run() -> Any:
+    """Return the surroundings of the run that is executing."""
+    return here.surroundings
+
+
 def _itself(value: Any) -> Any:
     return value
 
@@ -169,7 +173,7 @@ class _Request:
 
     def getfixturevalue(self, name: str) -> Any:
         if name not in self._named:
-            loop = here.surroundings.loop  # type: ignore[union-attr]
+            loop = _run().loop
             loop.refused = loop.refused or FixtureNeeded(name)
             raise loop.refused
         return self._named[name]
@@ -181,8 +185,9 @@ def run_case(case: unittest.TestCase) -> None:
     if hasattr(case, "_asyncioTestContext"):
         case._asyncioTestContext = copy_context()
     # unittest times each test, which would make the time part of every state.
-    with mock.patch.object(unittest.case, "time", _NO_CLOCK, create=True):
-        case(result)  # type: ignore[arg-type]
+    _run().patches.follow(unittest.case, "time")
+    vars(unittest.case)["time"] = _NO_CLOCK
+    case(result)  # type: ignore[arg-type]
     if result.outcome is not None:
         result.outcome()
 
@@ -202,7 +207,7 @@ class _Result:
         if isinstance(raised[1], pytest.skip.Exception | pytest.xfail.Exception):
             self.outcome = partial(_raise, raised[1])
         elif not _ends_quietly(raised[1]):
-            loop = here.surroundings.loop  # type: ignore[union-attr]
+            loop = _run().loop
             loop.failure = loop.failure or raised[1]
 
     addFailure = addError

@@ -24,15 +24,15 @@ from happysim.programs.errors import ProgramError
 from happysim.programs.program import program
 from happysim.programs.schedulers.nontermination import NeverEnds
 from happysim.programs.states.instance import PytestOutcome
-from happysim.search.uniform import uniform
 from happysim.search.until_raised import until_raised
+from happysim.sim.policy import simulated
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Holds, Verdict
 from happysim.worlds.world import World
 
 _UNSUPPORTED = (ProgramError, DeterminismError, NotReproduced)
-# Once the budget of worlds is used up: how many random runs follow, and how long each may be.
-_RUNS, _STEPS_MAX = 3, 20_000
+# Once the budget of worlds is used up: how many random runs follow, and their longest virtual time.
+_RUNS, _UNTIL_S = 10, 86_400
 # The examples of a Hypothesis test get this part of the flag's budget each.
 _SHARE_OF_EXAMPLE = 10
 
@@ -184,7 +184,7 @@ def _search(search: _Search, main: Callable[[], Any]) -> str:
         _fail(f"{item.name}: {verdict}")
     if report.stopped == "worlds" or ENDED.runs == ended:
         # A breadth-first search that is cut short may not have reached the end of a long test.
-        runs = uniform(seed=1, runs=_RUNS, steps=_STEPS_MAX)
+        runs = simulated(seed=1, runs=_RUNS, until=_UNTIL_S, workers=1)
         _raise_outcome(item, *until_raised(scenario, by=runs, seconds=options.get("seconds")))
     if ENDED.runs == ended:
         raise ProgramError(f"no run of {item.name} reached its end within the budget ({reason})")
