@@ -326,6 +326,12 @@ class Host:
             self._picks.append(0)
         return kept[self._picks[at]]
 
+    def _record_choice(self, option: object) -> None:
+        """Put `option` into the text of this step's choice, without branching."""
+        self._options.append([freeze(option)])
+        if len(self._picks) < len(self._options):
+            self._picks.append(0)
+
     def _distinct(self, options: Iterable[_T], where: str) -> tuple[list[_T], list[Frozen]]:
         """The options that differ in content, and their contents, in order."""
         about, distinct = f"{where}: an option", dict[Frozen, _T]()

@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar, TypeVar, dataclass_transform, get_origin
 
+from happysim.model.program_control import ProgramControl
 from happysim.content.freeze import freeze, refuse_kind, thaw
 from happysim.errors import ProtocolError
 from happysim.model.foreign import Foreign, unwrapping
@@ -159,6 +160,7 @@ class Node:
     # Fields that no text shows: the names of a program's states differ between versions of Python.
     happysim_hidden: ClassVar[frozenset[str]] = frozenset()
     happysim_is_program: ClassVar[bool] = False
+    happysim_control: ClassVar[ProgramControl | None] = None
     # Of a program, the timer by which it goes on: see `happysim.trace.divergence.changed_programs`.
     happysim_goes_on: ClassVar[str] = ""
     # Of a node that runs several programs: their names, each with how its fields begin.

@@ -1,5 +1,18 @@
-"""A note on a verdict that has to be part of its text."""
+"""Notes on a verdict that have to be part of its text."""
+
+from collections.abc import Iterable
 
 
 class Unexplored(str):
     """Says that a search has left out behaviour which the code can have."""
+
+
+class Sampled(str):
+    """Says that a random draw had too many outcomes to try them all."""
+
+
+def joined(gaps: Iterable[str]) -> str:
+    """Join the nonempty `gaps`. The result is `Sampled` if all of them are."""
+    found = sorted(filter(None, gaps))
+    text = "; ".join(found)
+    return Sampled(text) if found and all(type(each) is Sampled for each in found) else text

@@ -27,7 +27,11 @@ class Scheduler(Protocol):
 
     @abstractmethod
     def sample(self, outcomes: int) -> int:
-        """Return a number in `range(outcomes)`, which is too large to enumerate."""
+        """Return a number in `range(outcomes)` for a draw. A search tries all, or a sample."""
+
+    def seed(self) -> int:
+        """Return a seed for draws that are not asked for one by one, or 0 for the default one."""
+        return 0
 
     @abstractmethod
     def is_disk_full(self) -> bool:

@@ -24,6 +24,8 @@ WALL_START = 1_704_067_200
 WALL_START_NS = WALL_START * _NS_PER_S
 # A draw with at most this many outcomes is enumerated.
 OUTCOMES_MAX = 64
+# The outcomes of `random.random()`.
+FLOAT_OUTCOMES = 1 << 53
 FIRST_PID = 1000
 # Units of 100 ns from 1582-10-15, where the time of a UUID starts, to 1970.
 _UUID_EPOCH_TICKS = 0x01B21DD213814000
@@ -96,7 +98,7 @@ class _ChosenRandom(random.Random):
         self._randbelow = below
 
     def random(self) -> float:
-        return self._randbelow(1 << 53) / (1 << 53)
+        return self._randbelow(FLOAT_OUTCOMES) / FLOAT_OUTCOMES
 
     def getrandbits(self, k: int) -> int:
         return self._randbelow(1 << k)

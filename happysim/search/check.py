@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from happysim.search.sampling import with_samples
 from happysim.content.freeze import Frozen, freeze
 from happysim.errors import FreezeError, ScenarioError
 from happysim.kernel.memory import machine_mib
@@ -88,6 +89,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     symmetry: bool = True,
     progress: Progress | None = None,
     coverage: bool = False,
+    samples: int | None = None,
 ) -> Report:
     """Search a scenario once and judge properties of it; without any, only count its worlds.
 
@@ -97,6 +99,9 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     nodes is which, unless `symmetry` is False. Ctrl-C ends it with what is known so far; so does
     using most of the machine's memory, where `memory_mib` sets no other budget. With `coverage`,
     `Report.coverage` says which messages, timers, actions, faults and branches never happened.
+
+    A program's draw with too many outcomes is sampled until `seconds` or `max_worlds` are used up,
+    at most `samples` times; with none of the three, up to 100 times.
 
     `progress` is called now and then with how far the search is. Where it has a method `found`, a
     search of worlds calls that with a property once it is broken or reached, and with what returns
@@ -121,6 +126,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         history=history,
         symmetry=symmetry,
         coverage=coverage,
+        samples=samples,
     )
     _check_bounds(bounds)
     if isinstance(policy, Portfolio):
@@ -165,7 +171,7 @@ def _search(
     while True:
         try:
             report: Report = bounds.by.explore(scenario, properties, bounds, progress)
-            return report
+            return with_samples(report, bounds, progress)
         except IgnoredNotUsedUp:
             bounds = replace(bounds, uses_up=True)
         except HistoryNotKept:
@@ -230,6 +236,8 @@ def _how_in_time(prop: Property) -> str:
 
 
 def _check_bounds(bounds: Bounds) -> None:
+    if bounds.samples is not None and (type(bounds.samples) is not int or bounds.samples < 0):
+        raise ScenarioError(f"samples={bounds.samples!r}: give a whole number of at least 0")
     for name in ("max_depth", "max_worlds", "seconds", "memory_mib"):
         value = getattr(bounds, name)
         if value is None:

@@ -13,10 +13,12 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import cached_property, partial
 
+from happysim.search.sampling import EARLY, Samples
+from happysim.model.unexplored import Sampled
 from happysim.search.bfs import Bfs
 from happysim.search.judged_search import JudgedSearch, Progress
 from happysim.search.mixed_runs import MixedRuns
-from happysim.spec.property import Property
+from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken, Unknown, Verdict
@@ -29,6 +31,7 @@ _ROUNDS = ((128, 512, 1024), (1024, 2048, 4096), (4096, 8192, 16_384))
 # searched up to what was found, so that it is known to be shortest.
 _ALL_TO_ONE, _PROOF_WORLDS = 7, 1024
 _NO_TIME = 1e-9
+_SAMPLE_STEPS = 200
 _DECIDED = "the search ended when every other property was decided"
 _NO_SHORTER = "found by the portfolio, as a shortest of the runs in which nothing overlaps"
 
@@ -75,6 +78,7 @@ class ProgramRounds:
             if self._is_decided:  # Its measure alone: what holds without overlaps says nothing.
                 report = replace(report, worlds=calm.worlds, steps=calm.steps, depth=calm.depth)
             try:
+                self._sample(worlds)
                 self._run(work)
             except KeyboardInterrupt:
                 return replace(report, stopped="interrupt")
@@ -109,7 +113,9 @@ class ProgramRounds:
 
     @property
     def _is_decided(self) -> bool:
-        return all(each in self.found for each in self.properties)
+        """A program that raises decides every property: the search leaves out what follows."""
+        raised = any(each.sort is Sort.NO_RAISE for each in self.found)
+        return raised or all(each in self.found for each in self.properties)
 
     def _is_calm(self, world: World) -> bool:
         if world[self.programs[0]].happysim_is_stepwise:
@@ -148,6 +154,22 @@ class ProgramRounds:
             self.runs = mixed.runs
             for prop, verdict in mixed.found.items():
                 self.found.setdefault(prop, verdict)
+
+    @cached_property
+    def _samples(self) -> Samples:
+        made = Samples(self.scenario, self.properties, self.bounds, EARLY)
+        made.is_searched = False
+        return made
+
+    def _sample(self, steps: int) -> None:
+        """Try other values of large draws now, because the search may never end."""
+        if not isinstance(self.tables.gap, Sampled) or self.bounds.samples == 0:
+            return
+        samples = self._samples
+        while samples.steps < steps and not self._is_decided and self.left().seconds != _NO_TIME:
+            if samples.take(_SAMPLE_STEPS, self.left().seconds) == "interrupt":
+                raise KeyboardInterrupt
+            self.found = samples.found | self.found
 
     def _tell(self) -> None:
         """What is found already, before a long search for the rest."""

@@ -24,8 +24,8 @@ _F = TypeVar("_F", bound=Callable[..., Any])
 class Bounds:
     """How a scenario asks to be searched; see `bounded`. None is no bound.
 
-    `history`, `symmetry` and `coverage` are those of one call of `explore`. `uses_up` says whether
-    a message that is ignored is used up, by default only if a property is checked at rest.
+    `history`, `symmetry`, `coverage` and `samples` are those of one call of `explore`. `uses_up`
+    says whether an ignored message is used up, by default only if a property is checked at rest.
     """
 
     max_depth: int | None = None
@@ -39,6 +39,7 @@ class Bounds:
     symmetry: bool = True
     uses_up: bool | None = None
     coverage: bool = False
+    samples: int | None = None
 
 
 def bounded(
@@ -94,6 +95,8 @@ class Scenario:
     errors: dict[str, HappysimError] | None = field(default=None, compare=False, repr=False)
     # How its programs become nodes, where a trace of an earlier version says so.
     form: str = field(default="", compare=False, repr=False)
+    # By program: why its states may not be merged, once a search has found that.
+    kept_apart: dict[str, str] = field(default_factory=dict, compare=False, repr=False)
 
     def loosened(self) -> Scenario:
         """The same scenario with an unlimited budget of each fault, as a simulation has it."""
@@ -113,6 +116,14 @@ class Scenario:
     def afresh(self) -> Scenario:
         """The same scenario, its worlds made anew: nothing is known of what was searched before."""
         return replace(self)
+
+    def with_new_tables(self) -> Scenario:
+        """Return the scenario with the same worlds and programs, but no cached handler calls."""
+        old = next(iter(self.worlds.values())).tables
+        made, tables = replace(self), with_faults(old, old.faults)
+        tables.in_use, tables.errors, tables.hidden_state = True, old.errors, old.hidden_state
+        vars(made)["worlds"] = {name: renumber(each, tables) for name, each in self.worlds.items()}
+        return made
 
     @property
     def name(self) -> str:
@@ -181,6 +192,8 @@ class Scenario:
             tables = with_faults(tables, tables.faults)
         tables.in_use = True
         tables.errors = self.errors
+        if tables.programs is not None:
+            tables.programs.keep_apart(self.kept_apart)
         return {
             str(name): world if world.tables is tables else renumber(world, tables, self.loose)
             for name, world in worlds.items()

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from happysim.model.unexplored import Sampled
 from happysim.model.choice import Choice
 
 if TYPE_CHECKING:
@@ -138,6 +139,11 @@ class Unknown(Verdict):
     """Not decided, and why."""
 
     reason: str = ""
+
+    @property
+    def is_sampled(self) -> bool:
+        """True if every schedule was checked, but only for some values of the random draws."""
+        return isinstance(self.reason, Sampled)
 
     def __str__(self) -> str:
         return f"Unknown ({self.reason})"

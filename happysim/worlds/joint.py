@@ -164,6 +164,11 @@ class JointTables(Tables):
             self._own[slot][state] = free, faults
         return super().own_effects(slot, state)
 
+    def uncached_effects(self, slot: int, state: int, kind: Kind) -> list[Effect]:
+        """Compute the steps of one `kind` that a program takes by itself."""
+        ways = [way for way in self._ways(slot, self._has(slot, state)) if way[1].kind is kind]
+        return [each for way in ways for each in self._effects(slot, state, *way)]
+
     def _ways(self, slot: int, has: set[str]) -> Iterator[tuple[Event, Choice, _Side | None]]:
         for kind, what in (Kind.FIRE, "next"), (Kind.CRASH, ""), (Kind.RESTART, ""):
             if kind in has:

@@ -21,7 +21,7 @@ from happysim.model.disk import DiskFault
 from happysim.model.network import Delivery
 from happysim.model.raised import Misused
 from happysim.model.script import Operation
-from happysim.model.unexplored import Unexplored
+from happysim.model.unexplored import Unexplored, joined
 from happysim.step.guard_error import GuardError
 from happysim.step.interrupted import interrupted
 from happysim.step.local_step import FAILING, UP, Event, NodeState, Outcome
@@ -115,7 +115,7 @@ class LocalSteps:
     def gap(self) -> str:
         """What was too much to try, so that nothing can be said to hold; or nothing."""
         nodes = [each for each in self.processes if isinstance(each, NodeProcess)]
-        return "; ".join(filter(None, (each.kind.happysim_gap() for each in nodes)))
+        return joined(each.kind.happysim_gap() for each in nodes)
 
     @property
     def allows(self) -> tuple[str, ...]:

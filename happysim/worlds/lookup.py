@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import chain
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from happysim.errors import NoClock
 from happysim.model.choice import Choice, Kind
@@ -24,6 +24,8 @@ from happysim.worlds.tables import Tables
 if TYPE_CHECKING:
     from happysim.worlds.world import World
 
+_RUN_PROGRAMS = (Kind.FIRE, Kind.DELIVER, Kind.RESTART)
+
 
 def find(world: World, choice: Choice | str) -> tuple[Choice, int, Move | int] | None:
     """For the engine: an enabled choice by its text, as `World.enabled` gives it; else None.
@@ -33,6 +35,38 @@ def find(world: World, choice: Choice | str) -> tuple[Choice, int, Move | int] |
     wanted = choice if isinstance(choice, Choice) else Choice.parse(choice)
     if wanted is None:
         return None
+    found = _find_listed(world, wanted)
+    if found is None and wanted.choosing and world.tables.gap:
+        return find_uncached(world, wanted)  # It may hold a sampled value.
+    return found
+
+
+def find_uncached(world: World, wanted: Choice) -> tuple[Choice, int, Move | int] | None:
+    """As `find`, but a program takes the step again, with only the picks that `wanted` names."""
+    tables: Any = world.tables
+    slot = tables.slot_of.get(wanted.node, -1)
+    kind = tables.fixed_kinds[slot] if slot >= 0 else None
+    if kind is None or not kind.happysim_goes_on or wanted.kind not in _RUN_PROGRAMS:
+        return _find_listed(world, wanted)
+    state, inbox = tables.cells[slot].values[world.cells[slot]]
+    with tables.programs.following(wanted.choosing):
+        if slot in tables.joint and wanted.kind is not Kind.DELIVER:
+            effects = tables.uncached_effects(slot, state, wanted.kind)
+            moves = [tables.move(slot, inbox, each) for each in effects]
+        else:
+            moves = [
+                tables.move(slot, rest, each, source)
+                for effects, rest, source in _effects(tables, slot, state, inbox, wanted, True)
+                for each in effects
+            ]
+    for move in moves:
+        is_it = str(move.choice) == str(wanted) or isinstance(move.raised, Misused)
+        if is_it and tables.can_take(world.ledger, move, slot):
+            return move.choice, slot, move
+    return None
+
+
+def _find_listed(world: World, wanted: Choice) -> tuple[Choice, int, Move | int] | None:
     text, tables = str(wanted), world.tables
     for slot in tables.joint:
         if wanted.node in (tables.names[slot], ""):
@@ -107,7 +141,7 @@ def _message(tables: Tables, slot: int, inbox: Inbox, wanted: Choice) -> tuple[i
 
 
 def _effects(
-    tables: Tables, slot: int, state: int, inbox: Inbox, wanted: Choice
+    tables: Tables, slot: int, state: int, inbox: Inbox, wanted: Choice, uncached: bool = False
 ) -> Iterator[tuple[list[Effect], Inbox, int]]:
     """What a choice may do, with the inbox that it leaves, and who sent what it delivers."""
     process, value = tables.processes[slot], tables.states[slot].values[state]
@@ -116,7 +150,7 @@ def _effects(
             envelope: Envelope = tables.envelopes.values[number]
             source = envelope.source
             rest = tables.network.take(inbox, number, source)
-            if not (wanted.reading or wanted.crashing):
+            if not (wanted.reading or wanted.crashing or uncached):
                 yield tables.delivery_effects(slot, state, number), rest, source
                 rest = tables.network.drop(inbox, number, source)
                 yield tables.ignored_effects(slot, state, number), rest, source
@@ -127,7 +161,7 @@ def _effects(
         event = event_of(process, value, wanted)
         if event._replace(readings=()) not in tables.events(slot, state):
             return
-        if wanted.crashing:
+        if wanted.crashing or uncached:
             yield tables.effects_of(slot, state, event, _bare(wanted), FREE), inbox, NOWHERE
         else:
             yield tables.event_effects(slot, state, event), inbox, NOWHERE

@@ -90,6 +90,8 @@ class Tables(LocalSteps):
         self.letter_lines = [LetterLines(self.envelopes, self.names, name) for name in self.names]
         self._state_texts: list[dict[int, tuple[tuple[str, str], ...]]] = [{} for _ in slots]
         self.has_programs = any(kind and kind.happysim_is_program for kind in self.fixed_kinds)
+        controls = (kind.happysim_control for kind in self.fixed_kinds if kind)
+        self.programs = next(filter(None, controls), None)
         # Those that move together, by slot (`joint.py`), and the first world with them in a form.
         self.joint: dict[int, Any] = {}
         self.in_form: Callable[[str], Any] | None = None

@@ -49,6 +49,8 @@ class Moment(NamedTuple):
     held: tuple[Packet, ...] = ()
     is_over: bool = False
     burst: Burst = Burst()
+    # See `Picks`.
+    drawn: int = 0
 
 
 def coming(timed: tuple[Timed, ...] | list[Timed]) -> list[int]:

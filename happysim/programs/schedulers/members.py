@@ -19,7 +19,7 @@ def joint(starts: Sequence[Start]) -> tuple[System, list[Member]]:
     """The nodes of a search, and what keeps their states."""
     system = JointSystem(starts, renumbers=True)
     return system, [
-        JointProgram.of(states, _system=system, _place=place)(name)
+        JointProgram.of(states, _system=system, _place=place, happysim_control=system)(name)
         for place, (name, states) in enumerate(system.states.items())
     ]
 
@@ -29,7 +29,7 @@ def timed(starts: Sequence[Start]) -> tuple[System, list[Member]]:
     system = System(starts)
     ports = cache(partial(_first_ports, system))
     return system, [
-        TimedProgram.of(states, _first_ports=ports)(name, disk=first.disk)
+        TimedProgram.of(states, _first_ports=ports, happysim_control=system)(name, disk=first.disk)
         for (name, states), first in zip(system.states.items(), system.first, strict=True)
     ]
 

@@ -12,6 +12,9 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any, ClassVar
 
+from happysim.programs.schedulers.picks import Picks
+from happysim.model.unexplored import joined
+from happysim.programs.blame import own_errors_rejected
 from happysim.errors import ScenarioError
 from happysim.model.choice import BUDGETS, Faults
 from happysim.model.host import Host
@@ -64,10 +67,12 @@ class Program(Node):
     def go_on(self, host: Host) -> None:
         """Let something happen, and the programs run until there is a choice again."""
         system, fields = self._system, vars(self)
-        if self.state:
-            reached, change = system.after(self.state, host.choose(self.options), host.choose)
-        else:
-            reached, change = system.begin(fields.get("disks", ()), host.choose)
+        picks = Picks(host, system.mode)
+        with own_errors_rejected(self.name):
+            if self.state:
+                reached, change = system.after(self.state, picks.choose(self.options), picks)
+            else:
+                reached, change = system.begin(fields.get("disks", ()), picks)
         self.state, self.options = reached.name, tuple(reached.options)
         for name, local in change.programs.items():
             if field := self.happysim_members.get(name):
@@ -122,7 +127,7 @@ class Program(Node):
 
     @classmethod
     def happysim_gap(cls) -> str:
-        return "; ".join(sorted(cls._system.remarks.gaps))
+        return joined(cls._system.remarks.gaps)
 
     @classmethod
     def happysim_join(
@@ -206,6 +211,7 @@ def _node(starts: Sequence[Start], is_node: bool) -> Program:
     if any(each.folder for each in starts):
         fields["disks"] = durable(())
     held = {"_system": system, "happysim_members": members, "__module__": __name__}
+    held["happysim_control"] = system
     held["happysim_hidden"] = frozenset(
         {"state", "disks", *(f"{field}_state" for field in members.values())}
     )

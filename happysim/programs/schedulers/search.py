@@ -8,6 +8,8 @@ from hashlib import blake2b
 from itertools import combinations
 from typing import Any, NamedTuple
 
+from happysim.programs.schedulers.picks import Picks
+from happysim.programs.schedulers.control import Control
 from happysim.model.choice import DISK_BUDGETS
 from happysim.model.unexplored import Unexplored
 from happysim.programs import packets
@@ -17,7 +19,7 @@ from happysim.programs.packets import Packet
 from happysim.programs.schedulers import zone
 from happysim.programs.schedulers.global_state import NOW, Due, Moment, next_of, owner
 from happysim.programs.schedulers.nontermination import unending
-from happysim.programs.schedulers.transition import CUT_EVERYWHERE_MAX, Change, Choose
+from happysim.programs.schedulers.transition import CUT_EVERYWHERE_MAX, Change
 from happysim.programs.shims.files import first_disk
 from happysim.programs.states.local_state import Local
 from happysim.programs.states.transition_cache import States
@@ -36,12 +38,12 @@ class Reached(NamedTuple):
     wait: float
 
 
-class System:
+class System(Control):
     """Where the engine crashes the only program itself, the faults of its `Start` have no crash."""
 
     def __init__(self, starts: Sequence[Start], renumbers: bool = False) -> None:
         """`renumbers` is for those whose steps are all taken by a `Change`; see `connections`."""
-        self.states = {each.name: States(each, renumbers) for each in starts}
+        super().__init__({each.name: States(each, renumbers) for each in starts})
         self.faults, self.remarks = starts[0].faults, starts[0].remarks
         self.is_alone = len(starts) == 1
         self.first = tuple(
@@ -55,15 +57,15 @@ class System:
         self._spent: set[str] = set()
         self._steps: list[tuple[str, str, str]] = []
 
-    def begin(self, disks: tuple[str, ...], choose: Choose) -> tuple[Reached, Change]:
+    def begin(self, disks: tuple[str, ...], picks: Picks) -> tuple[Reached, Change]:
         """All begin: for the first time, or on the disks that a failure of all has left."""
         pairs = zip(self.states.values(), disks, strict=False)
         programs = tuple(states.known[name] for states, name in pairs) or self.first
-        change = Change(self.states, Moment(programs, (NOW,), zone.NOW), choose)
+        change = Change(self.states, Moment(programs, (NOW,), zone.NOW), picks)
         change.begin(has_crashed=bool(disks))
         return self._reached(change), change
 
-    def after(self, name: str, text: str, choose: Choose) -> tuple[Reached, Change]:
+    def after(self, name: str, text: str, picks: Picks) -> tuple[Reached, Change]:
         """What a choice leads to. Raises what a program raises, or `Stuck`."""
         if name not in self.known:
             raise ProgramError(
@@ -71,11 +73,12 @@ class System:
                 "a search of programs runs in one, and is not resumed from a checkpoint"
             )
         _, moment, options, _ = self.known[name]
-        change = Change(self.states, moment, choose)
+        change = Change(self.states, moment, picks)
         _, method, *arguments = options[text]
         method(change, *arguments)
         reached = self._reached(change)
-        self._steps.append((name, text, reached.name))
+        if not picks.has_sampled:  # Another value may lead to an end.
+            self._steps.append((name, text, reached.name))
         return reached, change
 
     def _reached(self, change: Change) -> Reached:

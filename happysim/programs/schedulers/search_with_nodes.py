@@ -11,6 +11,9 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any, ClassVar
 
+from happysim.programs.schedulers.picks import Picks
+from happysim.model.unexplored import joined
+from happysim.programs.blame import own_errors_rejected
 from happysim.model.host import Host
 from happysim.model.host_ping import HostPing, HostPong
 from happysim.model.node import on
@@ -139,13 +142,18 @@ class JointProgram(Member):
     @classmethod
     def happysim_step(cls, host: Host, state: str, kind: str, what: Any, paid: list[str]) -> str:
         """The moment after a choice. Its faults are added to `paid`, also where it raises."""
+        with own_errors_rejected(cls._states.start.name):
+            return cls._step(host, state, kind, what, paid)
+
+    @classmethod
+    def _step(cls, host: Host, state: str, kind: str, what: Any, paid: list[str]) -> str:
         moment, name = cls._moment(state), cls._states.start.name
-        change = _JointChange(cls._system.states, moment, host.choose)
+        change = _JointChange(cls._system.states, moment, Picks(host, cls._system.mode))
         change.host, change.is_over = host, moment.is_over
         try:
             if kind == "fire":
                 options = cls._options(state)
-                _, method, *arguments = options[host.choose(cls.happysim_at(state)[0]["options"])]
+                _, method, *arguments = options[change.choose(cls.happysim_at(state)[0]["options"])]
                 method(change, *arguments)
             elif kind != "deliver":
                 getattr(change, kind)(*{"partition": [what], "heal": []}.get(kind, [name]))
@@ -179,4 +187,4 @@ class JointProgram(Member):
 
     @classmethod
     def happysim_gap(cls) -> str:
-        return "" if cls._place else "; ".join(sorted(cls._system.remarks.gaps))
+        return "" if cls._place else joined(cls._system.remarks.gaps)

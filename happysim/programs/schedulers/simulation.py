@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import field
 from typing import Any, ClassVar, TypeVar
 
+from happysim.programs.blame import own_errors_rejected
 from happysim.content.prng import splitmix64
 from happysim.errors import DiskFull
 from happysim.model.host import Host
@@ -69,16 +70,18 @@ class TimedProgram(Member):
     @on.timer("next")
     def go_on(self, host: Host, what: str) -> None:
         """All that is due happens."""
-        _Turn(self, host).finish()
+        with own_errors_rejected(self.name):
+            _Turn(self, host).finish()
 
     def take(self, host: Host, sender: str, message: Any) -> None:
         """Any message arrives."""
-        turn = _Turn(self, host)
-        if isinstance(message, Segment | Acknowledged):
-            turn.hear(sender, message)
-        else:
-            turn.plan(0, 0, PACKET, letter(sender, self.name, message, host.operation))
-        turn.finish()
+        with own_errors_rejected(self.name):
+            turn = _Turn(self, host)
+            if isinstance(message, Segment | Acknowledged):
+                turn.hear(sender, message)
+            else:
+                turn.plan(0, 0, PACKET, letter(sender, self.name, message, host.operation))
+            turn.finish()
 
 
 TimedProgram.happysim_hidden = frozenset(TimedProgram.happysim_fields) - {"tasks"}

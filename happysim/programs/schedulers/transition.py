@@ -9,6 +9,8 @@ from itertools import count
 from operator import attrgetter
 from typing import Any, TypeVar
 
+from happysim.model.unexplored import Sampled
+from happysim.programs.schedulers.picks import BRANCHES_MAX, Picks
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, seconds
 from happysim.programs.net import rules
@@ -32,7 +34,6 @@ from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
 from happysim.programs.states.transition_cache import States, Step
 
 _T = TypeVar("_T")
-Choose = Callable[[Sequence[Any]], Any]
 # Whether what an event sets off is left alone. So a run in which nothing overlaps is the shorter.
 TO_ITS_END, STEPWISE = "to its end", "turn by turn"
 # A segment of no more bytes than these is cut at every place.
@@ -44,8 +45,9 @@ _LONG_US = 3600 * US_PER_S
 class Change(Scheduler):
     """A moment that is being changed. `records` are for the history of clients."""
 
-    def __init__(self, states: Mapping[str, States], moment: Moment, choose: Choose) -> None:
-        self.states, self._choose = states, choose
+    def __init__(self, states: Mapping[str, States], moment: Moment, picks: Picks) -> None:
+        self.states, self.picks = states, picks
+        picks.drawn = moment.drawn
         self.programs = dict(zip(states, moment.programs, strict=True))
         self.timed, self.zone = list(moment.timed), moment.zone
         self.spent, self.side, self.held = list(moment.spent), moment.side, list(moment.held)
@@ -62,9 +64,8 @@ class Change(Scheduler):
         spent, held = tuple(sorted(self.spent)), tuple(sorted(self.held, key=_order))
         programs = tuple(self.programs.values())
         burst = self.burst if self._is_busy else _AT_REST
-        return Moment(
-            programs, tuple(self.timed), self.zone, spent, self.side, held, self.is_over, burst
-        )
+        rest = self.side, held, self.is_over, burst, 0 if self.is_over else self.picks.drawn
+        return Moment(programs, tuple(self.timed), self.zone, spent, *rest)
 
     # -- what may happen -------------------------------------------------------------------------
 
@@ -335,14 +336,20 @@ class Change(Scheduler):
     # -- Scheduler -------------------------------------------------------------------------------
 
     def choose(self, options: Sequence[_T]) -> _T:
-        chosen: _T = self._choose(options)
-        return chosen
+        return self.picks.choose(options)
 
     def is_disk_full(self) -> bool:
         return self._inject("fills", "the disk has room", "the disk is full")
 
     def sample(self, outcomes: int) -> int:
-        return int(self._pick({"least": 0, "middle": outcomes // 2, "greatest": outcomes - 1}))
+        number = self.picks.draw(outcomes)
+        if self.picks.has_too_many:
+            what = f"draws more than {BRANCHES_MAX:,} combinations of values in one step"
+            self._start.remarks.gaps.add(Sampled(f"program {self._start.name} {what}"))
+        return number
+
+    def seed(self) -> int:
+        return self.picks.seed()
 
     def boots(self) -> int:
         return self.spent.count(f"boots {self._start.name}")

@@ -9,6 +9,7 @@ from types import FrameType
 from typing import Any, NoReturn
 from weakref import WeakSet
 
+from happysim.model.unexplored import Sampled
 from happysim.errors import DeterminismError
 from happysim.programs.frames import callers, is_aside, own_caller, package_of, place
 from happysim.programs.heap.patches import Patches
@@ -18,7 +19,8 @@ from happysim.programs.threads.locks import Locks
 from happysim.sandbox.intercept import Reach, Surroundings, here
 from happysim.sandbox.virtual import FIRST_PID, OUTCOMES_MAX, VirtualSystem
 
-# Some of Python's draws go on until they like an outcome: only so many in a step are choices.
+# Some of Python's draws go on until they like an outcome: only so many in a step are choices,
+# and the rest come from one seed.
 _WIDE_DRAWS_MAX = 3
 # Its workers start by `Thread.start`, which is emulated.
 _SUBMIT = "ThreadPoolExecutor.submit"
@@ -47,7 +49,7 @@ class ProgramSurroundings(VirtualSystem, Surroundings):
         self.patches = Patches()
         # The handlers of `logging` that keep its lines where it can read them.
         self.listeners: list[Any] = []
-        self.uniques = self.wide_draws = 0
+        self.uniques = self.wide_draws = self._step_seed = 0
         # The objects whose `id` the program has asked for, in order.
         self.identified: list[Any] = []
         # For the history of clients: the lanes of open calls, and what this step has recorded.
@@ -96,30 +98,35 @@ class ProgramSurroundings(VirtualSystem, Surroundings):
         return True
 
     def default_seed(self) -> bytes:
-        start = self.loop.start
-        start.remarks.gaps.add(
-            f"program {start.name} draws from a Random() without a seed "
-            f"({place(own_caller(start.ownership))}), of which one was tried"
-        )
-        return self.entropy(8)
+        self._note_sampled("draws from a Random() without a seed")
+        return self._seeded(8, self.loop.scheduler.seed())
 
     def pid(self) -> int:
         return FIRST_PID + self.loop.start.names.index(self.loop.start.name)
 
     def below(self, outcomes: int) -> int:
-        """A draw. Of too many outcomes the least, the middle one and the greatest are tried."""
-        loop = self.loop
+        """See `VirtualSystem`."""
+        scheduler = self.loop.scheduler
         if outcomes <= OUTCOMES_MAX:
-            return loop.scheduler.choose(range(outcomes)) if outcomes > 1 else 0
-        if not loop.is_over:
-            loop.start.remarks.gaps.add(
-                f"program {loop.start.name} draws from more than {OUTCOMES_MAX} outcomes "
-                f"({place(own_caller(self.loop.start.ownership))}), of which 3 were tried"
-            )
+            return scheduler.sample(outcomes) if outcomes > 1 else 0
+        self._note_sampled(f"draws from more than {OUTCOMES_MAX} outcomes")
         self.wide_draws += 1
-        if self.wide_draws > _WIDE_DRAWS_MAX:
-            return int.from_bytes(self.entropy(outcomes.bit_length() // 8 + 8)) % outcomes
-        return loop.scheduler.sample(outcomes)
+        if self.wide_draws <= _WIDE_DRAWS_MAX:
+            return scheduler.sample(outcomes)
+        if self.wide_draws == _WIDE_DRAWS_MAX + 1:
+            self._step_seed = scheduler.seed()
+        length = outcomes.bit_length() // 8 + 8
+        return int.from_bytes(self._seeded(length, self._step_seed)) % outcomes
+
+    def _seeded(self, length: int, seed: int) -> bytes:
+        drawn = self.entropy(length)
+        return shake_128(b"%d %b" % (seed, drawn)).digest(length) if seed else drawn
+
+    def _note_sampled(self, what: str) -> None:
+        start = self.loop.start
+        if not (self.loop.is_over or self.is_replayed):
+            at = place(own_caller(start.ownership))
+            start.remarks.gaps.add(Sampled(f"program {start.name} {what} ({at})"))
 
     def serial(self) -> int:
         """See `VirtualSystem`."""

@@ -49,6 +49,9 @@ class Recorder(Scheduler):
     def sample(self, outcomes: int) -> int:
         return int(self._answer("sample", outcomes))
 
+    def seed(self) -> int:
+        return int(self._answer("seed"))
+
     def is_disk_full(self) -> bool:
         return bool(self._answer("is_disk_full"))
 

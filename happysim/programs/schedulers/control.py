@@ -1,0 +1,53 @@
+"""What a search can ask of the programs of a world, apart from their steps."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import replace
+
+from happysim.model.program_control import ProgramControl
+from happysim.programs.schedulers.picks import Mode
+from happysim.programs.states.audit import audit_merges, confirm
+from happysim.programs.states.transition_cache import States
+
+
+class Control(ProgramControl):
+    """See `ProgramControl`."""
+
+    def __init__(self, states: dict[str, States]) -> None:
+        self.states, self.mode = states, Mode()
+
+    def sampling(self, number: int) -> AbstractContextManager[None]:
+        return self._in_mode(Mode(sample=number))
+
+    def following(self, choosing: str) -> AbstractContextManager[None]:
+        return self._in_mode(replace(self.mode, given=choosing))
+
+    @contextmanager
+    def _in_mode(self, mode: Mode) -> Iterator[None]:
+        before, self.mode = self.mode, mode
+        try:
+            yield
+        finally:
+            self.mode = before
+
+    @contextmanager
+    def confirming(self) -> Iterator[None]:
+        for each in self.states.values():
+            each.taken = []
+        try:
+            yield
+            for each in self.states.values():
+                confirm(each, each.taken or [])
+        finally:
+            for each in self.states.values():
+                each.taken = None
+
+    def audit(self) -> None:
+        for each in self.states.values():
+            audit_merges(each)
+
+    def keep_apart(self, reasons: Mapping[str, str]) -> None:
+        for name in reasons.keys() & self.states.keys():
+            self.states[name].keep_apart(reasons[name])

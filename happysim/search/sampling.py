@@ -1,0 +1,131 @@
+"""Sampling of random draws that have too many outcomes to enumerate.
+
+Each sample gives these draws other values, and searches all schedules for them. If that is far more
+work than the first search was, a sample is one random run instead. Samples are numbered, and their
+default count is measured in steps, so the result is the same on every machine.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import partial
+
+from happysim.kernel.contract import Exploration
+from happysim.model.unexplored import Sampled
+from happysim.search.bfs import Bfs
+from happysim.search.judged_search import Progress
+from happysim.search.uniform import uniform
+from happysim.spec.policy import Policy
+from happysim.spec.property import Property, Sort
+from happysim.spec.report import Report
+from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.stopped import INTERRUPTED
+from happysim.spec.verdict import Broken, Unknown, Verdict
+
+# Without a budget: at most so many samples, and no further one after so many steps.
+_SAMPLES, _STEPS = 100, 3000
+# A sample may visit twice the states of the first search, and so many more.
+_SPARE_WORLDS = 64
+# The samples of a search that is still going on begin here, so that none is tried twice.
+EARLY = 1 << 32
+
+
+class Samples:
+    """A series of samples. `found` holds the properties that they have broken or reached."""
+
+    def __init__(
+        self, scenario: Scenario, properties: Sequence[Property], bounds: Bounds, first: int = 1
+    ) -> None:
+        self.scenario, self.properties, self.first = scenario, properties, first
+        self.bounds = replace(bounds, seconds=None, max_worlds=None)
+        self.tables = next(iter(scenario.worlds.values())).tables
+        self.found: dict[Property, Verdict] = {}
+        self.count = self.worlds = self.steps = 0
+        self.is_searched = True
+
+    @property
+    def is_decided(self) -> bool:
+        """True if every property is broken or reached, or a program has raised."""
+        raised = any(each.sort is Sort.NO_RAISE for each in self.found)
+        return raised or all(each in self.found for each in self.properties)
+
+    def take(self, worlds_max: int, seconds: float | None) -> str | None:
+        """Try the next sample, and return what stopped its search."""
+        assert self.tables.programs is not None
+        number = self.first + self.count
+        policy: Policy = Bfs() if self.is_searched else uniform(number, 1, worlds_max)
+        bounds = replace(self.bounds, by=policy, max_worlds=worlds_max, seconds=seconds)
+        with self.tables.programs.sampling(number):
+            report = policy.explore(self.scenario.with_new_tables(), self.properties, bounds, None)
+        self.is_searched &= report.stopped != "worlds"
+        self.count += report.stopped not in ("seconds", "memory", "interrupt")
+        self.worlds, self.steps = self.worlds + report.worlds, self.steps + report.steps
+        for prop, verdict in report.verdicts.items():
+            if getattr(verdict, "schedule", None) is not None and prop not in self.found:
+                if isinstance(verdict, Broken):
+                    verdict = replace(verdict, shortest=False)  # noqa: PLW2901
+                self.found[prop] = replace(verdict, notes=("found by sampling random draws",))
+        return report.stopped
+
+
+def with_samples(report: Report, bounds: Bounds, progress: Progress | None) -> Report:
+    """Continue a search that has only left out values of draws, while its budget lasts."""
+    undecided = [prop for prop, verdict in report.verdicts.items() if _is_sampled(verdict)]
+    if not undecided:
+        return report
+    began = time.perf_counter() - report.seconds
+    samples = Samples(report.scenario, undecided, bounds)
+    try:
+        stopped = _sample(samples, report, bounds, began, progress)
+    except KeyboardInterrupt:
+        stopped = "interrupt"
+    # The watchdog ends a step that overruns the time as an interrupt does.
+    is_interrupted = stopped == "interrupt" and time.perf_counter() - began < (
+        bounds.seconds or math.inf
+    )
+    count = f"{samples.count:,} random sample{'s' * (samples.count != 1)}"
+    reason = Sampled(
+        f"draws were sampled: {samples.tables.gap}; nothing was found with the least, middle and "
+        f"greatest values, or in {count}"
+    )
+    verdicts = dict(report.verdicts)
+    for prop in undecided:
+        unknown = Unknown(prop, reason=INTERRUPTED if is_interrupted else reason)
+        verdicts[prop] = samples.found.get(prop, unknown)
+    return replace(
+        report,
+        verdicts=verdicts,
+        worlds=report.worlds + samples.worlds,
+        steps=report.steps + samples.steps,
+        seconds=time.perf_counter() - began,
+        complete=False,
+        stopped="interrupt" if is_interrupted else report.stopped,
+    )
+
+
+def _is_sampled(verdict: Verdict) -> bool:
+    return isinstance(verdict, Unknown) and verdict.is_sampled
+
+
+def _sample(
+    samples: Samples, first: Report, bounds: Bounds, began: float, progress: Progress | None
+) -> str | None:
+    """Take samples until a budget is used up. Return "interrupt" if that came first."""
+    has_budget = bounds.seconds or bounds.max_worlds or bounds.samples is not None
+    most = bounds.samples if bounds.samples is not None else math.inf if has_budget else _SAMPLES
+    steps = math.inf if has_budget else max(_STEPS, first.steps)
+    while samples.count < most and samples.steps < steps and not samples.is_decided:
+        seconds = bounds.seconds and bounds.seconds - (time.perf_counter() - began)
+        worlds = (bounds.max_worlds or math.inf) - first.worlds - samples.worlds
+        if worlds <= 1 or (seconds is not None and seconds <= 0):
+            break
+        stopped = samples.take(int(min(worlds, 2 * first.worlds + _SPARE_WORLDS)), seconds)
+        if stopped in ("seconds", "memory", "interrupt"):
+            return stopped
+        if progress is not None:
+            total = first.worlds + samples.worlds, first.steps + samples.steps
+            progress(Exploration(*total, first.depth))
+    return None
