@@ -64,7 +64,7 @@ ORDERS = {
     ],
     "programs": [
         "config errors frames packets pending",
-        "clock heap scheduler tasks",
+        "blame clock heap scheduler tasks",
         "threads timers",
         "other_loop",
         "loop",

@@ -12,11 +12,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar, TypeVar, dataclass_transform, get_origin
 
-from happysim.model.program_control import ProgramControl
 from happysim.content.freeze import freeze, refuse_kind, thaw
 from happysim.errors import ProtocolError
 from happysim.model.foreign import Foreign, unwrapping
 from happysim.model.host_ping import HostPing, HostPong
+from happysim.model.program_control import ProgramControl
 from happysim.model.raised import Raised
 
 if TYPE_CHECKING:

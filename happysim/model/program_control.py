@@ -42,3 +42,6 @@ class ProgramControl(Protocol):
 
     def keep_apart(self, reasons: Mapping[str, str]) -> None:
         """Identify the states of the programs that are keys of `reasons` by their input history."""
+
+    def why_unmerged(self) -> str:
+        """Return what has kept equal states apart, or "" if nothing has."""

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from happysim.search.sampling import with_samples
 from happysim.content.freeze import Frozen, freeze
 from happysim.errors import FreezeError, ScenarioError
 from happysim.kernel.memory import machine_mib
+from happysim.model.program_control import WrongMerge
 from happysim.model.unexplored import Unexplored
 from happysim.sandbox.watchdog import OutOfBudget, Watch
 from happysim.search.bfs import Bfs
@@ -22,6 +23,7 @@ from happysim.search.judged_search import Progress
 from happysim.search.liveness.policies import searches_runs, with_runs
 from happysim.search.portfolio import Portfolio
 from happysim.search.random_runs import RandomRuns
+from happysim.search.sampling import with_samples
 from happysim.spec.branches import Arcs
 from happysim.spec.kept_outside import ownership_of
 from happysim.spec.policy import Policy
@@ -168,10 +170,20 @@ def _search(
     progress: Progress | None,
 ) -> Report:
     """Search, and once more where a property turns out to read what was left out at first."""
+    deadline = time.perf_counter() + (bounds.seconds or 0)
     while True:
         try:
             report: Report = bounds.by.explore(scenario, properties, bounds, progress)
-            return with_samples(report, bounds, progress)
+            return _audited(scenario, with_samples(report, bounds, progress))
+        except WrongMerge as error:
+            name, how = error.args
+            if name in scenario.kept_apart:
+                raise
+            for each in (scenario, *(prop.scenario for prop in properties)):
+                each.kept_apart[name] = how
+                each.renew()
+            left = bounds.seconds and max(1e-9, deadline - time.perf_counter())
+            bounds = replace(bounds, seconds=left)
         except IgnoredNotUsedUp:
             bounds = replace(bounds, uses_up=True)
         except HistoryNotKept:
@@ -180,6 +192,25 @@ def _search(
                     "history=False, but a property or `within` reads the history; leave it out"
                 ) from None
             bounds = replace(bounds, history=True)
+
+
+def _audited(scenario: Scenario, report: Report) -> Report:
+    """Audit the merged states of programs, and let each `Unknown` say what kept states apart."""
+    programs = _tables(scenario).programs if "worlds" in vars(scenario) else None
+    if programs is None or report.is_simulated:
+        return report
+    if report.stopped in (None, "runs"):
+        programs.audit()
+
+    def explained(verdict: Verdict) -> Verdict:
+        if not isinstance(verdict, Unknown) or not (stop := stop_in(verdict.reason)):
+            return verdict
+        return replace(verdict, reason=replace(stop, after=f"{stop.after}; {why}").reason)
+
+    if why := programs.why_unmerged():
+        verdicts = {prop: explained(each) for prop, each in report.verdicts.items()}
+        return replace(report, verdicts=verdicts)
+    return report
 
 
 def _nothing_known(scenario: Scenario, properties: Sequence[Property], seconds: float) -> Report:

@@ -6,7 +6,7 @@ other. A property that has been broken, or reached, is asked no more.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass
 from typing import Any
@@ -210,7 +210,8 @@ class PropertyJudge:
         if prop is None or prop in self.findings:
             return said
         self.findings[prop] = finding
-        return FOUND | self._done()
+        is_last = self._asked and is_decided(self.properties, self.findings, self.tables)
+        return FOUND | (DONE if is_last else self._done())
 
     # -- checkpoints -----------------------------------------------------------------------------
 
@@ -343,6 +344,16 @@ class PropertyJudge:
             self.raised_property in self.findings and not self._asks_raised
         )
         return DONE if self._asked and found == self._asked else 0
+
+
+def is_decided(properties: Sequence[Property], found: Collection[Property], tables: Tables) -> bool:
+    """Return whether a search for `properties` may end with these `found`.
+
+    A program that raises fails every property, except one that is expected to break.
+    """
+    left = [each for each in properties if each not in found]
+    has_raised = tables.has_programs and any(each.sort is Sort.NO_RAISE for each in found)
+    return not any(each.must_break for each in left) if has_raised else not left
 
 
 def bound(within: Callable[[World], bool]) -> Callable[[World], str | None]:

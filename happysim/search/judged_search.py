@@ -18,6 +18,7 @@ from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken, Holds, Verdict
+from happysim.worlds.program_forms import confirm
 
 Progress = Callable[[Exploration], None]
 
@@ -117,6 +118,7 @@ class JudgedSearch:
         shortest: bool = False,
     ) -> Verdict:
         """The verdict on a property that was found broken or reached, and how."""
+        confirm(self.starts[start], schedule)
         if self.scenario.errors is not None:
             # So that a replay notes them, too.
             noting = replace(prop.scenario, errors=self.scenario.errors)

@@ -13,12 +13,14 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import cached_property, partial
 
-from happysim.search.sampling import EARLY, Samples
 from happysim.model.unexplored import Sampled
+from happysim.sandbox.watchdog import ended_by_the_watch
 from happysim.search.bfs import Bfs
+from happysim.search.judge import is_decided
 from happysim.search.judged_search import JudgedSearch, Progress
 from happysim.search.mixed_runs import MixedRuns
-from happysim.spec.property import Property, Sort
+from happysim.search.sampling import EARLY, Samples
+from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken, Unknown, Verdict
@@ -31,6 +33,8 @@ _ROUNDS = ((128, 512, 1024), (1024, 2048, 4096), (4096, 8192, 16_384))
 # searched up to what was found, so that it is known to be shortest.
 _ALL_TO_ONE, _PROOF_WORLDS = 7, 1024
 _NO_TIME = 1e-9
+# Seconds by which a random run may overrun the time.
+_PATIENCE = 0.5
 _SAMPLE_STEPS = 200
 _DECIDED = "the search ended when every other property was decided"
 _NO_SHORTER = "found by the portfolio, as a shortest of the runs in which nothing overlaps"
@@ -78,10 +82,11 @@ class ProgramRounds:
             if self._is_decided:  # Its measure alone: what holds without overlaps says nothing.
                 report = replace(report, worlds=calm.worlds, steps=calm.steps, depth=calm.depth)
             try:
-                self._sample(worlds)
-                self._run(work)
+                with ended_by_the_watch(_PATIENCE):
+                    self._sample(worlds)
+                    self._run(work)
             except KeyboardInterrupt:
-                return replace(report, stopped="interrupt")
+                return report.stopped_by("interrupt")
             if self._is_decided:
                 is_proof_cheap = calm.worlds * _ALL_TO_ONE <= _PROOF_WORLDS
                 return self._search(_PROOF_WORLDS, is_calm=False) if is_proof_cheap else report
@@ -113,9 +118,7 @@ class ProgramRounds:
 
     @property
     def _is_decided(self) -> bool:
-        """A program that raises decides every property: the search leaves out what follows."""
-        raised = any(each.sort is Sort.NO_RAISE for each in self.found)
-        return raised or all(each in self.found for each in self.properties)
+        return is_decided(self.properties, self.found, self.tables)
 
     def _is_calm(self, world: World) -> bool:
         if world[self.programs[0]].happysim_is_stepwise:

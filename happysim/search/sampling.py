@@ -11,7 +11,6 @@ import math
 import time
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import partial
 
 from happysim.kernel.contract import Exploration
 from happysim.model.unexplored import Sampled
@@ -23,7 +22,7 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stopped import INTERRUPTED
-from happysim.spec.verdict import Broken, Unknown, Verdict
+from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
 # Without a budget: at most so many samples, and no further one after so many steps.
 _SAMPLES, _STEPS = 100, 3000
@@ -50,7 +49,8 @@ class Samples:
     def is_decided(self) -> bool:
         """True if every property is broken or reached, or a program has raised."""
         raised = any(each.sort is Sort.NO_RAISE for each in self.found)
-        return raised or all(each in self.found for each in self.properties)
+        asked = [each for each in self.properties if each.sort is not Sort.NO_RAISE]
+        return raised or (bool(asked) and all(each in self.found for each in asked))
 
     def take(self, worlds_max: int, seconds: float | None) -> str | None:
         """Try the next sample, and return what stopped its search."""
@@ -73,6 +73,8 @@ class Samples:
 
 def with_samples(report: Report, bounds: Bounds, progress: Progress | None) -> Report:
     """Continue a search that has only left out values of draws, while its budget lasts."""
+    if any(prop.sort.is_of_runs for prop in report.verdicts):
+        return _without_holds(report)
     undecided = [prop for prop, verdict in report.verdicts.items() if _is_sampled(verdict)]
     if not undecided:
         return report
@@ -104,6 +106,16 @@ def with_samples(report: Report, bounds: Bounds, progress: Progress | None) -> R
         complete=False,
         stopped="interrupt" if is_interrupted else report.stopped,
     )
+
+
+def _without_holds(report: Report) -> Report:
+    """A cycle is looked for with the first values of draws only, so nothing is known to hold."""
+    verdicts = dict(report.verdicts)
+    for prop, verdict in verdicts.items():
+        if isinstance(verdict, Holds) and verdict.schedule is None:
+            gap = next(iter(report.scenario.worlds.values())).tables.gap
+            verdicts[prop] = Unknown(prop, reason=gap) if gap else verdict
+    return replace(report, verdicts=verdicts)
 
 
 def _is_sampled(verdict: Verdict) -> bool:

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, ExitStack
+from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
 from happysim.cluster.executors import check_executor
 from happysim.cluster.runs import results_on
-from happysim.errors import ScenarioError
+from happysim.errors import NotReproduced, ScenarioError
 from happysim.model.raised import is_deadlock
 from happysim.sandbox.hidden_state import HiddenState
 from happysim.sandbox.watchdog import OutOfBudget, Watch, end_with, ended_by_the_watch
@@ -28,6 +28,7 @@ from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stopped import after_runs
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.worlds.program_forms import in_form
 
 # The sorts of property that a report warns of where they had nothing to judge.
 _WARNED = (Sort.MONITOR, Sort.ALWAYS, Sort.QUIESCENT)
@@ -200,6 +201,8 @@ class _Runs:
                     raise
                 return RunResult((), 0, 0, (), (), ended=(watch.ended, watch.during))
         check_outside(scenario, world.tables)
+        if programs := in_form(world).tables.programs:
+            programs.audit()
         if covered is not None:
             covered.note(world.tables, simulation.schedule)
         return RunResult(
@@ -300,7 +303,11 @@ class _Runs:
         """The same run again, with a trace this time."""
         knobs = self.knobs(number)
         start, world = start_of(self._scenario(knobs), knobs.seed)
-        simulation, broken = run_once(world, self.properties, knobs, trace=True)
+        programs = in_form(world).tables.programs
+        with programs.confirming() if programs else nullcontext():
+            simulation, broken = run_once(world, self.properties, knobs, trace=True)
+        if programs and prop not in dict(broken):
+            raise NotReproduced.of(prop.name)
         reason = dict(broken).get(prop, reason)  # an error is noted by its text in this process
         of = replace(prop, scenario=self._scenario(knobs).loosened(), case_of=prop)
         drawn = f": {knobs.description}" if knobs.description else ""

@@ -191,7 +191,7 @@ class Scenario:
             # A world that was made earlier remembers steps of the code as it was then.
             tables = with_faults(tables, tables.faults)
         tables.in_use = True
-        tables.errors = self.errors
+        tables.errors, tables.kept_apart = self.errors, self.kept_apart
         if tables.programs is not None:
             tables.programs.keep_apart(self.kept_apart)
         return {

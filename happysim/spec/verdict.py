@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from happysim.model.unexplored import Sampled
 from happysim.model.choice import Choice
+from happysim.model.unexplored import Sampled
 
 if TYPE_CHECKING:
     from collections.abc import Callable

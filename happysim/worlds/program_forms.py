@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
-from happysim.errors import ScenarioError
+from collections.abc import Iterable
+
+from happysim.errors import NotReproduced, ScenarioError
+from happysim.model.choice import Choice
 from happysim.model.node import IN_TIME
 from happysim.model.raised import Raised
+from happysim.worlds.lookup import find_uncached
 from happysim.worlds.world import World
 
 
@@ -19,6 +23,8 @@ def in_form(world: World, form: str = IN_TIME) -> World:
     if tables.first == world.numbers:
         made: World = tables.in_form(form)
         made.tables.errors = tables.errors
+        if made.tables.programs is not None:
+            made.tables.programs.keep_apart(tables.kept_apart)
         return made
     if tables.joint:
         raise ScenarioError(
@@ -33,3 +39,19 @@ def stuck_in(world: World) -> str | None:
     nodes = world.own_nodes() if world.tables.has_programs else ()
     wrong: Raised | None = next(filter(None, (each.happysim_stuck() for each in nodes)), None)
     return wrong.reason if wrong is not None and world.is_terminal else None
+
+
+def confirm(world: World, schedule: Iterable[Choice]) -> None:
+    """Repeat what the programs do along `schedule` on new instances, without caches.
+
+    Raises `WrongMerge` or `DeterminismError` if they behave differently.
+    """
+    if world.tables.programs is None:
+        return
+    with world.tables.using_up(True), world.tables.programs.confirming():
+        for choice in (each for each in schedule if not each.kind.is_timed):
+            found = find_uncached(world, choice)
+            if found is None:
+                raise NotReproduced.of("its property")
+            if getattr(found[2], "raised", None) is None:
+                world = world.take(*found)

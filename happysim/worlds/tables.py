@@ -92,6 +92,8 @@ class Tables(LocalSteps):
         self.has_programs = any(kind and kind.happysim_is_program for kind in self.fixed_kinds)
         controls = (kind.happysim_control for kind in self.fixed_kinds if kind)
         self.programs = next(filter(None, controls), None)
+        # See `Scenario`.
+        self.kept_apart: dict[str, str] = {}
         # Those that move together, by slot (`joint.py`), and the first world with them in a form.
         self.joint: dict[int, Any] = {}
         self.in_form: Callable[[str], Any] | None = None

@@ -51,3 +51,6 @@ class Control(ProgramControl):
     def keep_apart(self, reasons: Mapping[str, str]) -> None:
         for name in reasons.keys() & self.states.keys():
             self.states[name].keep_apart(reasons[name])
+
+    def why_unmerged(self) -> str:
+        return "; ".join(filter(None, (each.why_unmerged for each in self.states.values())))

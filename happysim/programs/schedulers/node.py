@@ -12,15 +12,15 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any, ClassVar
 
-from happysim.programs.schedulers.picks import Picks
-from happysim.model.unexplored import joined
-from happysim.programs.blame import own_errors_rejected
 from happysim.errors import ScenarioError
 from happysim.model.choice import BUDGETS, Faults
 from happysim.model.host import Host
 from happysim.model.node import IN_TIME, ONE_NODE, Node, durable, on
+from happysim.model.unexplored import joined
+from happysim.programs.blame import own_errors_rejected
 from happysim.programs.config import Start, in_one_world
 from happysim.programs.schedulers.members import joint, timed
+from happysim.programs.schedulers.picks import Picks
 from happysim.programs.schedulers.search import BEGINS, System
 from happysim.programs.states.view import ProgramView
 

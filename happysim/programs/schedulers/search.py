@@ -8,8 +8,6 @@ from hashlib import blake2b
 from itertools import combinations
 from typing import Any, NamedTuple
 
-from happysim.programs.schedulers.picks import Picks
-from happysim.programs.schedulers.control import Control
 from happysim.model.choice import DISK_BUDGETS
 from happysim.model.unexplored import Unexplored
 from happysim.programs import packets
@@ -17,8 +15,10 @@ from happysim.programs.config import US_PER_S, Start, seconds
 from happysim.programs.errors import ProgramError
 from happysim.programs.packets import Packet
 from happysim.programs.schedulers import zone
+from happysim.programs.schedulers.control import Control
 from happysim.programs.schedulers.global_state import NOW, Due, Moment, next_of, owner
 from happysim.programs.schedulers.nontermination import unending
+from happysim.programs.schedulers.picks import Picks
 from happysim.programs.schedulers.transition import CUT_EVERYWHERE_MAX, Change
 from happysim.programs.shims.files import first_disk
 from happysim.programs.states.local_state import Local

@@ -11,18 +11,18 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any, ClassVar
 
-from happysim.programs.schedulers.picks import Picks
-from happysim.model.unexplored import joined
-from happysim.programs.blame import own_errors_rejected
 from happysim.model.host import Host
 from happysim.model.host_ping import HostPing, HostPong
 from happysim.model.node import on
 from happysim.model.script import Response
+from happysim.model.unexplored import joined
+from happysim.programs.blame import own_errors_rejected
 from happysim.programs.net.mail import letter, send_letter
 from happysim.programs.packets import LETTER, Packet
 from happysim.programs.schedulers import zone
 from happysim.programs.schedulers.global_state import NOW, Moment, owner
 from happysim.programs.schedulers.member import Member, check_alive
+from happysim.programs.schedulers.picks import Picks
 from happysim.programs.schedulers.search import BEGINS, ENDS, System
 from happysim.programs.schedulers.transition import Change
 from happysim.programs.states.local_state import Local

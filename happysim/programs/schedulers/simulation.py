@@ -10,13 +10,13 @@ from collections.abc import Callable, Sequence
 from dataclasses import field
 from typing import Any, ClassVar, TypeVar
 
-from happysim.programs.blame import own_errors_rejected
 from happysim.content.prng import splitmix64
 from happysim.errors import DiskFull
 from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import durable, on
 from happysim.programs import packets
+from happysim.programs.blame import own_errors_rejected
 from happysim.programs.net import rules
 from happysim.programs.net.mail import letter, send_letter
 from happysim.programs.packets import End, Packet, Port

@@ -26,6 +26,7 @@ from happysim.programs.shims.files import first_disk
 from happysim.programs.states.instance import BEGIN, DUE, GO_ON, PACKET, TURNS_MAX, Running
 from happysim.programs.states.isolation import Isolation
 from happysim.programs.states.local_state import stuck
+from happysim.programs.states.replay import raised_in
 from happysim.sandbox.intercept import surrounded
 
 _T = TypeVar("_T")
@@ -125,7 +126,7 @@ class _Run(Scheduler):
         first, open_ends = loop.expected, [*loop.network.ends]
         is_tied = agenda and agenda[0][0] == self.now and agenda[0][3] is run and kind != BEGIN
         run.happen(kind, what, True if is_tied else None, None, self)
-        if (error := run.error()) is not None:
+        if (error := raised_in(run)) is not None:
             raise error
         for key in range(first + 1, loop.expected + 1):
             if key in loop.pending:

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from itertools import count
 from operator import attrgetter
 from typing import Any, TypeVar
 
 from happysim.model.unexplored import Sampled
-from happysim.programs.schedulers.picks import BRANCHES_MAX, Picks
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, seconds
 from happysim.programs.net import rules
@@ -29,6 +28,7 @@ from happysim.programs.schedulers.global_state import (
     next_of,
     owner,
 )
+from happysim.programs.schedulers.picks import BRANCHES_MAX, Picks
 from happysim.programs.shims.files import File, after_crash
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
 from happysim.programs.states.transition_cache import States, Step
@@ -318,6 +318,11 @@ class Change(Scheduler):
             self._keep(
                 [at for at, each in enumerate(self.timed) if getattr(each, "end", 0) not in deaf]
             )
+            for each in rules.resets_for(found, deaf, self._is_open):
+                self._send(each)
+
+    def _is_open(self, end: End) -> bool:
+        return end in self.programs[end.owner].ends
 
     # -- choices ---------------------------------------------------------------------------------
 

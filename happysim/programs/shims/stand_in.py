@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import inspect
 import os
 from builtins import id
 from collections.abc import Callable
 from functools import partial, update_wrapper
 from typing import Any
 
+from happysim.programs.shims.accidents import reject_if_accident
 from happysim.programs.shims.time_and_random import ProgramSurroundings
 from happysim.sandbox.intercept import REPLACED, here
 
@@ -18,19 +20,43 @@ def stand_in(owner: Any, name: str, instead: Callable[..., Any]) -> None:
 
     def call(*args: Any, **how: Any) -> Any:
         around = here.surroundings
-        if type(around) is ProgramSurroundings:
+        if type(around) is not ProgramSurroundings:
+            return real(*args, **how)
+        try:
             return instead(around, real, *args, **how)
-        return real(*args, **how)
+        except Exception as error:
+            reject_if_accident(around.loop, error)
+            has_entered = error.__traceback__ and error.__traceback__.tb_next
+            if type(error) is TypeError and not has_entered and _accepts(real, args, how):
+                what = f"calls {name}() with arguments that are not emulated"
+                around.loop.refuse(what, "leave them out, or report this to happysim")
+            raise
 
     made = update_wrapper(call if isinstance(owner, type) else _Function(call), real, updated=())
     setattr(owner, name, made)
-    for able in (os.supports_fd, os.supports_dir_fd, os.supports_follow_symlinks):
+    for able in (
+        os.supports_fd,
+        os.supports_dir_fd,
+        os.supports_follow_symlinks,
+        os.supports_effective_ids,
+    ):
         if real in able:
             able.add(made)
     if not isinstance(owner, type):
         made.__module__ = owner.__name__
         if not isinstance(real, type):
             REPLACED[id(real)] = made
+
+
+def _accepts(function: Any, args: tuple[Any, ...], how: dict[str, Any]) -> bool:
+    """Return False if the signature of `function` is known to reject these arguments."""
+    try:
+        inspect.signature(function).bind(*args, **how)
+    except TypeError:
+        return False
+    except ValueError:  # It is written in C, and has no signature.
+        pass
+    return True
 
 
 class _Function(partial[Any]):

@@ -9,11 +9,12 @@ from types import FrameType
 from typing import Any, NoReturn
 from weakref import WeakSet
 
-from happysim.model.unexplored import Sampled
 from happysim.errors import DeterminismError
+from happysim.model.unexplored import Sampled
 from happysim.programs.frames import callers, is_aside, own_caller, package_of, place
 from happysim.programs.heap.patches import Patches
 from happysim.programs.net.network_loop import ProgramLoop
+from happysim.programs.shims.accidents import reject_if_accident, watch_accidents
 from happysim.programs.shims.files import Folder
 from happysim.programs.threads.locks import Locks
 from happysim.sandbox.intercept import Reach, Surroundings, here
@@ -39,6 +40,7 @@ class ProgramSurroundings(VirtualSystem, Surroundings):
     """Answers clocks and draws by asking the world. What else reaches outside is refused."""
 
     def __init__(self, loop: ProgramLoop) -> None:
+        watch_accidents()
         self.loop = loop
         self.locks = Locks(loop.threads)
         if loop.start.real_clocks is not None:
@@ -77,7 +79,11 @@ class ProgramSurroundings(VirtualSystem, Surroundings):
         if is_aside():
             return real(*args, **kwargs)
         # Two frames up, behind the interceptor, is the caller.
-        found = self.emulate(reach, real, sys._getframe(2), args, kwargs)
+        try:
+            found = self.emulate(reach, real, sys._getframe(2), args, kwargs)
+        except Exception as error:
+            reject_if_accident(self.loop, error)
+            raise
         return super().answer(reach, real, *args, **kwargs) if found is NotImplemented else found
 
     def refuse_outside_thread(self, thread: Any) -> NoReturn:

@@ -19,6 +19,10 @@ def ask(scheduler: Scheduler, question: Question) -> Any:
     return getattr(scheduler, question[0])(*question[1:])
 
 
+def _shown(question: Question) -> str:
+    return f"{question[0]}({', '.join(map(repr, question[1:]))})"
+
+
 class Recorder(Scheduler):
     """Replays the `known` answers, then asks `live` and adds its answers to `answers`.
 
@@ -27,7 +31,7 @@ class Recorder(Scheduler):
     """
 
     def __init__(
-        self, known: Sequence[Answer], live: Scheduler | None, diverged: Callable[[], NoReturn]
+        self, known: Sequence[Answer], live: Scheduler | None, diverged: Callable[[str], NoReturn]
     ) -> None:
         self.answers, self._live, self._diverged = list(known), live, diverged
         self._asked = 0
@@ -35,13 +39,19 @@ class Recorder(Scheduler):
     def _answer(self, *question: Any) -> Any:
         if self._asked == len(self.answers):
             if self._live is None:
-                self._diverged()
+                self._diverged(f"it asked for {_shown(question)} in only one of them")
             self.answers.append((question, ask(self._live, question)))
         recorded, answer = self.answers[self._asked]
         self._asked += 1
         if recorded != question:
-            self._diverged()
+            one, other = _shown(recorded), _shown(question)
+            self._diverged(f"it asked for {one} in one run, and for {other} in the other")
         return answer
+
+    def check_all_asked(self) -> None:
+        """Call `diverged` if a recorded question was not asked."""
+        for question, _ in self.answers[self._asked :]:
+            self._diverged(f"it asked for {_shown(question)} in only one of them")
 
     def choose(self, options: Sequence[_T]) -> _T:
         return cast("_T", self._answer("choose", options))

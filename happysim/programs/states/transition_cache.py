@@ -9,23 +9,34 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
-from functools import cached_property, partial
-from hashlib import blake2b
-from typing import Any, NamedTuple, NoReturn
+from functools import cached_property
+from typing import Any, NamedTuple
 
-from happysim.errors import DeterminismError
+from happysim.errors import DeterminismError, HappysimError
+from happysim.model.program_control import WrongMerge
 from happysim.programs.config import Start
 from happysim.programs.errors import StartAgain
-from happysim.programs.heap.fingerprint import digest
-from happysim.programs.net.connections import Numbering, renumber
+from happysim.programs.heap.difference import first_difference
+from happysim.programs.heap.fingerprint import digest, hashed
+from happysim.programs.net.connections import Numbering
 from happysim.programs.packets import Packet
-from happysim.programs.scheduler import Scheduler
+from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 from happysim.programs.shims.files import Disk
-from happysim.programs.states.instance import DUE, Running
+from happysim.programs.states.instance import Running
 from happysim.programs.states.instance_pool import SpareRuns
 from happysim.programs.states.isolation import Isolation
 from happysim.programs.states.local_state import Content, Local, Move
-from happysim.programs.states.questions import Answer, Question, Recorder, ask
+from happysim.programs.states.questions import Answer, Question, ask
+from happysim.programs.states.replay import (
+    Diverged,
+    Recorded,
+    by_history,
+    happen,
+    mark_threads,
+    put_in_order,
+    recorder,
+    replay,
+)
 from happysim.programs.states.task_text import task_texts
 from happysim.sandbox.intercept import surrounded
 
@@ -35,14 +46,17 @@ _LIVE_MAX, _LIVE_WITH_FILES_MAX = 500, 24
 _LIVE_SMALL_MAX, _SMALL_BYTES = 2000, 32_000
 # Each of their threads is one of the operating system.
 _THREADS_MAX = 400
-# The first states are all made twice and compared, then one in so many.
+# The path to the first end is replayed and compared. So is that to one state in so many.
 _CHECKED_FIRST, _CHECKED_EVERY = 8, 61
+# The first merges are all audited, and then one in so many.
+_AUDITED_FIRST, _AUDITED_EVERY = 8, 61
 
 
 class Step(NamedTuple):
     """`origins` says of all that is pending after it which place it had before, or -1."""
 
     after: Local
+    move: Recorded
     origins: tuple[int, ...] = ()
     sent: Sequence[Packet] = ()
     records: Sequence[tuple[str, str, Any]] = ()
@@ -64,9 +78,13 @@ class States:
         """With `renumbers`, whoever takes a step heeds its `numbering`."""
         self.start, self.renumbers = start, renumbers
         self.known: dict[str, Local] = {}
-        self.without_content = ""
-        # How many of the states were named by their content, or would have been.
-        self._told = 0
+        # What has kept equal states apart, if anything has.
+        self.why_unmerged = ""
+        # The sample of merges that is still to be audited; the moves of a run that is confirmed.
+        self.merges: list[Recorded] = []
+        self.taken: list[Recorded] | None = None
+        self._may_merge, self._has_ended = True, False
+        self._named = self._merge_count = 0
         most = _LIVE_WITH_FILES_MAX if start.folder else _LIVE_MAX
         self._spare = SpareRuns(most if start.folder else _LIVE_SMALL_MAX)
         self._shown = SpareRuns(most)
@@ -94,6 +112,8 @@ class States:
                 branches, key = branches.setdefault(key, _Asked(question, {})).by_answer, answer
             branches[key] = found
         step: Step = found
+        if self.taken is not None and scheduler is not UNSCHEDULED:
+            self.taken.append(step.move)
         return step
 
     def _compute(
@@ -101,50 +121,62 @@ class States:
     ) -> Step:
         """Run a step that is not cached. Its further questions are added to `answers`."""
         while True:
-            with suppress(StartAgain):
+            try:
                 return self._attempt(local, happened, answers, live)
+            except StartAgain:
+                continue
+            except Diverged as error:
+                raise self.divergence(str(error)) from None
 
     def _attempt(
         self, local: Local, happened: tuple[Any, ...], answers: list[Answer], live: Scheduler
     ) -> Step:
         spare, way = self._spare.nearest(local)
-        count, is_kept = self._told, False
+        count, is_kept = self._named, False
         with spare or Running(self.isolation) as running:
             try:
-                self._replay(running, way)
-                keys, network = running.keys, running.loop.network
-                recorder = self._recorder(running, answers, live)
+                replay(running, way)
+                keys = running.keys
+                scheduler = recorder(running, answers, live)
                 try:
-                    error = _happen(running, happened, recorder)
+                    error = happen(running, happened, scheduler)
                 finally:
-                    answers[:] = recorder.answers
-                _mark_threads(running, local, happened, answers)
+                    answers[:] = scheduler.answers
+                scheduler.check_all_asked()
+                mark_threads(running, local, happened, answers)
                 if error is not None:
                     surrounded(None, self.isolation.check)
-                    return Step(local, error=error)
+                    move = Recorded(local, local, happened, tuple(answers), [], {})
+                    move.error = error
+                    return Step(local, move, error=error)
                 move, is_kept = surrounded(None, self._arrive, running, local, happened, answers)
                 places = {key: at for at, key in enumerate(keys)}
                 origins = tuple([places.get(key, -1) for key in running.keys])
-                sent, records = (*network.sent,), (*running.surroundings.records,)
             finally:
                 if not is_kept:
                     running.close()
+        after = move.after
         if is_kept:
-            self._spare.keep(move.after, running)
-        if self._told > count and (count <= _CHECKED_FIRST or count % _CHECKED_EVERY == 0):
-            self._check(move)
-        return Step(move.after, origins, sent, records, None, running.is_polling, move.numbering)
+            self._spare.keep(after, running)
+        is_first_end = after.is_done and not self._has_ended
+        self._has_ended |= after.is_done
+        if is_first_end or (
+            self._named > count and (self._named - _CHECKED_FIRST) % _CHECKED_EVERY == 0
+        ):
+            self._check(after)
+        outputs = move.sent, move.records, None, running.is_polling, move.numbering
+        return Step(after, move, origins, *outputs)
 
     def _arrive(
         self, running: Running, before: Local, happened: tuple[Any, ...], answers: list[Answer]
-    ) -> tuple[Move, bool]:
+    ) -> tuple[Recorded, bool]:
         """The move that a run has just made, and whether the run is of use for further ones."""
         self.isolation.check()
         content = Content(running, self.renumbers)
         # An event has come to a program at rest, and no callback has run yet. Hardly any other way
         # leads here, so the content is not worth its time.
         if running.is_busy and not running.has_turned and not before.is_busy:
-            after = Local(_by_history(before, happened[:2], answers), may_pause=before.may_pause)
+            after = Local(by_history(before, happened[:2], answers), may_pause=before.may_pause)
             after = self.known.get(after.name, after)
         else:
             name = self._name(content, before, happened, answers)
@@ -153,74 +185,109 @@ class States:
             if threads := len(running.loop.threads.all):
                 self._shown.most = min(self._shown.most, max(1, _THREADS_MAX // threads))
                 self._spare.most = self._shown.most
-            self._told += name not in self.known
+            self._named += name not in self.known
             after = self.known.get(name) or Local(name, may_pause=content.may_pause)
         order = list(map(running.keys.index, content.keys))
-        move = Move(before, after, happened, tuple(answers), order, content.numbering)
-        _put_in_order(running, move)
+        move = Recorded(before, after, happened, tuple(answers), order, content.numbering)
+        if running.loop.network.sent or running.surroundings.records:
+            move.sent = (*running.loop.network.sent,)
+            move.records = (*running.surroundings.records,)
+        put_in_order(running, move)
         if not after.moves_here:
             content.fill(after, None if running.has_turned else before.tasks)
             self.known[after.name] = after
         elif after.is_done or content.accidents != after.accidents:
+            move.continues = False
+            self._merge_count += self._may_merge and not after.is_done
             return move, False
+        elif content.encoding and self._may_merge:
+            self._merge_count += 1
+            if self._merge_count <= _AUDITED_FIRST or self._merge_count % _AUDITED_EVERY == 0:
+                self.merges.append(move)
         after.moves_here.append(move)
         return move, after.is_up and after.may_pause
 
     def _name(
         self, content: Content, before: Local, happened: tuple[Any, ...], answers: Sequence[Any]
     ) -> str:
-        """The name of a state: by its content, or else by how it came about."""
+        """Return the fingerprint of a state, or else a hash of its inputs."""
         try:
-            return content.name()
+            name = content.name()
+        except StartAgain:
+            raise
         except Exception as error:  # `Opaque`, or what an object raises when it is asked
-            running = content.running
-            at = "; ".join(task_texts(running.loop.tasks))
-            self.without_content = self.without_content or (
-                f"program {self.start.name} holds an object without content ({error}; {at}), so "
-                "its states were told apart by how they came about"
-            )
-            self.start.remarks.fixed.add(self.without_content)
-        return _by_history(before, happened, answers)
+            at = "; ".join(task_texts(content.running.loop.tasks))
+            self._note_unmerged(f"holds an object without content ({error}; {at})")
+            return by_history(before, happened, answers)
+        return name if self._may_merge else by_history(before, happened, answers)
 
-    def _recorder(
-        self, running: Running, known: Sequence[Answer], live: Scheduler | None = None
-    ) -> Recorder:
-        return Recorder(known, live, partial(self._differs, running))
+    def _note_unmerged(self, why: str) -> None:
+        if not self.why_unmerged:
+            name = self.start.name
+            self.why_unmerged = f"program {name} {why}, so states were compared by input history"
+            self.start.remarks.fixed.add(self.why_unmerged)
 
-    def _replay(self, running: Running, way: list[Move]) -> None:
-        running.surroundings.is_replayed, never = True, self._recorder(running, ())
-        for move in way:
-            recorded = self._recorder(running, move.answers) if move.answers else never
-            if (error := _happen(running, move.happened, recorded)) is not None:
-                self._differs(running, [f"one raised {error!r}", vars(error)["happysim_place"]])
-            _mark_threads(running, move.before, move.happened, move.answers)
-            if len(running.keys) != len(move.order):
-                self._differs(running, move.after.tasks)
-            if move.numbering or move.order:
-                _put_in_order(running, move)
-        running.surroundings.is_replayed = False
+    def keep_apart(self, why: str) -> None:
+        """Merge no more states, and forget the steps of those that were merged."""
+        self.why_unmerged, self._may_merge = "", False
+        self._note_unmerged(f"has state that its fingerprint misses ({why})")
+        if self._merge_count:
+            self._merge_count = 0
+            self.merges.clear()
+            for each in self.known.values():
+                each.steps.clear()
 
-    def _check(self, move: Move) -> None:
-        """A new run has to come to the same state, whichever way the first one took."""
-        with Running(self.isolation) as running:
-            try:
-                self._replay(running, move.after.first_way())
-                content = surrounded(None, Content, running, self.renumbers)
-                how = move.before, move.happened, move.answers
-                if surrounded(None, self._name, content, *how) != move.after.name:
-                    self._differs(running, move.after.tasks)
-                del content
-            finally:
-                running.close()
-
-    def _differs(self, running: Running, tasks: Sequence[str] = ()) -> NoReturn:
-        where = f" ({'; '.join(tasks)})" if tasks else ""
-        running.loop.refused = DeterminismError(
-            f"program {self.start.name} is not deterministic: two equal runs of it differ{where}. "
-            "It may loop over a set of objects, keep the repr() of one, wait for a __del__, or "
-            "change the globals of a framework"
+    def divergence(self, how: str) -> HappysimError:
+        """Return the error for a replay that behaved differently: a merge may be the cause."""
+        if self._merge_count:
+            return WrongMerge(self.start.name, how)
+        return DeterminismError(
+            f"program {self.start.name} is not deterministic: two equal runs of it differ: {how}. "
+            "It may depend on an address, on a __del__, or on randomness or state in a C library"
         )
-        raise running.loop.refused
+
+    def encodings(self, way: Sequence[Move], last: int = 1) -> list[bytes | None]:
+        """Replay `way` on a new instance; return the encodings of its `last` states, or None."""
+        while True:
+            with suppress(StartAgain), Running(self.isolation) as running:
+                try:
+                    replay(running, way[: len(way) - last])
+                    found = []
+                    for move in way[len(way) - last :]:
+                        replay(running, [move])
+                        found.append(surrounded(None, self._encoding, running))
+                    return found
+                except Diverged as error:
+                    raise self.divergence(str(error)) from None
+                finally:
+                    running.close()
+
+    def _encoding(self, running: Running) -> bytes | None:
+        self.isolation.check()
+        content = Content(running, self.renumbers)
+        try:
+            content.name()
+        except StartAgain:
+            raise
+        except Exception:  # `_name` has noted it.
+            return None
+        return content.encoding
+
+    def is_stable(self, way: Sequence[Move], encoding: bytes | None) -> bool:
+        """Return whether a replay of `way` ends in `encoding`. If not, merge no more states."""
+        (again,) = self.encodings(way)
+        if again == encoding or again is None or encoding is None:
+            return True
+        self._may_merge = False
+        self._note_unmerged(f"differs between equal runs in {first_difference(encoding, again)}")
+        return False
+
+    def _check(self, local: Local) -> None:
+        """Replay the first path to `local`. Its first run may differ by having filled a cache."""
+        way = local.first_way()
+        (encoding,) = self.encodings(way)
+        if self._may_merge and encoding is not None and hashed(encoding) != local.name:
+            self.is_stable(way, encoding)
 
     def shown(self, local: Local) -> Running:
         """A run that stays in a state, for properties to look at."""
@@ -230,10 +297,12 @@ class States:
             running = spare or Running(self.isolation)
             try:
                 with running:
-                    self._replay(running, way)
-            except StartAgain:
+                    replay(running, way)
+            except (StartAgain, Diverged) as error:
                 with running:
                     running.close()
+                if type(error) is Diverged:
+                    raise self.divergence(str(error)) from None
                 return self.shown(local)
         self._shown.keep(local, running)
         return running
@@ -242,36 +311,3 @@ class States:
         """Let go of the runs that are alive."""
         self._spare.close()
         self._shown.close()
-
-
-def _happen(running: Running, happened: tuple[Any, ...], scheduler: Scheduler) -> Exception | None:
-    """Returns what the program raises."""
-    kind, what, may_ring, may_arrive, *may_cancel = happened
-    loop, keys = running.loop, running.keys
-    last = loop.expected
-    what = keys[what] if kind == DUE else what
-    running.happen(kind, what, may_ring, may_arrive, scheduler, *may_cancel)
-    if loop.expected > last or len(keys) > len(loop.pending):
-        keys = [*keys, *range(last + 1, loop.expected + 1)]
-        running.keys = [key for key in keys if key in loop.pending]
-    if keys and running.is_done:
-        running.keys = []
-    return running.error() if running.has_turned else None
-
-
-def _mark_threads(
-    running: Running, before: Local, happened: tuple[Any, ...], answers: Sequence[Any]
-) -> None:
-    for each in running.loop.threads.all:
-        each.last_step = each.last_step or _by_history(before, happened, answers)
-
-
-def _by_history(before: Local, happened: tuple[Any, ...], answers: Sequence[Any]) -> str:
-    return blake2b(ascii((before.name, happened, *answers)).encode(), digest_size=16).hexdigest()
-
-
-def _put_in_order(running: Running, move: Move) -> None:
-    if len(move.order) > 1:
-        running.keys = [running.keys[at] for at in move.order]
-    if move.numbering:
-        renumber(running.loop.network, move.numbering)

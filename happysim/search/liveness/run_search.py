@@ -21,6 +21,7 @@ from happysim.spec.property import Property, PropertyError
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken, Verdict
+from happysim.worlds.program_forms import confirm
 
 
 class RunSearch(JudgedSearch):
@@ -58,6 +59,7 @@ class RunSearch(JudgedSearch):
         return exploration.stopped is None
 
     def note_lasso(self, start: str, lasso: Lasso) -> None:
+        confirm(self.starts[start], lasso.schedule)
         self.found[self.prop] = Broken(
             self.prop, start=start, within=self.bounds.within, **lasso._asdict()
         )

@@ -1,0 +1,121 @@
+"""Distinguishes a bug of happysim from a bug of the program that it checks.
+
+A shim raises on purpose by a `raise` statement, or by passing the program's arguments on to the
+real function. Any other `TypeError`, `KeyError` or the like from its own frames is an accident.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import dis
+import traceback
+from pathlib import Path
+from types import CodeType, TracebackType
+
+from happysim.errors import HappysimError
+from happysim.programs.errors import ProgramError
+
+_PACKAGE = Path(__file__).parents[1]
+_FOLDERS = tuple(f"{_PACKAGE / each}{Path('/')}" for each in ("programs", "sandbox"))
+ACCIDENTS = frozenset(
+    {TypeError, AttributeError, KeyError, IndexError, NameError, UnboundLocalError, AssertionError}
+)
+# These raise on purpose, pass arguments on, or receive an exception from a future.
+_DELIBERATE = frozenset(
+    {"RAISE_VARARGS", "RERAISE", "CALL_FUNCTION_EX"}
+    | {"SEND", "YIELD_VALUE", "RESUME", "CLEANUP_THROW"}
+)
+# A function with one of these names may call a base class, or ask a future for its exception.
+_DELEGATING = frozenset({"super", "result", "real"})
+# Python asks these for what may be missing.
+_PROBES = frozenset({"__getattr__", "__getattribute__", "__getitem__", "__delitem__", "__get__"})
+
+
+def is_ours(code: CodeType) -> bool:
+    """Return whether `code` is part of the emulation."""
+    return code.co_filename.startswith(_FOLDERS)
+
+
+def own_error(error: BaseException | None) -> BaseException | None:
+    """Return the accident of happysim that is `error`, caused it, or is in its group; or None."""
+    found = [error]
+    for each in found:
+        if each is None:
+            continue
+        if is_accident(each) or _is_missing_from_shim(each):
+            return each
+        inner = each.exceptions if isinstance(each, BaseExceptionGroup) else ()
+        for other in (each.__cause__, *inner, None if each.__suppress_context__ else _seen(each)):
+            if all(other is not known for known in found):
+                found.append(other)
+    return None
+
+
+def _seen(error: BaseException) -> BaseException | None:
+    """Return the context of `error`, unless a shim caught it."""
+    trace = error.__context__ and error.__context__.__traceback__
+    return error.__context__ if trace and not is_ours(trace.tb_frame.f_code) else None
+
+
+def is_accident(error: BaseException) -> bool:
+    """Return whether the emulation has raised `error` without meaning to."""
+    trace = _innermost(error)
+    if type(error) not in ACCIDENTS or trace is None or not is_ours(trace.tb_frame.f_code):
+        return False
+    code = trace.tb_frame.f_code
+    names = (dis.opname[each] for each in code.co_code[trace.tb_lasti :: -2])
+    instruction = next(name for name in names if name != "CACHE")
+    if type(error) is AssertionError and instruction == "RAISE_VARARGS":
+        return True
+    if "CALL" in instruction and _DELEGATING & {*code.co_names, *code.co_varnames}:
+        return False
+    return instruction not in _DELIBERATE and code.co_name not in _PROBES
+
+
+def _is_missing_from_shim(error: BaseException) -> bool:
+    trace = _innermost(error)
+    if type(error) is AttributeError:
+        # Tasks, futures and the loop inherit all that the real ones have.
+        is_complete = issubclass(type(error.obj), asyncio.Future | asyncio.BaseEventLoop)
+        return _is_shim(error.obj) and not is_complete
+    if type(error) is not NotImplementedError or trace is None:
+        return False
+    return _is_shim(trace.tb_frame.f_locals.get("self"))
+
+
+def _is_shim(value: object) -> bool:
+    return str(type(value).__module__).startswith("happysim.programs.")
+
+
+def _innermost(error: BaseException) -> TracebackType | None:
+    trace = error.__traceback__
+    while trace is not None and trace.tb_next is not None:
+        trace = trace.tb_next
+    return trace
+
+
+def rejection(name: str, error: BaseException) -> ProgramError:
+    """Return the error that ends the check of program `name`, because happysim raised `error`."""
+    last = traceback.extract_tb(error.__traceback__)[-1]
+    made = ProgramError(
+        f"program {name} cannot be checked: happysim's emulation raised {type(error).__name__}: "
+        f"{error} ({Path(last.filename).name}, line {last.lineno}, in {last.name}). Unless the "
+        "call has invalid arguments, this is a bug in happysim: please report it"
+    )
+    made.__cause__ = error
+    return made
+
+
+class own_errors_rejected:
+    """Around a scheduler: turn each exception that no program has raised into a `ProgramError`."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
+        is_known = isinstance(error, HappysimError) or hasattr(error, "happysim_place")
+        if isinstance(error, Exception) and not is_known:
+            raise rejection(self._name, error)

@@ -1,0 +1,42 @@
+"""Notices a bug of a shim at the moment that it reaches the program, which may swallow it.
+
+Python 3.11 has no `sys.monitoring`. There only the functions behind `stand_in` and the interceptors
+are watched, and any other accident is noticed if it ends a task, a thread or a callback.
+"""
+
+from __future__ import annotations
+
+import sys
+from functools import cache
+from types import CodeType
+from typing import Any
+
+from happysim.programs.blame import ACCIDENTS, is_accident, is_ours, rejection
+from happysim.sandbox.intercept import here
+
+# Python reserves the others for debuggers, coverage, profilers and optimizers.
+_TOOL_IDS = (4, 3)
+
+
+def reject_if_accident(loop: Any, error: BaseException) -> None:
+    """Make the step of `loop` end in a `ProgramError` if `error` is a bug of a shim."""
+    if loop.refused is None and not loop.is_over and is_accident(error):
+        loop.refused = rejection(loop.start.name, error)
+
+
+@cache
+def watch_accidents() -> None:
+    """Listen to exceptions that leave a frame, if Python offers that."""
+    monitoring: Any = getattr(sys, "monitoring", None)
+    free = [each for each in _TOOL_IDS if monitoring and monitoring.get_tool(each) is None]
+    if free:
+        monitoring.use_tool_id(free[0], "happysim shims")
+        monitoring.register_callback(free[0], monitoring.events.PY_UNWIND, _unwinds)
+        monitoring.set_events(free[0], monitoring.events.PY_UNWIND)
+
+
+def _unwinds(code: CodeType, offset: int, error: BaseException) -> None:
+    if type(error) in ACCIDENTS and is_ours(code):
+        caller, loop = sys._getframe(1).f_back, getattr(here.surroundings, "loop", None)
+        if loop is not None and caller is not None and not is_ours(caller.f_code):
+            reject_if_accident(loop, error)

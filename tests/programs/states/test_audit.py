@@ -1,0 +1,134 @@
+"""Counterexamples are replayed without caches, and wrong merges are noticed."""
+
+import asyncio
+import ssl
+import zlib
+
+import pytest
+
+from happysim import World, always, check, explore, program, simulated
+from happysim.errors import DeterminismError
+from happysim.programs.heap.fingerprint_rules import tell_by
+from happysim.search.mixed_runs import MixedRuns
+from happysim.spec.stopped import stop_in
+from tests.support.programs import arrival, verdict_on
+
+
+def fine(*programs):
+    return always(lambda: World.of(*programs))(lambda world: True)
+
+
+async def compares():
+    async def serve(reader, writer):
+        assert await reader.readexactly(8) == b"expected"
+
+    await (await asyncio.start_server(serve, "127.0.0.1", 7000)).serve_forever()
+
+
+async def sends_a_token():
+    _, writer = await asyncio.open_connection("server", 7000)
+    writer.write(ssl.RAND_bytes(8))
+    await asyncio.sleep(1)
+
+
+@pytest.mark.parametrize("by", [None, simulated(workers=1)])
+def test_a_program_that_sends_other_bytes_in_each_run_is_rejected(by):
+    prop = fine(program("server", compares), program("client", sends_a_token))
+    with pytest.raises(DeterminismError, match=r"client is not deterministic.*it sent b.* server"):
+        check(prop, by=by)
+
+
+class Unseen:
+    """Stands for state that a fingerprint misses."""
+
+
+tell_by({f"{__name__}.Unseen": lambda each: ()})
+
+
+async def hides_an_order(forbidden):
+    order = Unseen()
+    order.text = ""
+
+    async def note(name):
+        await arrival()
+        order.text += name
+
+    await asyncio.gather(note("a"), note("b"))
+    await asyncio.sleep(1)
+    assert order.text != forbidden
+    return order.text * (not forbidden)
+
+
+@pytest.mark.parametrize("forbidden", ["ab", "ba"])
+def test_a_bug_behind_a_wrong_merge_is_found(forbidden):
+    verdict = verdict_on(program("p", hides_an_order, forbidden))
+    assert verdict.broken, verdict
+    verdict.of.scenario.renew()
+    world = verdict.of.scenario.worlds[""].after(*verdict.schedule[:-1])
+    assert not world["p"].is_done
+
+
+def test_a_wrong_merge_is_named():
+    verdict = verdict_on(program("p", hides_an_order, ""))
+    assert verdict.holds
+    (note,) = (each for each in verdict.notes if "input history" in each)
+    assert "'ab'" in note
+    assert "'ba'" in note
+
+
+async def keeps_a_token():
+    token = ssl.RAND_bytes(8)
+    for _ in range(10):
+        await asyncio.sleep(1)
+    assert token
+
+
+def test_a_value_that_differs_without_effect_is_only_noted():
+    verdict = verdict_on(program("p", keeps_a_token))
+    assert verdict.holds
+    assert any("keeps_a_token" in each and "input history" in each for each in verdict.notes)
+
+
+async def compresses_forever():
+    packer = zlib.compressobj()
+    while packer:
+        await asyncio.sleep(1)
+
+
+def test_an_unknown_names_what_kept_states_apart():
+    verdict = check(fine(program("p", compresses_forever)), max_worlds=20)
+    assert "zlib" in str(verdict)
+    assert stop_in(verdict.reason).cause == "worlds"
+
+
+async def counts(fails_at=None):
+    async def count():
+        for number in range(10_000):
+            await arrival()
+            assert number != fails_at
+
+    await asyncio.gather(count(), asyncio.sleep(10_000))
+
+
+async def may_fail_early():
+    late = asyncio.create_task(counts())
+    first = asyncio.create_task(arrival())
+    await arrival()
+    assert not first.done()
+    await late
+
+
+def test_a_search_ends_when_a_program_raises():
+    prop = fine(program("p", may_fail_early))
+    report = explore(prop.scenario, prop, max_worlds=300)
+    assert report.stopped == "done"
+    assert report.worlds < 50
+
+
+@pytest.mark.slow
+def test_an_interrupt_between_searches_is_called_one(monkeypatch):
+    def interrupt(self):
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(MixedRuns, "run", interrupt)
+    assert stop_in(check(fine(program("p", counts))).reason).cause == "interrupt"
