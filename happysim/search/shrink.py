@@ -375,13 +375,13 @@ def _prove(best: Broken, search: _Shrinker, worlds: int, by: Policy | None) -> B
     # A schedule of n choices ends at depth n + 1; look for one of n - 1 at the most.
     scenario, depth = _within_its_faults(best.of.scenario, schedule), len(schedule)
     try:
-        report = explore(
-            scenario, best.of, by=Bfs(), max_depth=depth, max_worlds=worlds, within=search.within
-        )
+        bounds: dict[str, Any] = {"max_depth": depth, "within": search.within, "samples": 0}
+        report = explore(scenario, best.of, by=Bfs(), max_worlds=worlds, **bounds)
     except NoClock:
         # A handler reads its clock: only a run in time says what it finds there.
         return best
-    found, exhausted = report[best.of], report.stopped is None
+    found = report[best.of]
+    exhausted = report.stopped is None and not search.world.tables.gap
     raised = [each for each in report.verdicts.values() if isinstance(each, Broken)]
     if best.of.sort is Sort.NO_RAISE and raised and (nearest := raised[0].schedule):
         # A step that raises leads to no world, so the search also meets those of as many choices.
@@ -391,7 +391,7 @@ def _prove(best: Broken, search: _Shrinker, worlds: int, by: Policy | None) -> B
             return shrink(shorter, progress=search.progress, prove_worlds=0)
         return replace(best, shortest=len(nearest) == len(schedule))
     if by is not None and not exhausted and not found.broken:
-        found = explore(scenario, best.of, by=by, max_depth=depth, within=search.within)[best.of]
+        found = explore(scenario, best.of, by=by, **bounds)[best.of]
         exhausted = found.holds
     if isinstance(found, Broken) and found.schedule is not None:
         if measure(found.schedule) >= measure(schedule):

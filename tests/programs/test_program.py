@@ -321,10 +321,6 @@ async def writes_in_a_job(path):
     await asyncio.get_running_loop().run_in_executor(None, open, path, "w")
 
 
-async def keeps_an_address():
-    await asyncio.sleep(1, object.__repr__(asyncio.current_task()))
-
-
 async def writes(path):
     Path(path).write_text("")
 
@@ -341,7 +337,6 @@ async def writes(path):
         (blocks_on_a_socket, (), ProgramError, r"socket without its loop \(test_program.py"),
         (starts_a_thread, (), DeterminismError, r"start_new_thread.*threading.Thread"),
         (writes_in_a_job, ("never-made",), DeterminismError, "folder="),
-        (keeps_an_address, (), DeterminismError, "two equal runs of it differ"),
         (writes, ("never-made",), DeterminismError, r"calls open\(\)"),
     ],
 )

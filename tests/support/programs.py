@@ -12,7 +12,7 @@ from happysim.search.until_raised import until_raised
 
 def verdict_on(*programs, **world):
     """That they neither raise nor wait for ever, with the notes of the search."""
-    return until_raised(lambda: World.of(*programs, **world), max_worlds=20_000)[0]
+    return until_raised(lambda: World.of(*programs, **world), max_worlds=20_000, samples=2)[0]
 
 
 def assert_holds(verdict) -> None:

@@ -149,7 +149,8 @@ class Program(Node):
         else:
             outer = _of_nodes(faults, nodes) if others else Faults()
         starts = [each.happysim_start for each in given]
-        made = _node(in_one_world(starts, faults=inner, allows=allows), is_node)
+        world = {"faults": inner, "allows": allows, "may_crash": bool(faults.crashes)}
+        made = _node(in_one_world(starts, **world), is_node)
         others.insert(processes.index(given[0]), made)
         return tuple(others), outer
 

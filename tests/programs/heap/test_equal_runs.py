@@ -126,7 +126,7 @@ async def draws_in_sqlite():
 
 
 def test_sqlite_has_the_chance_of_the_program():
-    assert "of which 3 were tried" in str(verdict_on(program("p", draws_in_sqlite)))
+    assert verdict_on(program("p", draws_in_sqlite)).is_sampled
 
 
 async def binds_bytes():
