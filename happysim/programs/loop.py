@@ -17,6 +17,7 @@ from typing import Any, NoReturn
 
 from happysim.errors import HappysimError
 from happysim.model.raised import Stack
+from happysim.programs.blame import own_error, rejection
 from happysim.programs.config import Start
 from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.frames import logged_stack, own_caller, place
@@ -178,7 +179,9 @@ class Loop(TimedLoop):
         self, error: BaseException, message: str, is_noted: bool = True, task: object = None
     ) -> None:
         """Record an error that Python would only log. A failed assertion fails the program."""
-        if is_assertion(error):
+        if not self.is_over and (own := own_error(error)) is not None:
+            self.refused = self.refused or rejection(self.start.name, own)
+        elif is_assertion(error):
             self.failure = self.failure or error
         elif not self.is_over and not isinstance(error, asyncio.CancelledError):
             self.logged.append(logged_stack(message, error, self, task))

@@ -18,9 +18,9 @@ def verdict_on(*programs, **world):
 def assert_holds(verdict) -> None:
     """Also, no error went unheard, and all states were told by their content."""
     assert verdict.holds, verdict
-    assert not [each for each in verdict.notes if "nobody awaited" in each or "content" in each], (
-        verdict.notes
-    )
+    assert not [
+        each for each in verdict.notes if "nobody awaited" in each or "input history" in each
+    ], verdict.notes
 
 
 def outcomes_of(function, *arguments, **options) -> set:
