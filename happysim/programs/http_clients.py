@@ -3,54 +3,130 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import re
-from typing import NamedTuple
+from typing import Any, NamedTuple
+from urllib.parse import quote
 
 from happysim.programs.net.asgi import parser
 
 APP = "app"
 NO_ANSWER = "no answer"
+JSON = "application/json"
 _PATIENCE_SECONDS = 60
-# Identifiers and times differ from order to order, and say nothing of it.
-_VOLATILE = re.compile(
-    r"[0-9a-f]{8}(-?[0-9a-f]{4}){3}-?[0-9a-f]{12}|\d{4}-\d\d-\d\d[T ][\d:.]+|\b1704\d{6,}(\.\d+)?"
+# In a request, `<<0>>` stands for the first of its references.
+_REFERENCE = re.compile(r'"<<(\d+)>>"|<<(\d+)>>')
+# UUIDs, times, hex tokens, JWTs and password hashes differ between orders without meaning anything.
+VOLATILE = re.compile(
+    r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|\b[0-9a-f]{24,}\b"
+    r"|\d{4}-\d\d-\d\d[T ][\d:.]+|\b1704\d{6,}(\.\d+)?"
+    r"|\beyJ[\w-]+\.[\w-]+\.[\w-]*|\$(2[aby]|argon2|pbkdf2|scrypt)[\w$./+=,-]+"
 )
 
 
+class Reference(NamedTuple):
+    """A value in the answer to the request with `label`, such as the id of a new item.
+
+    `keys` lead to it from `Answer.values`. `example` is displayed, and is sent if it is missing.
+    """
+
+    label: int
+    keys: tuple[str | int, ...]
+    example: str | int
+    is_text: bool = False
+
+
 class Request(NamedTuple):
-    """`body` is JSON, or empty."""
+    """An HTTP request. Later ones refer to its answer by its `label`, if that is not 0."""
 
     method: str
     path: str
     body: str = ""
+    content_type: str = JSON
+    headers: tuple[str, ...] = ()
+    references: tuple[Reference, ...] = ()
+    label: int = 0
 
     def __str__(self) -> str:
-        return " ".join(self).strip()
+        return " ".join(self.resolved({})[:3]).strip()
+
+    def resolved(self, values: dict[int, Any]) -> Request:
+        """Replace the references by their `values`, which are given by label."""
+
+        def replacement(match: re.Match[str]) -> str:
+            reference = self.references[int(match[1] or match[2])]
+            try:
+                value = values[reference.label]
+                for key in reference.keys:
+                    value = value[key]
+            except (LookupError, TypeError):
+                value = reference.example
+            if match[1]:
+                return json.dumps(str(value) if reference.is_text else value)
+            return quote(str(value), safe="=+@")
+
+        if not self.references:
+            return self
+        path, body, *headers = (
+            _REFERENCE.sub(replacement, each) for each in (self.path, self.body, *self.headers)
+        )
+        return self._replace(path=path, body=body, headers=tuple(headers), references=())
+
+
+class Answer(NamedTuple):
+    """`text` is the status and the body. `created` is the last part of a `Location` header."""
+
+    text: str
+    created: str = ""
+
+    @property
+    def is_success(self) -> bool:
+        return self.text < "400"
+
+    @property
+    def values(self) -> dict[str, Any]:
+        """What a `Reference` can refer to."""
+        try:
+            body = json.loads(self.text[4:])
+        except ValueError:
+            body = None
+        return {"body": body, "location": self.created}
 
 
 async def clients(
-    rounds: tuple[tuple[Request, ...], ...], headers: tuple[str, ...]
+    rounds: tuple[tuple[Request, ...], ...], headers: tuple[str, ...], pause: float = 1
 ) -> tuple[str, ...]:
-    """The requests of a round are sent at once, each on a connection of its own."""
-    answers: list[str] = []
+    """Send `rounds` as `send_rounds` does, and return the answers without their volatile values."""
+    answers = await send_rounds(rounds, headers, pause)
+    return tuple(VOLATILE.sub("…", each.text) for each in answers)
+
+
+async def send_rounds(
+    rounds: tuple[tuple[Request, ...], ...], headers: tuple[str, ...], pause: float = 1
+) -> list[Answer]:
+    """Send the requests of each round at once, each on its own connection, and then `pause`."""
+    answers: list[Answer] = []
+    values: dict[int, Any] = {}
     streams: list[tuple[asyncio.StreamReader, asyncio.StreamWriter]] = []
     for requests in rounds:
         try:
             while len(streams) < len(requests):
                 streams.append(await asyncio.open_connection(APP, 80))
         except ConnectionError:
-            answers += [NO_ANSWER] * len(requests)
+            answers += [Answer(NO_ANSWER)] * len(requests)
         else:
-            pairs = zip(requests, streams, strict=False)
+            pairs = zip([each.resolved(values) for each in requests], streams, strict=False)
             answers += await asyncio.gather(*[_ask(each, headers, *ends) for each, ends in pairs])
+        if requests[-1].label:
+            values[requests[-1].label] = answers[-1].values
         # What the app does after an answer has time to end, and one that is down to come back.
-        await asyncio.sleep(1)
+        await asyncio.sleep(pause)
         for ends in [each for each in streams if each[0].at_eof() or each[0].exception()]:
             ends[1].close()
             streams.remove(ends)
     for _, writer in streams:
         writer.close()
-    return tuple(answers)
+    return answers
 
 
 async def _ask(
@@ -58,10 +134,11 @@ async def _ask(
     headers: tuple[str, ...],
     reader: asyncio.StreamReader,
     writer: asyncio.StreamWriter,
-) -> str:
+) -> Answer:
     body = request.body.encode()
-    lines = [f"{request.method} {request.path} HTTP/1.1", "host: localhost", *headers]
-    lines += ["content-type: application/json", f"content-length: {len(body)}"] * bool(body)
+    lines = [f"{request.method} {request.path} HTTP/1.1", "host: localhost"]
+    lines += (*headers, *request.headers)
+    lines += [f"content-type: {request.content_type}", f"content-length: {len(body)}"] * bool(body)
     writer.write("\r\n".join([*lines, "", ""]).encode() + body)
     data = b""
     try:
@@ -73,17 +150,19 @@ async def _ask(
     except TimeoutError:
         raise TimeoutError(f"{request} is not answered in {_PATIENCE_SECONDS} s") from None
     except ConnectionError:
-        return NO_ANSWER
-    return NO_ANSWER
+        return Answer(NO_ANSWER)
+    return Answer(NO_ANSWER)
 
 
-def _answer(data: bytes) -> str:
-    """Status and body; empty until all is there."""
+def _answer(data: bytes) -> Answer | None:
+    """Parse a response. Return None until all of it is there."""
     h11 = parser()
     http = h11.Connection(h11.CLIENT)
     http.receive_data(data)
     events = list(iter(http.next_event, h11.NEED_DATA))
     if not events or not isinstance(events[-1], h11.EndOfMessage):
-        return ""
+        return None
     body = b"".join(each.data for each in events[1:-1]).decode(errors="replace")
-    return f"{events[0].status_code} {_VOLATILE.sub('…', body)}".strip()
+    location = dict(events[0].headers).get(b"location", b"").decode(errors="replace")
+    text = f"{events[0].status_code} {body}".strip()
+    return Answer(text, location.rstrip("/").rpartition("/")[2])

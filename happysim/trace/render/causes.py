@@ -22,9 +22,14 @@ _SITE_FOLDERS = ("site-packages", "dist-packages")
 
 def cause_lines(run: Run, reason: str) -> list[str]:
     """Return what explains `reason`, the failure that ends `run`. It is empty without programs."""
-    counts = Counter(stacks_of(reason))
-    counts.update([each for each in logged_in(run.world) if each not in counts])
-    lines = []
+    stacks = stacks_of(reason)
+    return stack_lines([*stacks, *(each for each in logged_in(run.world) if each not in stacks)])
+
+
+def stack_lines(stacks: Sequence[Stack]) -> list[str]:
+    """Format `stacks`. Equal ones are shown once."""
+    counts = Counter(stacks)
+    lines: list[str] = []
     for stack, count in list(counts.items())[:_STACKS_MAX]:
         lines += _stack_lines(stack._replace(title=stack.title + f" ({count} times)" * (count > 1)))
     if len(counts) > _STACKS_MAX:

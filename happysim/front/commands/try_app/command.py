@@ -7,67 +7,135 @@ import io
 import logging
 import sys
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager, redirect_stdout
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, redirect_stdout, suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, TextIO
 
 from rich.console import Console
 
-from happysim.front.commands.try_app.requests import parse_request, requests_of
-from happysim.front.commands.try_app.trials import NotHeld, Trials
+from happysim.front.commands.try_app.budget import Budget
+from happysim.front.commands.try_app.checker import Checker, OutOfTime
+from happysim.front.commands.try_app.requests import Route, parse_request, routes_of
+from happysim.front.commands.try_app.scene import Plan, Planner
+from happysim.front.commands.try_app.trials import Kind, Status, Trial, trials_of
 from happysim.front.options import UsageError
 from happysim.front.reporting.results import ResultStatus
-from happysim.model.raised import raised_in
-from happysim.programs.http_clients import APP
+from happysim.programs.http_clients import APP, Request
 from happysim.programs.program import program
-from happysim.search.schedule import first_world, follow
-from happysim.spec.verdict import Broken
-from happysim.trace.render.program_captions import program_step
-
-# Steps that tell a reader nothing, unless they move the app's own code.
-_PLAIN = ("connects to", "it goes on", "it begins", "the end")
 
 
 def run(options: argparse.Namespace, console: Console) -> int:
-    """Make the trials, and tell of those that fail; returns the exit code."""
-    trials = _trials(options)
-    held = broken = unknown = 0
-    for title, trial in trials:
-        if time.perf_counter() > trials.deadline:
-            unknown += 1
-            continue
-        try:
-            with _quiet():
-                trial()
-            held += 1
-        except NotHeld as failure:
-            verdict = failure.verdict
-            with _quiet():
-                lines = list(_story(verdict)) if isinstance(verdict, Broken) else [str(verdict)]
-            console.out("\n  ".join([f"{title}:", *lines]) + "\n", highlight=False)
-            broken, unknown = broken + verdict.broken, unknown + verdict.unknown
-    notes = [
-        f"{request} got {answer:.60}; give one that gets further: --request, --before, --header"
-        for request, answer in trials.answered.items()
-        if answer >= "400"
-    ]
-    notes.append(f"requests and jobs took 0 s to 0.1 s; up to {options.overlaps + 1} came at once")
+    """Make the trials, and report those that fail; returns the exit code."""
+    checker, routes = _checker(options)
+    printer = _Printer(console, sys.stdout)
+    budget = Budget(checker, printer.failure)
+    logs_in = not any(each.lower().startswith("authorization:") for each in checker.headers)
+    planner = Planner(routes, checker.send, logs_in)
+    with _quiet():
+        unplanned = _plan(planner, budget)
+        plans = list(planner.plans.values())
+        if budget.rejections and not plans:
+            raise budget.rejections[0]
+        printer.start()
+        trials = [*unplanned, *_trials(plans)]
+        budget.spend(trials[len(unplanned) :])
+    # Without a disk, a crash only shows whether the app starts again. That may be left out.
     if options.folder is None:
-        notes.append("what lasts through a crash was not judged: --folder names the app's files")
-    if time.perf_counter() > trials.deadline:
-        notes.append("the time ran out: give more --seconds, --overlaps 0, or a few --request")
-    console.out(f"{held} hold, {broken} broken, {unknown} unknown", highlight=False)
-    for note in (*notes, *sorted(trials.notes)):
+        trials = [e for e in trials if e.kind is not Kind.CRASH or not e.is_open]
+    rejected = [each for each in plans if each.is_rejected]
+    for line in _summary(trials, rejected):
+        console.out(line, highlight=False)
+    for note in _notes(options, checker, trials):
         console.out(f"note: {note}", highlight=False)
-    if broken:
+    statuses = {each.status for each in trials}
+    if Status.BROKEN in statuses:
         return ResultStatus.FAILED.value
-    return ResultStatus.UNDECIDED.value if unknown else ResultStatus.PASSED.value
+    is_decided = not rejected and Status.UNKNOWN not in statuses
+    return ResultStatus.PASSED.value if is_decided else ResultStatus.UNDECIDED.value
 
 
-def _trials(options: Any) -> Trials:
+def _plan(planner: Planner, budget: Budget) -> list[Trial]:
+    """Plan a request for each route. Return a trial that is unknown for each route without one."""
+    unplanned = {
+        each: Trial(Kind.ALONE, (), (each.given or Request(each.method, each.path),))
+        for each in planner.routes
+    }
+    with suppress(OutOfTime):
+        for route in planner.routes:
+            with budget.trying(unplanned[route]):
+                planner.plan(route)
+                del unplanned[route]
+        while True:
+            rejected = [route for route, plan in planner.plans.items() if plan.is_rejected]
+            if not sum(map(planner.retry, rejected)):
+                break
+    return list(unplanned.values())
+
+
+def _trials(plans: Sequence[Plan]) -> Iterator[Trial]:
+    yield from (Trial(Kind.ALONE, e.scene, (e.request,)) for e in plans if not e.is_rejected)
+    reads = [each for each in plans if each.request.method == "GET" and each.answer is not None]
+    yield from trials_of([each for each in plans if each.is_success], reads)
+
+
+class _Printer:
+    """Prints failures as they are found, while the app's own output is discarded."""
+
+    def __init__(self, console: Console, stdout: TextIO) -> None:
+        self.console, self.stdout = console, stdout
+        self.waiting: list[Trial] | None = []
+        # By its last lines: the first trial that has failed so.
+        self.titles: dict[tuple[str, ...], str] = {}
+
+    def start(self) -> None:
+        """Print the failures so far. Until now, one of them could have ended the command."""
+        waiting, self.waiting = self.waiting or [], None
+        for trial in waiting:
+            self.failure(trial)
+
+    def failure(self, trial: Trial) -> None:
+        if self.waiting is not None:
+            self.waiting.append(trial)
+            return
+        lines = trial.lines
+        at = next((at for at, each in enumerate(lines) if each.startswith("broken: ")), 0)
+        first = self.titles.setdefault(tuple(lines[at:]), trial.title)
+        if first != trial.title:
+            lines = [f"{lines[at]} (as in {first})"]
+        with redirect_stdout(self.stdout):
+            self.console.out("\n  ".join([f"{trial.title}:", *lines]) + "\n", highlight=False)
+
+
+def _summary(trials: Sequence[Trial], rejected: Sequence[Plan]) -> Iterator[str]:
+    for plan in rejected:
+        answer = plan.answer and " ".join(plan.answer.text.split())
+        yield f"{plan.request}, not exercised: it only got {answer:.160}"
+    if rejected:
+        yield "give requests that get further: --request, --before, --header\n"
+    counts = Counter(each.status for each in trials)
+    parts = [f"{counts[e]} {e.value}" for e in Status if counts[e] or e is not Status.SAMPLED]
+    if rejected:
+        parts.append(f"{len(rejected)} route{'s' * (len(rejected) > 1)} not exercised")
+    yield ", ".join(parts)
+
+
+def _notes(options: Any, checker: Checker, trials: Sequence[Trial]) -> Iterator[str]:
+    if runs := [each.runs for each in trials if each.status is Status.SAMPLED]:
+        counts = " to ".join(map(str, sorted({min(runs), max(runs)})))
+        yield f"a sampled trial passed {counts} random runs, and was not searched exhaustively"
+    yield f"requests and jobs took 0 s to 0.1 s; up to {options.overlaps + 1} came at once"
+    if options.folder is None:
+        yield "what lasts through a crash was not checked: --folder names the app's files"
+    if checker.seconds_left <= 0:
+        yield "the time ran out: give more --seconds, --overlaps 0, or a few --request"
+    yield from filter(None, [checker.volatile.note(), *sorted(checker.notes)])
+
+
+def _checker(options: Any) -> tuple[Checker, list[Route]]:
     given, before = (
-        [parse_request(text) for text in each] for each in (options.request, options.before)
+        tuple(parse_request(text) for text in each) for each in (options.request, options.before)
     )
     for header in options.header:
         if ":" not in header or not header.isprintable():
@@ -81,21 +149,16 @@ def _trials(options: Any) -> Trials:
     start = program(APP, target, slow=options.slow, overlaps=options.overlaps).happysim_start
     if not start.is_app:
         raise UsageError(f"{target} is no ASGI app; a coroutine function is checked by program()")
-    requests = list(dict.fromkeys(given)) or requests_of(start.target)
-    if not requests:
+    routes = [Route(each.method, each.path, given=each) for each in dict.fromkeys(given)]
+    routes = routes or routes_of(start.target)
+    if not routes:
         raise UsageError(f"{target} tells of no routes; name requests: --request 'POST /buy/pear'")
     deadline = time.perf_counter() + options.seconds
     headers = tuple(options.header)
-    return Trials(
-        start.target,
-        requests,
-        before,
-        headers,
-        options.folder,
-        options.slow,
-        options.overlaps,
-        deadline,
+    checker = Checker(
+        start.target, before, headers, options.folder, options.slow, options.overlaps, deadline
     )
+    return checker, routes
 
 
 @contextmanager
@@ -108,25 +171,3 @@ def _quiet() -> Iterator[None]:
             yield
     finally:
         logging.disable(level)
-
-
-def _story(verdict: Broken) -> Iterator[str]:
-    """What happened to the app, each with where its code was then; and what is wrong."""
-    run = follow(
-        first_world(verdict.of.scenario, verdict.start), verdict.schedule or (), verdict.of
-    )
-    steps = map(program_step, run.schedule, run.worlds, [*run.worlds[1:], None])
-    told = [
-        step
-        for step in steps
-        if step and step.drawn.node == APP and (step.notes or not step.event.startswith(_PLAIN))
-    ]
-    width = max((len(step.event) for step in told if step.notes), default=0)
-    for step in told:
-        yield f"{step.event:{width}}  {'; '.join(step.notes)}".rstrip()
-    raised = raised_in(verdict.reason)
-    # The clients are ours, so their name and place would tell the user nothing.
-    reason = raised.message if raised and raised.handler != f"program {APP}" else verdict.reason
-    first, *more = reason.splitlines()
-    yield f"broken: {first}"
-    yield from (f"  {line}" for line in more)

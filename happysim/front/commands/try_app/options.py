@@ -26,7 +26,7 @@ def add_try(commands: Any) -> None:
         help="sleeps take up to so much longer (0.1)",
     )
     add("--overlaps", type=int, default=1, metavar="N", help="as of program(); 0 is faster (1)")
-    add("--seconds", type=float, default=120, help="of all trials together (120)")
+    add("--seconds", type=float, default=60, help="of all trials together (60)")
     parser.set_defaults(
         run=lambda *given: importlib.import_module("happysim.front.commands.try_app.command").run(
             *given

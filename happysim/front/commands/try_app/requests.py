@@ -4,22 +4,79 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import quote, urlencode
 
+from happysim.front.commands.try_app.examples import Examples, Style
 from happysim.front.options import UsageError
-from happysim.programs.http_clients import Request
+from happysim.programs.http_clients import JSON, Request
 
 _METHODS = ("GET", "POST", "PUT", "PATCH", "DELETE")
 _PARAMETER = re.compile(r"\{(\w+)(:\w+)?\}")
-_FORMATS = {
-    "date": "2024-01-01",
-    "date-time": "2024-01-01T00:00:00Z",
-    "email": "ann@example.com",
-    "uuid": "00000000-0000-4000-8000-000000000001",
-}
-_DEPTH_MAX = 8
+_FORM = "application/x-www-form-urlencoded"
+# The brackets of a reference survive in a URL.
+_KEPT = "<>"
+
+
+@dataclass(frozen=True, eq=False)
+class Route:
+    """An `operation` of the OpenAPI document `api`, or a request that the user has `given`."""
+
+    method: str
+    path: str
+    operation: Any = field(default_factory=dict)
+    api: Any = None
+    given: Request | None = None
+
+    @property
+    def parameters(self) -> list[str]:
+        """The names of the parameters in its path."""
+        return [each[1] for each in _PARAMETER.finditer(self.path)]
+
+    @property
+    def body(self) -> tuple[str, Any]:
+        """The content type and the schema of its body; the schema is None if it has no body."""
+        content = self.operation.get("requestBody", {}).get("content", {})
+        kind = next((each for each in (JSON, _FORM) if each in content), JSON)
+        return kind, content[kind].get("schema", {}) if kind in content else None
+
+    def before(self, parameter: str) -> str:
+        """Return the part of its path that leads up to `parameter`, as `shape` spells it."""
+        return _shape(self.path[: self.path.index(f"{{{parameter}")])
+
+    @property
+    def shape(self) -> str:
+        """Its path without the names of parameters and without a final slash."""
+        return _shape(self.path)
+
+    def request(self, style: Style, item: int, refer: Callable[[str, Any], Any]) -> Request:
+        """Make up a request. See `Examples` for the arguments."""
+        if self.given is not None:
+            return self.given
+        examples = Examples(self.api, style, item, refer)
+        given: dict[str, dict[str, Any]] = {"path": {}, "query": {}, "header": {}}
+        for each in self.operation.get("parameters", ()):
+            if each.get("required") and each["in"] in given:
+                schema = {key: each[key] for key in ("example",) if key in each} | each["schema"]
+                # Only a field of a body is an id that the client chooses.
+                value = refer(each["name"], examples.resolved(schema))
+                name = "" if each["name"] == "id" else each["name"]
+                given[each["in"]][each["name"]] = value or examples.of(schema, name)
+
+        def parameter(match: re.Match[str]) -> str:
+            return str(given["path"].get(match[1]) or refer(match[1], {}) or 1)
+
+        path = quote(_PARAMETER.sub(parameter, self.path), safe=f"/@{_KEPT}")
+        query = urlencode(given["query"], doseq=True, safe=_KEPT)
+        kind, schema = self.body
+        body = "{}" * (self.api is None and self.method.startswith("P"))
+        if schema is not None:
+            value = examples.of(schema)
+            body = json.dumps(value) if kind == JSON else urlencode(value, doseq=True, safe=_KEPT)
+        headers = tuple(f"{name}: {value}" for name, value in given["header"].items())
+        return Request(self.method, f"{path}?{query}" if query else path, body, kind, headers)
 
 
 def parse_request(text: str) -> Request:
@@ -30,65 +87,31 @@ def parse_request(text: str) -> Request:
     return Request(method, quote(path, safe="/?&=%+:,"), body)
 
 
-def requests_of(app: Any) -> list[Request]:
-    """One for each route that the app tells of."""
+def routes_of(app: Any) -> list[Route]:
+    """Return the routes of a FastAPI or Starlette app."""
     if not hasattr(app, "openapi"):
-        return list(_of_routes(app, ""))
+        return list(_of_router(app, ""))
     api = app.openapi()
     return [
-        _of_operation(method.upper(), path, operation, api)
+        Route(method.upper(), path, operation, api)
         for path, operations in api["paths"].items()
         for method, operation in operations.items()
         if method.upper() in _METHODS
     ]
 
 
-def _of_routes(router: Any, prefix: str) -> Iterator[Request]:
+def requests_of(app: Any) -> list[Request]:
+    """Return a request for each route, without references to other items."""
+    return [each.request(Style(), 0, lambda *_: None) for each in routes_of(app)]
+
+
+def _of_router(router: Any, prefix: str) -> Iterator[Route]:
     for route in getattr(router, "routes", ()):
-        path = prefix + _PARAMETER.sub("1", getattr(route, "path", ""))
+        path = prefix + getattr(route, "path", "")
         methods = getattr(route, "methods", None) or ()
-        yield from (
-            Request(each, path, "{}" * each.startswith("P")) for each in _METHODS if each in methods
-        )
-        yield from _of_routes(route, path)
+        yield from (Route(each, path) for each in _METHODS if each in methods)
+        yield from _of_router(route, path)
 
 
-def _of_operation(method: str, path: str, operation: Any, api: Any) -> Request:
-    given: dict[str, dict[str, Any]] = {"path": {}, "query": {}}
-    for each in operation.get("parameters", ()):
-        if each.get("required") and each["in"] in given:
-            given[each["in"]][each["name"]] = each.get("example", _example(each["schema"], api))
-    path = quote(_PARAMETER.sub(lambda match: str(given["path"].get(match[1], 1)), path))
-    query = urlencode(given["query"], doseq=True)
-    body = operation.get("requestBody", {}).get("content", {}).get("application/json")
-    text = json.dumps(_example(body["schema"], api)) if body else ""
-    return Request(method, f"{path}?{query}" if query else path, text)
-
-
-def _example(schema: Any, api: Any, depth: int = 0) -> Any:
-    """A small value that a JSON schema allows."""
-    if "$ref" in schema:
-        schema = api["components"]["schemas"][schema["$ref"].rpartition("/")[2]]
-    named = [schema[key] for key in ("example", "const", "default") if key in schema]
-    if values := [*schema.get("examples", ()), *named, *schema.get("enum", ())]:
-        return values[0]
-    kind = schema.get("type")
-    if depth > _DEPTH_MAX or kind == "null":
-        return [] if kind == "array" else None
-    if kinds := schema.get("anyOf") or schema.get("oneOf") or schema.get("allOf"):
-        return _example(kinds[0], api, depth + 1)
-    if kind == "object":
-        fields = schema.get("properties", {})
-        return {
-            key: _example(fields.get(key, {}), api, depth + 1) for key in schema.get("required", ())
-        }
-    if kind == "array":
-        return [_example(schema.get("items", {}), api, depth + 1)] * max(
-            schema.get("minItems", 1), 1
-        )
-    if kind in ("integer", "number"):
-        least = max(1, schema.get("minimum", 1), schema.get("exclusiveMinimum", 0) + 1)
-        return int(min(least, schema.get("maximum", least)))
-    return kind == "boolean" or _FORMATS.get(
-        schema.get("format"), "a" * max(schema.get("minLength", 1), 1)
-    )
+def _shape(path: str) -> str:
+    return _PARAMETER.sub("{}", path).rstrip("/")

@@ -1,161 +1,133 @@
 """The checks of `happysim try`, which use the app as its own oracle.
 
 Concurrent requests must get the responses of some sequential order, and an interrupted request must
-take effect completely or not at all.
+take effect completely or not at all. A trial is sampled by random runs first, and then searched.
 """
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable, Iterator, Sequence
+import enum
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from functools import partial
 from itertools import combinations_with_replacement
-from typing import Any
 
-from happysim.model.choice import Faults
-from happysim.programs.http_clients import APP, NO_ANSWER, Request, clients
-from happysim.programs.program import program
-from happysim.search.check import check
-from happysim.spec.property import always
-from happysim.spec.verdict import Verdict
-from happysim.worlds.world import World
+from happysim.front.commands.try_app.answers import Answers, Volatile
+from happysim.front.commands.try_app.scene import Plan, joined
+from happysim.programs.http_clients import NO_ANSWER, Request
 
-_Answers = tuple[str, ...]
-_ANSWER_SHOWN_MAX = 70
+Rounds = tuple[tuple[Request, ...], ...]
 
 
-class NotHeld(Exception):
-    """A trial has ended with a verdict that is broken, or unknown."""
+class Kind(enum.Enum):
+    """The value is the end of a trial's title."""
 
-    def __init__(self, verdict: Verdict) -> None:
-        self.verdict = verdict
+    ALONE = "alone"
+    TWICE = "twice at once"
+    PAIR = "at once"
+    CANCEL = "cancelled"
+    CRASH = "with a crash"
 
 
-@dataclass
-class Trials:
-    """Each trial begins with the requests `before`, and ends with all that only read."""
+class Status(enum.Enum):
+    """The value is the word for it in the summary."""
 
-    app: Any
-    requests: Sequence[Request]
-    before: Sequence[Request]
-    headers: tuple[str, ...]
-    folder: str | None
-    slow: float
-    overlaps: int
-    deadline: float
-    notes: set[str] = field(default_factory=set)
-    # What each was answered alone, if that went well.
-    answered: dict[Request, str] = field(default_factory=dict)
-    _in_turn: dict[tuple[Request, ...], set[_Answers]] = field(default_factory=dict)
+    HOLDS = "hold"
+    BROKEN = "broken"
+    UNKNOWN = "unknown"
+    SAMPLED = "sampled"
 
-    def __iter__(self) -> Iterator[tuple[str, Callable[[], None]]]:
-        """Each with its title. To be run in this order; one that fails raises `NotHeld`."""
-        for each in self.requests:
-            yield f"{each}, alone", partial(self._alone, each)
-        for one, other in combinations_with_replacement(self.answered, 2):
-            if one == other:
-                yield f"{one}, twice at once", partial(self._at_once, one, other)
-            elif {one.method, other.method} != {"GET"}:
-                yield f"{one} and {other}, at once", partial(self._at_once, one, other)
-        for each in self.answered:
-            yield f"{each}, cancelled", partial(self._cut_short, each, is_crash=False)
-            if each.method != "GET":
-                yield f"{each}, with a crash", partial(self._cut_short, each, is_crash=True)
+
+@dataclass(eq=False)
+class Trial:
+    """Sends the `scene`, then the requests in `focus`, and then the `later` ones in turn."""
+
+    kind: Kind
+    scene: tuple[Request, ...]
+    focus: tuple[Request, ...]
+    later: tuple[Request, ...] = ()
+    status: Status = Status.UNKNOWN
+    # Why it is broken or unsupported. It is not tried again then.
+    lines: list[str] = field(default_factory=list)
+    # How many random runs and searches it has passed, and whether more runs could show anything.
+    runs: int = 0
+    searches: int = 0
+    is_sampled_out: bool = False
 
     @property
-    def _reads(self) -> list[Request]:
-        return [each for each in self.answered if each.method == "GET"]
+    def title(self) -> str:
+        return f"{' and '.join(map(str, dict.fromkeys(self.focus)))}, {self.kind.value}"
 
-    def _alone(self, request: Request) -> None:
-        self.answered[request] = min(self._one_by_one(request))[0]
+    @property
+    def is_open(self) -> bool:
+        return not self.lines and self.status is not Status.HOLDS
 
-    def _at_once(self, one: Request, other: Request) -> None:
-        reads = self._reads
-        turned = {(b, a, *rest) for a, b, *rest in self._one_by_one(other, one, *reads)}
-        allowed = self._one_by_one(one, other, *reads) | turned
-        why = "no order of the two, one after the other, is answered so"
-        judge = partial(_compare, why, [one, other, *reads], allowed)
-        # The search without overlaps is many times faster, and its runs read better.
-        for overlaps in range(self.overlaps + 1):
-            self._search([(one, other), *((each,) for each in reads)], judge, overlaps=overlaps)
+    @property
+    def is_concurrent(self) -> bool:
+        return self.kind in (Kind.TWICE, Kind.PAIR)
 
-    def _cut_short(self, request: Request, is_crash: bool) -> None:
-        later = [*self._reads, request]
-        done = {each[1:] for each in self._one_by_one(request, *later)}
-        undone = self._one_by_one(*later)
+    @property
+    def rounds(self) -> Rounds:
+        """What the clients send after the scene."""
+        return (self.focus, *in_turn(self.later))
 
-        def judge(answers: _Answers) -> str:
-            # Without a disk a crash takes all, as its author knows.
-            if NO_ANSWER in answers[1:] or (is_crash and self.folder is None):
-                return ""
-            if answers[0] == NO_ANSWER:
-                return _compare("it has taken effect in part", later, done | undone, answers[1:])
-            return _compare("it was answered, and has not lasted", later, done, answers[1:])
+    @property
+    def orders(self) -> list[tuple[Request, ...]]:
+        """The sequences whose answers are the oracle."""
+        if self.kind is Kind.ALONE:
+            return []
+        other = self.focus[::-1] if self.is_concurrent else ()
+        return [(*each, *self.later) for each in dict.fromkeys([self.focus, other])]
 
-        faults = Faults(crashes=1, crashable=(APP,), unsynced_loss=True) if is_crash else None
-        self._search([(each,) for each in (request, *later)], judge, faults, int(not is_crash))
-
-    def _one_by_one(self, *requests: Request) -> set[_Answers]:
-        if requests not in self._in_turn:
-            found: set[_Answers] = set()
-            self._search([(each,) for each in requests], found.add)
-            self._in_turn[requests] = found
-        return self._in_turn[requests]
-
-    def _search(
-        self,
-        rounds: list[tuple[Request, ...]],
-        judge: Callable[[_Answers], str | None],
-        faults: Faults | None = None,
-        cancels: int = 0,
-        overlaps: int = 0,
-    ) -> None:
-        count, all_rounds = len(self.before), (*((each,) for each in self.before), *rounds)
-
-        def trial() -> World:
-            app = program(
-                APP,
-                self.app,
-                cancels=cancels,
-                overlaps=overlaps,
-                folder=self.folder,
-                slow=self.slow,
-                daemon=True,
-            )
-            asking = program("clients", clients, all_rounds, self.headers, latency=0, overlaps=0)
-            return World.of(app, asking, faults=faults)
-
-        @always(trial)
-        def answers_are_explained(world: World) -> bool | str:
-            answers = world["clients"].result
-            if answers and NO_ANSWER not in answers[:count] and (why := judge(answers[count:])):
-                return why
-            return True
-
-        verdict = check(
-            answers_are_explained, seconds=max(self.deadline - time.perf_counter(), 0.01)
-        )
-        self.notes.update(
-            each for each in verdict.notes if not any(word in each for word in _OF_OURS)
-        )
-        if not verdict.holds:
-            raise NotHeld(verdict)
+    def mismatch(self, answers: Answers, oracle: Sequence[set[Answers]], volatile: Volatile) -> str:
+        """Return what is wrong with `answers`, given those of each of the `orders`."""
+        requests, allowed = self.later, {each[1:] for each in oracle[0]} if oracle else set()
+        if self.is_concurrent:
+            why = "no order of the two, one after the other, is answered so"
+            requests = (*self.focus, *self.later)
+            allowed = oracle[0] | {(b, a, *rest) for a, b, *rest in oracle[-1]}
+        elif self.kind is Kind.ALONE or NO_ANSWER in answers[1:]:
+            return ""
+        elif answers[0] == NO_ANSWER:
+            why, allowed = "it has taken effect in part", allowed | oracle[1]
+        else:
+            why = "it was answered, and has not lasted"
+        lines = volatile.difference(requests, allowed, answers[-len(requests) :])
+        return "\n".join([f"{why}:", *lines]) if lines else ""
 
 
-# Notes that are about how a trial is made, and not about the app.
-_OF_OURS = ("program clients", "without waiting", "no segment", "on its way")
+def in_turn(requests: Sequence[Request]) -> Rounds:
+    """Return the rounds that send `requests` one after another."""
+    return tuple((each,) for each in requests)
 
 
-def _compare(why: str, requests: list[Request], allowed: set[_Answers], answers: _Answers) -> str:
-    """Empty where the answers are allowed; else how they differ from the nearest that are."""
-    if answers in allowed:
-        return ""
-    nearest = min(sorted(allowed), key=lambda each: sum(map(str.__ne__, each, answers)))
-    most = _ANSWER_SHOWN_MAX
-    lines = [
-        f"{request} got {got:.{most}}, and not {expected:.{most}}"
-        for request, got, expected in zip(requests, answers, nearest, strict=True)
-        if got != expected
-    ]
-    return "\n".join([f"{why}:", *lines])
+def trials_of(plans: Sequence[Plan], reads: Sequence[Plan]) -> Iterator[Trial]:
+    """Yield the trials of the requests in `plans`, those that are likeliest to fail first.
+
+    Each ends with all of `reads` that can be sent in its scene.
+    """
+
+    def trial(kind: Kind, *focus: Plan) -> Trial:
+        scene = joined(*(each.scene for each in focus))
+        later = [each.request for each in reads if {*each.needs} <= {*scene}]
+        if kind in (Kind.CANCEL, Kind.CRASH):
+            later.append(focus[0].request)
+        return Trial(kind, scene, tuple(each.request for each in focus), tuple(later))
+
+    for one, other in sorted(combinations_with_replacement(plans, 2), key=_urgency):
+        if one is other:
+            yield trial(Kind.TWICE, one, other)
+        elif not _reads(one) or not _reads(other):
+            yield trial(Kind.PAIR, one, other)
+    yield from (trial(Kind.CANCEL, each) for each in plans)
+    yield from (trial(Kind.CRASH, each) for each in plans if not _reads(each))
+
+
+def _reads(plan: Plan) -> bool:
+    return plan.request.method == "GET"
+
+
+def _urgency(pair: tuple[Plan, Plan]) -> tuple[int, int, bool]:
+    one, other = pair
+    items = [{each.label for each in plan.request.references} for plan in pair]
+    is_related = one is other or bool(items[0] & items[1])
+    return _reads(one) + _reads(other) - 2 * is_related, -len(items[0]), one is not other

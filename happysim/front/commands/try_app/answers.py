@@ -1,0 +1,121 @@
+"""Compares answers without their volatile fields, such as tokens, timestamps and durations."""
+
+from __future__ import annotations
+
+import json
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from happysim.programs.http_clients import Request
+
+Answers = tuple[str, ...]
+# A field with so many values in runs of the same requests in the same order is volatile.
+_VOLATILE_VALUES = 3
+_MASK = "…"
+_SHOWN_MAX, _SHOWN_BEFORE = 70, 25
+_Path = tuple[str, ...]
+# In a path: any element of a list, or any value of an object with volatile keys; and those keys.
+_ANY, _KEYS = "[]", "{}"
+
+
+class _Object(list[tuple[str, Any]]):
+    """A JSON object. Its keys may be equal, if they were masked."""
+
+
+@dataclass
+class Volatile:
+    """The fields of answers that are not compared, by request."""
+
+    paths: dict[Request, set[_Path]] = field(default_factory=lambda: defaultdict(set))
+
+    @property
+    def count(self) -> int:
+        return sum(map(len, self.paths.values()))
+
+    def learn(self, requests: Sequence[Request], runs: Collection[Answers]) -> None:
+        """Find volatile fields in the answers of several `runs` that sent `requests` in turn."""
+        for at, request in enumerate(requests):
+            known = self.paths[request]
+            while True:
+                values: dict[_Path, set[str]] = defaultdict(set)
+                for answers in runs:
+                    found: dict[_Path, list[str]] = defaultdict(list)
+                    _canonical(_parsed(answers[at]), (), known, found)
+                    for path, each in found.items():
+                        values[path].add(repr(sorted(each)))
+                new = {path for path, each in values.items() if len(each) >= _VOLATILE_VALUES}
+                if new <= known:
+                    break
+                known |= new
+
+    def masked(self, requests: Sequence[Request], answers: Answers) -> Answers:
+        """Return the `answers` to `requests` in a form that can be compared."""
+        return tuple(
+            f"{text[:4]}{_canonical(_parsed(text), (), self.paths[request], defaultdict(list))}"
+            if self.paths[request] or _MASK in text
+            else text
+            for request, text in zip(requests, answers, strict=True)
+        )
+
+    def difference(
+        self, requests: Sequence[Request], allowed: Iterable[Answers], answers: Answers
+    ) -> list[str]:
+        """Say how `answers` differ from the nearest that are `allowed`; nothing if they do not."""
+        answers = self.masked(requests, answers)
+        others = sorted(self.masked(requests, each) for each in allowed)
+        nearest = min(others, key=lambda each: sum(map(str.__ne__, each, answers)))
+        return [
+            "{} got {}, and not {}".format(request, *_excerpts(got, expected))
+            for request, got, expected in zip(requests, answers, nearest, strict=True)
+            if got != expected
+        ]
+
+    def note(self) -> str:
+        """Name the fields that were found to be volatile."""
+        paths = (path for each in self.paths.values() for path in each)
+        names = {next((k for k in reversed(each) if k not in (_ANY, _KEYS)), "") for each in paths}
+        listed = ", ".join(sorted(each or "a whole body" for each in names))
+        return listed and f"these differ from run to run, and were not compared: {listed}"
+
+
+def _parsed(answer: str) -> Any:
+    try:
+        # The client has masked some numbers, which are no longer JSON.
+        body = answer[4:].replace(f":{_MASK}", f':"{_MASK}"').replace(f": {_MASK},", f':"{_MASK}",')
+        return json.loads(body, object_pairs_hook=_Object)
+    except ValueError:
+        return answer[4:]
+
+
+def _canonical(value: Any, path: _Path, masks: set[_Path], found: dict[_Path, list[str]]) -> str:
+    """Return `value` as JSON without the fields in `masks`, and add its fields to `found`."""
+    if isinstance(value, _Object):
+        found[*path, _KEYS].append(repr(sorted(key for key, _ in value)))
+        pairs = [(_MASK if (*path, _KEYS) in masks else key, each) for key, each in value]
+        parts = [
+            f'"{key}":{_canonical(each, (*path, _ANY if key == _MASK else key), masks, found)}'
+            for key, each in pairs
+        ]
+        return f"{{{','.join(sorted(parts) if _MASK in dict(pairs) else parts)}}}"
+    if isinstance(value, list):
+        parts = [_canonical(each, (*path, _ANY), masks, found) for each in value]
+        # It may be sorted by a volatile field.
+        return f"[{','.join(sorted(parts) if any(_MASK in each for each in parts) else parts)}]"
+    text = json.dumps(value, ensure_ascii=False)
+    found[path].append(text)
+    return _MASK if path in masks else text
+
+
+def _excerpts(*texts: str) -> list[str]:
+    """Shorten two answers to the part in which they first differ."""
+    same = next(
+        (at for at, (a, b) in enumerate(zip(*texts, strict=False)) if a != b), min(map(len, texts))
+    )
+    start = same - _SHOWN_BEFORE if same > _SHOWN_MAX - _SHOWN_BEFORE else 0
+    head = f"{texts[0][:4]}..." if start else ""
+    return [
+        f"{head}{each[start : start + _SHOWN_MAX]}{'...' * (len(each) > start + _SHOWN_MAX)}"
+        for each in texts
+    ]

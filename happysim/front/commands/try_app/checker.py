@@ -1,0 +1,229 @@
+"""Runs the trials of `happysim try`: by random runs, and by exhaustive searches."""
+
+from __future__ import annotations
+
+import time
+from collections import defaultdict
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Any
+
+from happysim.front.commands.try_app.answers import Answers, Volatile
+from happysim.front.commands.try_app.sampling import Draw, Sample, Sampler
+from happysim.front.commands.try_app.story import steps_of, story
+from happysim.front.commands.try_app.trials import Kind, Rounds, Status, Trial, in_turn
+from happysim.model.choice import Faults
+from happysim.programs.errors import ProgramError
+from happysim.programs.http_clients import APP, NO_ANSWER, Answer, Request, clients, send_rounds
+from happysim.programs.program import Program, program
+from happysim.sandbox.watchdog import OutOfBudget, Watch, ended_by_the_watch
+from happysim.search.check import check
+from happysim.spec.property import always
+from happysim.spec.verdict import Broken
+from happysim.worlds.world import World
+
+# A sequence is run so often before its answers count against a concurrent run.
+_ORACLE_RUNS = 6
+# A random run is ended so long after the deadline.
+_RUN_PATIENCE_SECONDS = 3
+# Notes that are about how a trial is made, and not about the app.
+_OF_OURS = ("program clients", "without waiting", "no segment", "on its way", "has `cancels`")
+_Sequence = tuple[tuple[Request, ...], tuple[Request, ...]]
+
+
+class Failed(Exception):
+    """A trial is broken. `lines` say how."""
+
+    def __init__(self, lines: list[str]) -> None:
+        self.lines = lines
+
+
+class OutOfTime(Exception):
+    """A run or a search has used up its time."""
+
+
+@dataclass
+class Checker:
+    """Each run of `app` begins with the requests `before`. `deadline` is a `perf_counter`."""
+
+    app: Any
+    before: tuple[Request, ...]
+    headers: tuple[str, ...]
+    folder: str | None
+    slow: float
+    overlaps: int
+    deadline: float
+    notes: set[str] = field(default_factory=set)
+    volatile: Volatile = field(default_factory=Volatile)
+    # By scene and sequence: the answers of its random runs, and those of all its runs.
+    _sampled: dict[_Sequence, list[Answers]] = field(default_factory=lambda: defaultdict(list))
+    _searched: dict[_Sequence, set[Answers]] = field(default_factory=dict)
+
+    @property
+    def seconds_left(self) -> float:
+        return self.deadline - time.perf_counter()
+
+    def _app(self, **options: Any) -> Program:
+        # A token in a header was issued at the real time, and is not valid before it.
+        options |= {"folder": self.folder, "slow": self.slow, "real_clocks": bool(self.headers)}
+        return program(APP, self.app, daemon=True, **options)
+
+    def _clients(self, rounds: Rounds) -> Program:
+        return program("clients", clients, rounds, self.headers, latency=0, overlaps=0)
+
+    def _hear(self, notes: Any) -> None:
+        self.notes.update(each for each in notes if not any(word in each for word in _OF_OURS))
+
+    # -- random runs -----------------------------------------------------------------------------
+
+    @cached_property
+    def _sampler(self) -> Sampler:
+        return Sampler(self._app(), self._clients(()))
+
+    def _run(self, main: Any, rounds: Rounds, draw: Draw, records: bool = False) -> Sample:
+        if self.seconds_left <= 0:
+            raise OutOfTime
+        # The pause varies with the entropy, so that times show as volatile too.
+        arguments = (*in_turn(self.before), *rounds), self.headers, 1 + draw.entropy / 2
+        with Watch(self.seconds_left, None):
+            try:
+                with ended_by_the_watch(_RUN_PATIENCE_SECONDS):
+                    sample = self._sampler.run(main, arguments, draw, records)
+            except OutOfBudget:
+                self.notes.add("a random run was ended because the time had run out")
+                raise OutOfTime from None
+        self._hear(self._sampler.notes)
+        return sample
+
+    def send(self, requests: tuple[Request, ...]) -> Answer | None:
+        """Send `requests` in turn. Return the last answer, or None if the app has raised."""
+        answers = self._run(send_rounds, in_turn(requests), Draw()).result
+        return answers[-1] if answers else None
+
+    def _answers(self, scene: Sequence[Request], rounds: Rounds, draw: Draw) -> Sample:
+        """Return a run with the answers to `rounds`. Raises `Failed` if the app raises."""
+        sample = self._run(clients, (*in_turn(scene), *rounds), draw)
+        if sample.raised is not None:
+            raise self._failure(scene, rounds, draw, sample)
+        return sample
+
+    def _failure(
+        self, scene: Sequence[Request], rounds: Rounds, draw: Draw, first: Sample, why: str = ""
+    ) -> Failed:
+        """Repeat a run that has failed, to confirm it and to record its steps."""
+        again = self._run(clients, (*in_turn(scene), *rounds), draw, records=True)
+        outcomes = [each.result or (each.raised and each.raised.where) for each in (first, again)]
+        if outcomes[0] != outcomes[1]:
+            raise ProgramError(
+                f"the app is not deterministic: of two equal runs, one ended with {outcomes[0]} "
+                f"and the other with {outcomes[1]}; it may keep state that happysim cannot reset"
+            )
+        reason = again.raised.reason if again.raised else why
+        return Failed(story((*self.before, *scene), again.steps, reason, len(rounds[0])))
+
+    def _oracle(self, trial: Trial, runs: int) -> list[set[Answers]]:
+        """Return the known answers to each order of `trial`, after at least so many `runs`."""
+        found = []
+        for order in trial.orders:
+            sampled = self._sampled[trial.scene, order]
+            while len(sampled) < runs:
+                draw = Draw(len(sampled), entropy=len(sampled))
+                sampled.append(
+                    self._answers(trial.scene, in_turn(order), draw).result[-len(order) :]
+                )
+                if len(sampled) == _ORACLE_RUNS:
+                    self.volatile.learn(order, sampled)
+            found.append({*sampled, *self._searched.get((trial.scene, order), ())})
+        return found
+
+    def sample(self, trial: Trial) -> None:
+        """Make the next random run of `trial`. Raises `Failed` and `OutOfTime`."""
+        skipped = len(self.before) + len(trial.scene)
+        draw = Draw(trial.runs)
+        if trial.kind is Kind.CANCEL:
+            draw = Draw(cancelled=skipped, at=trial.runs)
+        oracle = self._oracle(trial, 1)
+        sample = self._answers(trial.scene, trial.rounds, draw)
+        answers = sample.result[skipped:]
+        if trial.mismatch(answers, oracle, self.volatile):
+            oracle = self._oracle(trial, _ORACLE_RUNS)
+            # Answers that vary at random may have more values than the runs have shown.
+            if any(self._vary(trial.scene, order) for order in trial.orders):
+                trial.is_sampled_out = bool(trial.mismatch(answers, oracle, self.volatile))
+                if trial.is_sampled_out:
+                    trial.status = Status.UNKNOWN
+                    return
+            if why := trial.mismatch(answers, oracle, self.volatile):
+                raise self._failure(trial.scene, trial.rounds, draw, sample, why)
+        trial.runs, trial.status = trial.runs + 1, Status.SAMPLED
+        trial.is_sampled_out = trial.kind is Kind.CANCEL and not sample.was_cancelled
+
+    def _vary(self, scene: tuple[Request, ...], order: tuple[Request, ...]) -> bool:
+        return len({self.volatile.masked(order, each) for each in self._sampled[scene, order]}) > 1
+
+    # -- searches --------------------------------------------------------------------------------
+
+    def search(self, trial: Trial, overlaps: int, seconds: float) -> None:
+        """Search all runs of `trial` with up to so many `overlaps`. Raises as `sample` does."""
+        deadline = min(self.deadline, time.perf_counter() + seconds)
+        for order in trial.orders:
+            if (trial.scene, order) not in self._searched:
+                found: set[Answers] = set()
+                self._search(trial.scene, in_turn(order), found.add, deadline)
+                self._searched[trial.scene, order] = found
+        options: dict[str, Any] = {"overlaps": overlaps, "cancels": int(trial.kind is Kind.CANCEL)}
+        if trial.kind is Kind.CRASH:
+            options["faults"] = Faults(crashes=1, crashable=(APP,), unsynced_loss=True)
+        # The search cannot run the app itself, so more sequential runs are made only afterwards.
+        for runs in (0, _ORACLE_RUNS):
+            oracle = self._oracle(trial, runs)
+
+            def judge(answers: Answers, oracle: Any = oracle) -> str:
+                # Without a disk a crash takes all, as its author knows.
+                if trial.kind is Kind.CRASH and self.folder is None:
+                    return ""
+                return trial.mismatch(answers, oracle, self.volatile)
+
+            try:
+                self._search(trial.scene, trial.rounds, judge, deadline, **options)
+            except Failed:
+                known = self.volatile.count
+                self._oracle(trial, _ORACLE_RUNS)
+                if self.volatile.count == known:
+                    raise
+            else:
+                return
+
+    def _search(
+        self,
+        scene: Sequence[Request],
+        rounds: Rounds,
+        judge: Callable[[Answers], str | None],
+        deadline: float,
+        faults: Faults | None = None,
+        **options: int,
+    ) -> None:
+        scene = (*self.before, *scene)
+        app = self._app(**{"overlaps": 0, **options})
+
+        def trial() -> World:
+            return World.of(app, self._clients((*in_turn(scene), *rounds)), faults=faults)
+
+        @always(trial)
+        def answers_are_explained(world: World) -> bool | str:
+            answers = world["clients"].result
+            if answers and NO_ANSWER not in answers[: len(scene)]:
+                return judge(answers[len(scene) :]) or True
+            return True
+
+        if (seconds := deadline - time.perf_counter()) <= 0:
+            raise OutOfTime
+        verdict = check(answers_are_explained, seconds=seconds)
+        if isinstance(verdict, Broken):
+            raise Failed(story(scene, steps_of(verdict), verdict.reason, len(rounds[0])))
+        self._hear(verdict.notes)
+        if not verdict.holds:
+            if time.perf_counter() < deadline:
+                self.notes.add(f"a search ended undecided: {getattr(verdict, 'reason', '')}")
+            raise OutOfTime

@@ -1,0 +1,123 @@
+"""Infers from names which route creates the item that a field refers to, and where its id is."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Sequence
+from typing import Any
+from urllib.parse import parse_qsl
+
+from happysim.front.commands.try_app.examples import words_of
+from happysim.front.commands.try_app.requests import Route
+from happysim.programs.http_clients import JSON, Request
+
+Keys = tuple[str | int, ...]
+_ID_WORDS = frozenset({"id", "ids", "uuid", "pk", "slug", "key", "code", "number", "sku"})
+_CREATES = frozenset({"create", "new", "add", "open", "insert", "register", "signup"})
+# Fields with these words name a user, whatever the route that creates users is called.
+_USER_WORDS = frozenset({"owner", "author", "sender", "recipient", "receiver", "assignee"})
+_USER = "user"
+
+
+def creators_of(name: str, route: Route, routes: Sequence[Route]) -> list[Route]:
+    """Return those of `routes` that may create what the field `name` of `route` refers to.
+
+    The likeliest comes first.
+    """
+    words = words_of(name)
+    is_in_path, is_id = name in route.parameters, bool(_ID_WORDS.intersection(words[-1:]))
+    nouns = {_singular(each) for each in words if each not in _ID_WORDS}
+    nouns |= {_USER} if nouns & _USER_WORDS else set()
+    # `username` and `product_name` refer to an item too.
+    nouns |= {each.removesuffix("name") for each in nouns}
+    if not is_in_path and not is_id and not name.lower().endswith("name"):
+        return []
+    before = route.before(name) if is_in_path else ""
+    near = {*map(_singular, words_of(before.rpartition("/")[2]))}
+
+    def likelihood(other: Route) -> int:
+        noun = noun_of(other)
+        is_alike = other.body[1] is not None and other.body == route.body
+        return (
+            4 * (is_in_path and other.shape == before)
+            + 2 * (noun in nouns)
+            + 2 * (noun in near)
+            + (is_in_path and is_id and (is_alike or not other.parameters))
+        )
+
+    posts = [each for each in routes if each.method == "POST" and each is not route]
+    ranked = sorted(posts, key=lambda each: (-likelihood(each), len(each.parameters)))
+    # A route like `POST /cards/{id}/redeem` acts on an item, and a sibling does not create it.
+    return [
+        each
+        for each in ranked
+        if likelihood(each) and not (is_in_path and each.shape.startswith(f"{before}/{{}}"))
+    ]
+
+
+def noun_of(route: Route) -> str:
+    """Return what `route` creates: `account` for `POST /accounts` and `POST /account/create`."""
+    words = words_of(route.shape)
+    if words[-1:] in (["register"], ["signup"]):
+        return _USER
+    return next((_singular(each) for each in reversed(words) if each not in _CREATES), "")
+
+
+def _singular(word: str) -> str:
+    """Return a stem that a noun shares with its plural."""
+    return re.sub(r"(ies|y|e?s|e)$", "", re.sub(r"(?<=[su])s$", "s-", word)).rstrip("-") or word
+
+
+def fields_of(request: Request) -> dict[str, Any]:
+    """Return the fields in the body of `request`."""
+    body = request.resolved({}).body
+    if request.content_type != JSON:
+        return dict(parse_qsl(body))
+    value = json.loads(body or "{}")
+    return value if isinstance(value, dict) else {}
+
+
+def leaves_of(value: Any, keys: Keys = ()) -> Iterator[tuple[Keys, str | int]]:
+    """Yield the texts and whole numbers in a JSON value, with the keys that lead to them."""
+    if isinstance(value, dict | list):
+        for key, each in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from leaves_of(each, (*keys, key))
+    elif type(value) in (str, int) and value != "":
+        yield keys, value
+
+
+def find_id(name: str, noun: str, schema: Any, value: Any) -> tuple[Keys, str | int] | None:
+    """Find the value for the field `name` in `value`, which describes a new item of kind `noun`."""
+    wanted = words_of(name)
+    is_id = wanted[-1:] in (["id"], ["ids"])
+
+    def rank(keys: Keys) -> int:
+        words = words_of(str(keys[-1])) if keys else ["id"]
+        is_own = all(_singular(each) == noun for each in words[:-1])
+        tests = (
+            words == wanted,
+            is_own and words[-1:] == wanted[-1:],
+            is_own and words[-1:] == ["id"] and not name.lower().endswith("name"),
+            is_own and is_id and bool(_ID_WORDS.intersection(words[-1:])),
+            len(words) == 1 and _singular(words[0]) == noun,
+        )
+        return next((at for at, test in enumerate(tests) if test), -1)
+
+    is_number = schema.get("type") == "integer"
+    fitting = [
+        (keys, each)
+        for keys, each in leaves_of(value)
+        if rank(keys) >= 0 and (not is_number or str(each).isdigit())
+    ]
+    return min(fitting, key=lambda each: (len(each[0]), rank(each[0])), default=None)
+
+
+def find_row(value: Any, texts: set[str]) -> tuple[Keys, Any] | None:
+    """Return the last object or list in `value` that has one of `texts`, with its keys."""
+    found = [keys[:-1] for keys, each in leaves_of(value) if keys and each in texts]
+    if not found:
+        return None
+    for key in found[-1]:
+        value = value[key]
+    return found[-1], value

@@ -1,0 +1,132 @@
+"""Random runs of an app and its clients. They hash no states, so they cost less than a search."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any, NamedTuple
+
+from happysim.errors import HappysimError
+from happysim.model.raised import Raised
+from happysim.programs.config import US_PER_S, in_one_world
+from happysim.programs.errors import StartAgain
+from happysim.programs.http_clients import APP
+from happysim.programs.packets import Packet
+from happysim.programs.schedulers.node import Program
+from happysim.programs.schedulers.single_run import _Run
+from happysim.programs.states.cancellation import cancel_text
+from happysim.programs.states.instance import CANCEL, DUE, PACKET, TURNS_MAX, Running
+from happysim.programs.states.isolation import Isolation
+from happysim.programs.states.task_text import globals_text, task_texts, thread_texts
+from happysim.sandbox.intercept import surrounded
+from happysim.step.local_step import raised_by
+
+REQUEST_LINE = re.compile(r"(GET|POST|PUT|PATCH|DELETE) /")
+_DAY_US = 86_400 * US_PER_S
+
+
+class Draw(NamedTuple):
+    """What decides a random run. Runs with different `entropy` get different UUIDs and tokens.
+
+    The request with the index `cancelled` is cancelled at the `await` with the index `at`.
+    """
+
+    seed: int = 0
+    entropy: int = 0
+    cancelled: int | None = None
+    at: int = 0
+
+
+class Sample(NamedTuple):
+    """The `result` of the clients, or what was `raised`. `steps` are events with their notes."""
+
+    result: Any
+    raised: Raised | None
+    steps: list[tuple[str, tuple[str, ...]]]
+    was_cancelled: bool
+
+
+@dataclass
+class Sampler:
+    """Runs one `app` with different clients. The app's globals are collected only once."""
+
+    app: Program
+    clients: Program
+    notes: set[str] = field(default_factory=set)
+
+    def __post_init__(self) -> None:
+        starts = in_one_world([self.app.happysim_start, self.clients.happysim_start])
+        self._start, self._isolation = starts[1], Isolation(starts[0])
+        self.notes = starts[0].remarks.fixed
+
+    def run(self, main: Any, arguments: Sequence[Any], draw: Draw, records: bool = False) -> Sample:
+        """Run the app once, with `main` as its clients. Only with `records` are steps kept."""
+        clients = Isolation(replace(self._start, target=main, main=main, arguments=arguments))
+        while True:
+            runs = [Running(each, TURNS_MAX) for each in (self._isolation, clients)]
+            run = _Recorded(runs, draw, records)
+            try:
+                result, raised = run.to_the_end(_DAY_US)[clients.start.name], None
+                run.check_isolation()
+            except StartAgain:
+                continue
+            except Exception as error:
+                # Only what a program has raised has a place.
+                if isinstance(error, HappysimError) or not hasattr(error, "happysim_place"):
+                    raise
+                result, raised = None, raised_by(f"program {APP}", error)
+            finally:
+                run.close()
+            return Sample(result, raised, run.steps, runs[0].was_cancelled)
+
+
+class _Recorded(_Run):
+    def __init__(self, runs: list[Running], draw: Draw, records: bool) -> None:
+        super().__init__(runs, draw.seed)
+        self.app, self.draw, self.records = runs[0], draw, records
+        self.steps: list[tuple[str, tuple[str, ...]]] = []
+        self.requests = self.awaits = 0
+        self.texts = Counter[str]()
+
+    def boots(self) -> int:
+        return self.draw.entropy  # The entropy of a program depends on it.
+
+    def check_isolation(self) -> None:
+        self._enter(self.app)
+        surrounded(None, self.app.isolation.check)
+
+    def _step(self, run: Running, kind: str, what: Any) -> None:
+        if run is not self.app:
+            super()._step(run, kind, what)
+            return
+        event = "it goes on"
+        if kind == PACKET:
+            event = _packet_text(what)
+            self.requests += bool(REQUEST_LINE.match(event))
+        elif kind == DUE:
+            event = run.loop.pending[what][0].text
+        self._take(event, kind, what)
+        if self.draw.cancelled == self.requests - 1 and not run.was_cancelled:
+            for task in run.cancellable()[:1]:
+                self.awaits += 1
+                if self.awaits > self.draw.at:
+                    self._take(cancel_text(task), CANCEL, task._happysim_number)
+
+    def _take(self, event: str, kind: str, what: Any) -> None:
+        if self.records:
+            self.steps.append((event, ()))
+        super()._step(self.app, kind, what)
+        if self.records:
+            before, self.texts = self.texts, Counter(surrounded(None, self._texts))
+            self.steps[-1] = event, tuple((self.texts - before).elements())
+
+    def _texts(self) -> list[str]:
+        loop, changed = self.app.loop, self.app.isolation.changed().items()
+        changes = [each for at, held in changed for each in at.changes(held)]
+        return [*globals_text(changes), *task_texts(loop.tasks), *thread_texts(loop.threads)]
+
+
+def _packet_text(packet: Packet) -> str:
+    return packet.text(is_alone=False).partition(": ")[2]
