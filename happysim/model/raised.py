@@ -25,6 +25,7 @@ class Stack(NamedTuple):
     lines: tuple[Line, ...]
     ending: str = ""
     causes: tuple[Stack, ...] = ()
+    is_blocked: bool = False
 
 
 class Details(NamedTuple):

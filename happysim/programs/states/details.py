@@ -42,7 +42,7 @@ def with_waits(at: str, loop: Any) -> Place:
     tasks = [each for each in loop.tasks if isinstance(each, asyncio.Task) and not each.done()]
     stacks = [_task_stack(each, ownership) for each in tasks]
     stacks += [_thread_stack(each, ownership) for each in paused(loop.threads) if not each.is_idle]
-    blocked = [each for each in stacks if each is not None and each.lines]
+    blocked = [each._replace(is_blocked=True) for each in stacks if each is not None and each.lines]
     # The user's tasks come first, because a long list is cut short.
     blocked.sort(key=lambda each: not any(line.is_own for line in each.lines))
     return Place.of(at, [*logged_by(loop), *blocked])

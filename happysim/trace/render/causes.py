@@ -14,8 +14,9 @@ from happysim.search.schedule import Run
 from happysim.trace.render.program_captions import logged_in
 
 _STACKS_MAX = 12
-# Of a longer stack, the middle is left out.
-_LINES_MAX = 30
+# Of more frames in a row, the middle is left out. An exception says much by itself, whereas any
+# frame of an await chain may be the one that holds a lock.
+_LINES_MAX, _LIBRARY_LINES_MAX = 30, 8
 _ENDING_LINES_MAX = 4
 _SITE_FOLDERS = ("site-packages", "dist-packages")
 
@@ -39,26 +40,29 @@ def stack_lines(stacks: Sequence[Stack]) -> list[str]:
 
 def _stack_lines(stack: Stack) -> Iterator[str]:
     yield f"{stack.title}:"
-    yield from (f"  {each}" for each in _frame_lines(stack.lines))
+    library_max = _LINES_MAX if stack.is_blocked else _LIBRARY_LINES_MAX
+    yield from (f"  {each}" for each in _frame_lines(stack.lines, library_max))
     yield from (f"  {each}" for each in stack.ending.splitlines()[:_ENDING_LINES_MAX])
     for cause in stack.causes:
         yield from (f"  {each}" for each in _stack_lines(cause))
 
 
-def _frame_lines(lines: Sequence[Line]) -> Iterator[str]:
+def _frame_lines(lines: Sequence[Line], library_max: int) -> Iterator[str]:
     """Leave out the frames that only call the user's code: of a framework, a loop or a thread."""
     first = next((at for at, each in enumerate(lines) if each.is_own), 0)
-    runs = [(line, len([*same])) for line, same in groupby(lines[first:])]
-    half = _LINES_MAX // 2
-    for at, (line, count) in enumerate(runs):
-        if half <= at < len(runs) - half:
-            if at == half:
-                yield "..."
-            continue
-        times = f" ({count} times)" * (count > 1)
-        yield f"{_short(line.file)}:{line.number}, in {line.function}{times}"
-        if line.is_own and (source := linecache.getline(line.file, line.number).strip()):
-            yield f"    {source}"
+    repeated = [(line, len([*same])) for line, same in groupby(lines[first:])]
+    for is_own, group in groupby(repeated, lambda each: each[0].is_own):
+        texts = [_frame_text(*each) for each in group]
+        half = (_LINES_MAX if is_own else library_max) // 2
+        if len(texts) > 2 * half + 1:
+            texts[half:-half] = [f"... {len(texts) - 2 * half} more frames"]
+        yield from "\n".join(texts).splitlines()
+
+
+def _frame_text(line: Line, count: int) -> str:
+    times = f" ({count} times)" * (count > 1)
+    source = linecache.getline(line.file, line.number).strip() if line.is_own else ""
+    return f"{_short(line.file)}:{line.number}, in {line.function}{times}\n    {source}".rstrip()
 
 
 def _short(file: str) -> str:

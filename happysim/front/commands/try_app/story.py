@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 
 from happysim.front.commands.try_app.sampling import REQUEST_LINE
@@ -14,7 +15,9 @@ from happysim.trace.render.program_captions import program_step
 
 Step = tuple[str, tuple[str, ...]]
 # Steps that tell a reader nothing, unless they move the app's own code.
-_PLAIN = ("connects to", "it goes on", "it begins", "the end", "thread ", "the main thread")
+_PLAIN = re.compile(
+    r"^(connects to|it goes on|it begins|the end|(the main )?thread )| in its thread"
+)
 
 
 def steps_of(verdict: Broken) -> list[Step]:
@@ -35,7 +38,7 @@ def story(scene: Sequence[Request], steps: Sequence[Step], reason: str, focus: i
     shown = [
         (event, notes)
         for event, notes in steps[first : min(last, default=None)]
-        if notes or not event.startswith(_PLAIN)
+        if notes or not _PLAIN.search(event)
     ]
     width = max((len(event) for event, notes in shown if notes), default=0)
     return [
