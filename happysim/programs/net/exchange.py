@@ -7,12 +7,13 @@ from collections.abc import Callable
 from typing import Any
 
 from happysim.model.service_messages import HttpRequest, HttpResponse, TcpRequest, TcpResponse
+from happysim.programs.net import tls
 from happysim.programs.net.asgi import parser
-from happysim.programs.net.sockets import Network, Socket
+from happysim.programs.net.sockets import Endpoint, Network
 from happysim.programs.packets import ANY_PORT, CLOSE
 
 
-class Exchange(Socket):
+class Exchange(Endpoint):
     """The server's end. Its client hangs up once it has its answer."""
 
     def __init__(
@@ -22,20 +23,22 @@ class Exchange(Socket):
         request: HttpRequest | TcpRequest,
         respond: Callable[[Any], None],
     ) -> None:
-        super().__init__(network)
+        super().__init__(network, socket.AF_INET)
         self.request, self.written = request, b""
         self.unanswered = [respond]
         self.is_connected = True
         self.buffer = request.data if isinstance(request, TcpRequest) else self._http(request)
         self.peer = f"198.51.100.{network.loop.start.others.index(sender) + 1}", 32768
         if listener := self._listener():
+            if listener.expects_tls:
+                self.buffer, self.expects_tls = tls.CLIENT_HELLO + self.buffer, True
             listener.queue.append(self)
             listener.wake()
         else:
             network.loop.note(f"program {network.name} refused a request: nothing listened")
             self.close()
 
-    def _listener(self) -> Socket | None:
+    def _listener(self) -> Endpoint | None:
         ports = {each.port: each for each in self.network.bound.values() if each.is_listening}
         if self.request.port:
             return ports.get(self.request.port) or ports.get(ANY_PORT)
@@ -55,16 +58,19 @@ class Exchange(Socket):
         lines += [f"{name}: {value}" for name, value in usual.items() if name not in given]
         return "\r\n".join([*lines, "", ""]).encode() + body
 
-    def put(self, data: bytes) -> None:
+    def send(self, data: bytes) -> int:
         self.written += data * bool(self.unanswered)
+        if self.expects_tls:
+            self.written, self.expects_tls = self.written.removeprefix(tls.SERVER_HELLO), False
         self._answer(is_all=False)
+        return len(data)
 
     def shutdown(self, how: int) -> None:
         self._answer(is_all=how != socket.SHUT_RD)
 
     def close(self) -> None:
         if not self.is_closed and self.network.loop.is_entered:
-            self.is_closed, self.on_read = True, None
+            self.is_closed, self.reader = True, None
             self._answer(is_all=True)
 
     def _answer(self, is_all: bool) -> None:
@@ -81,7 +87,7 @@ class Exchange(Socket):
             self.unanswered.pop()(answer)
             self.hear(CLOSE)
 
-    def getsockname(self) -> Any:
+    def own_address(self) -> Any:
         return self.network.address_of(self.network.name), self.request.port or 80
 
 

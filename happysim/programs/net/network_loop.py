@@ -1,26 +1,38 @@
-"""The networking methods of the event loop: connections, servers, name lookup and raw sockets."""
+"""The networking methods of the event loop: asyncio's own, with emulated sockets for a selector."""
 
 from __future__ import annotations
 
 import asyncio
-import errno
+import os
 import socket
-from functools import partial
+from asyncio import selector_events, sslproto
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from happysim.programs.config import Start
 from happysim.programs.loop import Loop, settle
-from happysim.programs.net import tls
+from happysim.programs.net import names
 from happysim.programs.net.mail import Mail
-from happysim.programs.net.sockets import HERE, Network, Socket, error_of
-from happysim.programs.net.transports import Datagrams, Listener, Wire
+from happysim.programs.net.socket_api import Socket
+from happysim.programs.net.sockets import Endpoint, Network, error_of
+from happysim.programs.net.transports import Clients, Datagrams, Wire
 
 # The signatures are asyncio's, without the many options that make no difference here.
 # mypy: disable-error-code="override"
 
+_OF_ASYNCIO = vars(selector_events.BaseSelectorEventLoop)
+
+
+class _Unlisted:
+    """Replaces asyncio's table of transports, which each endpoint has for itself."""
+
+    def __setitem__(self, endpoint: object, transport: object) -> None:
+        pass
+
 
 class ProgramLoop(Loop):
     """The loop of one program."""
+
+    _transports = _Unlisted()
 
     def __init__(self, start: Start) -> None:
         super().__init__(start)
@@ -32,150 +44,162 @@ class ProgramLoop(Loop):
         self.mail = self.mail or Mail(self)
         return self.mail
 
-    # -- transports ------------------------------------------------------------------------------
+    # -- the selector ----------------------------------------------------------------------------
 
-    async def create_server(
-        self, protocol_factory: Any, host: Any = None, port: Any = None, **how: Any
-    ) -> Any:
-        return self._serve(protocol_factory, socket.AF_INET, (host, port), how)
+    def _endpoint(self, file: Any) -> Endpoint | None:
+        if isinstance(file, Endpoint):
+            return file
+        if isinstance(file, Socket):
+            return file.endpoint
+        if not isinstance(file, int) and not hasattr(file, "fileno"):
+            raise ValueError(f"Invalid file object: {file!r}")
+        return self.network.endpoint_of(file if isinstance(file, int) else file.fileno())
 
-    async def create_unix_server(self, protocol_factory: Any, path: Any = None, **how: Any) -> Any:
-        return self._serve(protocol_factory, socket.AF_UNIX, path, how)
+    def _watch(self, role: str, file: Any, callback: Any, args: Any) -> asyncio.Handle:
+        endpoint = self._endpoint(file)
+        if endpoint is None or endpoint.is_closed:
+            raise ValueError(f"Invalid file descriptor: {file!r}")
+        self._unwatch(role, endpoint)
+        setattr(endpoint, role, handle := asyncio.Handle(callback, args, self))
+        endpoint.wake()
+        return handle
 
-    def _serve(self, factory: Any, family: int, address: Any, how: dict[str, Any]) -> Listener:
-        sock = self._own(how.get("sock") or Socket(self.network, family))
-        if not sock.port:
-            sock.bind(address)
-        made = Listener(sock, factory, self._tls(how.get("ssl")))
-        if how.get("start_serving", True):
-            made.begin()
-        return made
+    def _unwatch(self, role: str, file: Any) -> bool:
+        endpoint = self._endpoint(file)
+        handle = None if endpoint is None else vars(endpoint).pop(role, None)
+        if handle is not None:
+            handle.cancel()
+        return handle is not None
 
-    async def create_connection(
-        self, protocol_factory: Any, host: Any = None, port: Any = None, **how: Any
-    ) -> Any:
-        return await self._connect(protocol_factory, socket.AF_INET, (host, port), how)
+    def _add_reader(self, fd: Any, callback: Any, *args: Any) -> asyncio.Handle:
+        return self._watch("reader", fd, callback, args)
 
-    async def create_unix_connection(
-        self, protocol_factory: Any, path: Any = None, **how: Any
-    ) -> Any:
-        return await self._connect(protocol_factory, socket.AF_UNIX, path, how)
+    def _add_writer(self, fd: Any, callback: Any, *args: Any) -> asyncio.Handle:
+        return self._watch("writer", fd, callback, args)
 
-    async def connect_accepted_socket(self, protocol_factory: Any, sock: Any, **how: Any) -> Any:
-        return await self.create_connection(protocol_factory, sock=sock, **how)
+    def _remove_reader(self, fd: Any) -> bool:
+        return self._unwatch("reader", fd)
 
-    async def _connect(self, factory: Any, family: int, address: Any, how: dict[str, Any]) -> Any:
-        sock = self._own(how.get("sock") or Socket(self.network, family))
-        try:
-            if not sock.is_connected:
-                await self.sock_connect(sock, address)
-            wire = Wire(sock, factory(), self._tls(how.get("ssl")))
-        except BaseException:
-            sock.close()
-            raise
-        return await _made(wire)
+    def _remove_writer(self, fd: Any) -> bool:
+        return self._unwatch("writer", fd)
 
-    async def create_datagram_endpoint(
-        self, protocol_factory: Any, local_addr: Any = None, remote_addr: Any = None, **how: Any
-    ) -> Any:
-        sock = self._own(how.get("sock") or Socket(self.network, type=socket.SOCK_DGRAM))
-        if not sock.port:
-            sock.bind(local_addr or (HERE, 0))
-        sock.peer = remote_addr or sock.peer
-        return await _made(Datagrams(sock, protocol_factory()))
-
-    async def start_tls(self, transport: Any, protocol: Any, sslcontext: Any, **how: Any) -> Any:
-        transport.tls, transport.protocol = self._tls(sslcontext), protocol
-        await asyncio.sleep(0)
-        return transport
-
-    def _tls(self, context: Any) -> Any:
-        if context:
-            self.note(tls.NOTE)
-        return context
-
-    # -- names -----------------------------------------------------------------------------------
-
-    def addresses(
-        self, host: Any, port: Any, family: int = 0, type: int = 0, *more: int, **how: int
-    ) -> Any:
-        """As `socket.getaddrinfo`."""
-        name = self.network.named(host)
-        address = HERE if name is None else self.network.address_of(name)
-        return [(socket.AF_INET, type or socket.SOCK_STREAM, 0, "", (address, int(port or 0)))]
-
-    async def getaddrinfo(self, host: Any, port: Any, **how: Any) -> Any:
-        return self.addresses(host, port, **how)
-
-    async def getnameinfo(self, sockaddr: Any, flags: int = 0) -> tuple[str, str]:
-        return self.network.named(sockaddr[0]) or "localhost", str(sockaddr[1])
-
-    # -- sockets ---------------------------------------------------------------------------------
+    def _ensure_fd_no_transport(self, fd: Any) -> None:
+        transport = getattr(self._endpoint(fd), "transport", None)
+        if transport is not None and not transport.is_closing():
+            raise RuntimeError(f"File descriptor is used by transport {transport!r}")
 
     def _own(self, sock: Any) -> Socket:
         if not isinstance(sock, Socket):
             self.refuse("uses a real socket", "let it make its sockets while it runs")
         return sock
 
-    async def _readable(self, sock: Socket) -> None:
-        while not self._own(sock).is_readable:
-            waiter = self.create_future()
-            sock.on_read = partial(settle, waiter)
-            try:
-                await waiter
-            finally:
-                sock.on_read = None
-        if sock.error and not sock.buffer:
-            raise error_of(sock.error)
+    # -- transports ------------------------------------------------------------------------------
 
-    async def _writable(self, sock: Socket) -> None:
-        if not self._own(sock).is_writable:
-            if sock.end is None:
-                raise error_of(errno.ENOTCONN)
-            waiter = self.create_future()
-            sock.on_room = partial(settle, waiter)
-            await waiter
-        if sock.error:
-            raise error_of(sock.error)
+    def _make_socket_transport(self, sock: Any, *args: Any, **how: Any) -> Wire:
+        self._ensure_fd_no_transport(self._own(sock))
+        return Wire(self, sock, *args, **how)
+
+    def _make_datagram_transport(self, sock: Any, *args: Any, **how: Any) -> Datagrams:
+        return Datagrams(self, self._own(sock), *args, **how)
+
+    def _make_ssl_transport(
+        self, sock: Any, protocol: Any, context: Any, waiter: Any = None, **how: Any
+    ) -> Any:
+        of_wire = {name: how.pop(name, None) for name in ("extra", "server")}
+        made = sslproto.SSLProtocol(self, protocol, context, waiter, **how)
+        self._make_socket_transport(sock, made, **of_wire)
+        return made._app_transport
+
+    # -- servers ---------------------------------------------------------------------------------
+
+    async def create_server(
+        self, protocol_factory: Any, host: Any = None, port: Any = None, **how: Any
+    ) -> Any:
+        """Bind one socket, and do so at once: the clients of a world start at the same moment."""
+        if how.get("sock") is None and (host is not None or port is not None):
+            if host and not isinstance(host, str | bytes):
+                host = next(iter(host))
+            is_six = how.get("family") == socket.AF_INET6 or ":" in str(host)
+            family = socket.AF_INET6 if is_six else socket.AF_INET
+            how["sock"] = _bound(family, (host or "", names.port_of(port)))
+            host = port = None
+        elif how.get("sock") is not None:
+            self._own(how["sock"])
+        return await super().create_server(protocol_factory, host, port, **how)
+
+    async def create_unix_server(self, protocol_factory: Any, path: Any = None, **how: Any) -> Any:
+        how.pop("cleanup_socket", None)
+        if (path is None) == (how.get("sock") is None):
+            raise ValueError("exactly one of path and sock must be specified")
+        if path is not None:
+            how["sock"] = _bound(socket.AF_UNIX, os.fspath(path))
+        return await self.create_server(protocol_factory, **how)
+
+    def _start_serving(self, factory: Any, sock: Socket, tls: Any, server: Any, *more: Any) -> None:
+        if hasattr(server, "_clients"):
+            server._clients = Clients(self.network, server)
+        sock.endpoint.expects_tls = bool(tls)
+        self._add_reader(sock, self._accept_connection, factory, sock, tls, server, *more[1:])
+
+    def _accept_connection(self, factory: Any, sock: Socket, *more: Any) -> None:
+        """As asyncio's, but without asking for the client's port."""
+        listener = sock.endpoint
+        if not listener.is_listening:
+            self._remove_reader(listener)
+        while listener.queue:
+            made = Socket.on(listener.accept())
+            made.setblocking(False)
+            self.create_task(_OF_ASYNCIO["_accept_connection2"](self, factory, made, {}, *more))
+
+    def _stop_serving(self, sock: Socket) -> None:
+        self._remove_reader(sock)
+        sock.close()
+
+    # -- clients ---------------------------------------------------------------------------------
+
+    async def create_unix_connection(
+        self, protocol_factory: Any, path: Any = None, **how: Any
+    ) -> Any:
+        if (path is None) == (how.get("sock") is None):
+            raise ValueError("exactly one of path and sock must be specified")
+        if path is not None:
+            sock = how["sock"] = Socket(socket.AF_UNIX)
+            sock.setblocking(False)
+            try:
+                await self.sock_connect(sock, os.fspath(path))
+            except BaseException:
+                sock.close()
+                raise
+        return await self.create_connection(protocol_factory, **how)
 
     async def sock_connect(self, sock: Any, address: Any) -> None:
-        if self._own(sock).type == socket.SOCK_DGRAM:
-            sock.peer = address
-        else:
-            sock.dial(address)
-            await self._writable(sock)
+        """As asyncio's, but for a socket in any mode, and with a host of any name."""
+        endpoint = self._own(sock).opened()
+        endpoint.connect(address)
+        if not endpoint.is_datagram:
+            connected = self.create_future()
+            self._add_writer(endpoint, self._connected, endpoint, connected)
+            try:
+                await connected
+            finally:
+                self._remove_writer(endpoint)
+            if number := endpoint.take_error():
+                is_named = isinstance(address, tuple)
+                raise (
+                    OSError(number, f"Connect call failed {address}")
+                    if is_named
+                    else error_of(number)
+                )
 
-    async def sock_accept(self, sock: Any) -> Any:
-        await self._readable(sock)
-        made = sock.queue.pop(0)
-        return made, made.getpeername()
+    def _connected(self, endpoint: Endpoint, connected: asyncio.Future[None]) -> None:
+        self._remove_writer(endpoint)
+        settle(connected)
 
-    async def sock_recv(self, sock: Any, nbytes: int) -> Any:
-        return (await self.sock_recvfrom(sock, nbytes))[0]
+    async def getaddrinfo(self, host: Any, port: Any, **how: Any) -> Any:
+        return names.getaddrinfo(self.network, host, port, **how)
 
-    async def sock_recvfrom(self, sock: Any, bufsize: int) -> Any:
-        await self._readable(sock)
-        data, source = sock.queue.pop(0) if sock.queue else (sock.take(bufsize), None)
-        return data[:bufsize], source
-
-    async def sock_recv_into(self, sock: Any, buf: Any) -> Any:
-        return (await self.sock_recvfrom_into(sock, buf))[0]
-
-    async def sock_recvfrom_into(self, sock: Any, buf: Any, nbytes: int = 0) -> Any:
-        data, source = await self.sock_recvfrom(sock, nbytes or len(buf))
-        buf[: len(data)] = data
-        return len(data), source
-
-    async def sock_sendall(self, sock: Any, data: Any) -> None:
-        if self._own(sock).type == socket.SOCK_DGRAM:
-            sock.sendto(data, sock.peer)
-        elif data:
-            await self._writable(sock)
-            sock.put(bytes(data))
-            await self._writable(sock)
-
-    async def sock_sendto(self, sock: Any, data: Any, address: Any) -> int:
-        return self._own(sock).sendto(data, address)
+    async def getnameinfo(self, sockaddr: Any, flags: int = 0) -> tuple[str, str]:
+        return names.getnameinfo(self.network, sockaddr, flags)
 
     # -- what has no stand-in --------------------------------------------------------------------
 
@@ -193,22 +217,28 @@ class ProgramLoop(Loop):
     def _no_process(self, *args: Any, **how: Any) -> NoReturn:
         self.refuse("starts a subprocess", "let a coroutine, or another program(), stand for it")
 
-    def _no_descriptor(self, *args: Any, **how: Any) -> NoReturn:
-        self.refuse("waits for a file descriptor", "streams and loop.sock_recv() stand for that")
+    def _no_pipe(self, *args: Any, **how: Any) -> NoReturn:
+        self.refuse("waits for a file descriptor", "streams and socket.socketpair() stand for that")
 
     if not TYPE_CHECKING:
         subprocess_exec = subprocess_shell = _no_process
-        add_reader = add_writer = connect_read_pipe = connect_write_pipe = _no_descriptor
-        sendfile = sock_sendfile = _no_descriptor
-        remove_reader = remove_writer = remove_signal_handler
+        connect_read_pipe = connect_write_pipe = _no_pipe
 
 
-async def _made(transport: Wire | Datagrams) -> tuple[Any, Any]:
-    """A transport and its protocol, once that has heard of it."""
-    protocol = transport.protocol
+for _name, _method in _OF_ASYNCIO.items():
+    _is_borrowed = _name.startswith(("sock_", "_sock_")) or _name.endswith(("_reader", "_writer"))
+    if _is_borrowed and _name not in vars(ProgramLoop):
+        setattr(ProgramLoop, _name, _method)
+
+
+def _bound(family: int, address: Any) -> Socket:
+    sock = Socket(family)
     try:
-        await asyncio.sleep(0)
-    except asyncio.CancelledError:
-        transport.close()
-        raise
-    return transport, protocol
+        sock.bind(address)
+    except OSError as error:
+        sock.close()
+        reason = str(error.strerror).lower()
+        raise OSError(
+            error.errno, f"error while attempting to bind on address {address!r}: {reason}"
+        ) from None
+    return sock

@@ -1,14 +1,19 @@
-"""Emulated TCP, UDP and Unix sockets, and the port table of one program."""
+"""The kernel's side of TCP, UDP and Unix sockets, as on Linux, and the port table of one program.
+
+Nothing here blocks. `socket_api` has the objects that a program sees.
+"""
 
 from __future__ import annotations
 
+import asyncio
 import errno
+import math
 import os
 import socket
 from collections.abc import Callable
 from contextvars import Context
 from itertools import count
-from typing import Any, NoReturn
+from typing import Any
 
 from happysim.programs import packets
 from happysim.programs.loop import Loop
@@ -21,6 +26,10 @@ _LOOPBACK = (None, "", HERE, "localhost", "::1", "::", "0.0.0.0")
 _FIRST_FREE_PORT, _PORTS_EACH = 32768, 512
 # Far beyond the descriptors that a process has.
 _FIRST_DESCRIPTOR = 1 << 30
+_DATAGRAM_MAX = 65_507
+# asyncio pauses a writer that has buffered more than this.
+HIGH_WATER = 64 * 1024
+_NOT_YET, _IS_RESET = "the reset is on its way", "the reset has arrived"
 
 
 def error_of(number: int) -> OSError:
@@ -28,19 +37,58 @@ def error_of(number: int) -> OSError:
     return OSError(number, os.strerror(number))
 
 
+def is_loopback(host: str | None) -> bool:
+    """Return whether `host` means the program itself."""
+    return host in _LOOPBACK or (str(host).startswith("127.") and str(host)[-1].isdigit())
+
+
 class Network:
     """The sockets of a program, and what it has `sent` in this step."""
 
     def __init__(self, loop: Loop) -> None:
         self.loop, self.name = loop, loop.start.name
-        self.ends: dict[End, Socket] = {}
+        self.ends: dict[End, Endpoint] = {}
         # By whether it is for datagrams, and the port.
-        self.bound: dict[tuple[bool, Port], Socket] = {}
+        self.bound: dict[tuple[bool, Port], Endpoint] = {}
         self.sent: list[Packet] = []
         # Bytes of these, by the end that they go to.
         self.written: dict[End, int] = {}
         # See `connections`.
         self.gives_ports, self.late_ports = False, 0
+        self.is_receiving = False
+
+    def setting(self, name: str, default: Any = None) -> Any:
+        """Return a value that `keep` has stored."""
+        return vars(self.loop).get("_socket_settings", {}).get(name, default)
+
+    def keep(self, name: str, value: Any) -> None:
+        """Store `value`, or remove it if it is None. Being on the loop, it is part of the state."""
+        held = vars(self.loop).get("_socket_settings", {}) | {name: value}
+        held = {key: held[key] for key in sorted(held) if held[key] is not None}
+        vars(self.loop)["_socket_settings"] = held
+        if not held:
+            del vars(self.loop)["_socket_settings"]
+
+    def open_descriptor(self, endpoint: Endpoint) -> int:
+        """Return the lowest free descriptor, which now stands for `endpoint`."""
+        table = self.setting("descriptors", {})
+        number = next(each for each in count(_FIRST_DESCRIPTOR) if each not in table)
+        self.keep("descriptors", dict(sorted((table | {number: endpoint}).items())))
+        return number
+
+    def close_descriptor(self, number: int) -> None:
+        table = self.setting("descriptors", {})
+        self.keep("descriptors", {key: table[key] for key in table if key != number} or None)
+
+    def endpoint_of(self, descriptor: int) -> Endpoint | None:
+        """Return what `descriptor` stands for, or None if it is closed. Rejects a real one."""
+        if 0 <= descriptor < _FIRST_DESCRIPTOR:
+            self.loop.refuse(
+                f"uses the real file descriptor {descriptor} as a socket, or waits for it",
+                "only sockets that it has created while it runs are emulated",
+            )
+        found: Endpoint | None = self.setting("descriptors", {}).get(descriptor)
+        return found
 
     def address_of(self, name: str) -> str:
         """The made-up address of a program, of a range that is kept for documentation."""
@@ -49,11 +97,11 @@ class Network:
     def named(self, host: Any) -> str | None:
         """The program of that name or address; None for the loopback. Refuses other hosts."""
         host = host.decode() if isinstance(host, bytes) else host
-        if host in _LOOPBACK:
+        if is_loopback(host):
             return None
         names = self.loop.start.names
         for name in names:
-            if host.lower() in (name.lower(), self.address_of(name)):
+            if host.lower().removeprefix("::ffff:") in (name.lower(), self.address_of(name)):
                 return name
         self.loop.refuse(
             f"connects to {host}: it can reach only {', '.join(names)} and {HERE}",
@@ -88,16 +136,26 @@ class Network:
             self.loop.may_arrive = True
 
     def receive(self, packet: Packet) -> None:
-        """A packet has arrived."""
+        """Deliver a `packet` that has arrived."""
+        self.is_receiving = True
+        try:
+            self._deliver(packet)
+        finally:
+            self.is_receiving = False
+
+    def _deliver(self, packet: Packet) -> None:
         kind, end, data, host = packet
         if kind == packets.CONNECT:
             self._meet(end)
         elif kind == packets.DATAGRAM:
-            if at := self.bound.get((True, end.port)):
+            at = self.bound.get((True, end.port))
+            if at is not None and at.accepts_from(end.client, end.number):
                 at.queue.append((data, (host, end.number)))
                 at.wake()
         elif at := self.ends.get(end):
             at.hear(kind, data)
+        elif kind == packets.DATA:
+            self.send(Packet(packets.RESET, end.other))
         elif kind == packets.LETTER:
             self.loop.open_mail().take(packet)  # type: ignore[attr-defined]
 
@@ -105,49 +163,61 @@ class Network:
         listener = self.bound.get((False, end.port)) or self.bound.get((False, ANY_PORT))
         answer = Packet(packets.REFUSE, end.other)
         if listener is not None and listener.is_listening:
-            made = Socket(self, listener.family)
+            made = Endpoint(self, listener.family)
             made.join(end)
             made.is_connected = True
             listener.queue.append(made)
             listener.wake()
             answer = Packet(packets.ACCEPT, end.other)
         if end.client == end.server:
-            self.receive(answer)
+            self._deliver(answer)
         else:
             self.send(answer)
 
+    def call_at_poll(self, callback: Callable[[], None]) -> None:
+        """Call `callback` where a real loop runs the handlers of I/O: after the ready callbacks."""
+        if self.is_receiving:
+            self.loop.call_soon(callback, context=Context())
+        else:
+            self.loop.due.append((-math.inf, asyncio.Handle(callback, (), self.loop, Context())))
 
-class Socket:
-    """Stands for a `socket.socket` that does not block.
 
-    `on_read` is called when there is something to take, `on_room` when it may write.
-    """
+class Endpoint:
+    """One socket. An operation that would have to wait raises `BlockingIOError`."""
 
-    # Its end is told by `Content`, which gives it its number.
+    # `Content` hashes its end, after it has renumbered the connections.
     happysim_untold = ("network", "end", "far")
 
-    proto = 0
     route: Route | None = None
     end: End | None = None
     far: End
+    # The other end of a socket pair, which is reached without packets.
+    twin: Endpoint | None = None
+    # The address that it is bound to; the peer of a connected UDP socket.
+    host = ""
     port: Port = 0
     peer: Any = None
     buffer = b""
-    error = descriptor = 0
-    is_listening = is_connected = is_closed = is_woken = is_full = owes_room = False
-    has_ended = has_heard_end = is_peer_gone = False
-    on_read: Callable[[], None] | None = None
-    on_room: Callable[[], None] | None = None
+    # The next operation raises this error number, once.
+    error = 0
+    # How many duplicates and blocked threads keep it open.
+    holders = 0
+    is_listening = is_connected = is_closed = is_reset = is_full = owes_room = False
+    has_ended = has_heard_end = is_peer_gone = awaits_reset = resets_at_close = False
+    # Whether its last write was partial, and whether its port was only allocated, and not used.
+    was_cut = is_unused = False
+    # What the event loop calls while it is readable or writable, and the transport that owns it.
+    reader: asyncio.Handle | None = None
+    writer: asyncio.Handle | None = None
+    is_woken = False
+    transport: Any = None
+    # Of a listener: whether its clients begin with a TLS handshake.
+    expects_tls = False
 
-    def __init__(self, network: Network, family: int = -1, type: int = -1) -> None:
-        self.network = network
-        self.family = int(socket.AF_INET if family == -1 else family)
-        self.type = int(socket.SOCK_STREAM if type == -1 else type)
+    def __init__(self, network: Network, family: int, is_datagram: bool = False) -> None:
+        self.network, self.family, self.is_datagram = network, int(family), is_datagram
         # Connections that are not yet accepted, or datagrams that are not yet read.
         self.queue: list[Any] = []
-
-    def __repr__(self) -> str:
-        return f"<socket of {self.network.name}>"
 
     # -- what arrives ----------------------------------------------------------------------------
 
@@ -158,167 +228,301 @@ class Socket:
             self.has_heard_end, self.is_peer_gone = True, kind == packets.CLOSE
         elif kind == packets.FULL:
             self.owes_room = True
-            self.take(0)
+            self._take(0)
         elif kind in (packets.ACCEPT, packets.ROOM):
             self.is_connected, self.is_full = True, False
-        else:
-            self.error = errno.ECONNRESET if self.is_connected else errno.ECONNREFUSED
-        if self.is_full and self.is_peer_gone:
-            self.error = errno.ECONNRESET
-        if self.on_room is not None and self.is_writable:
-            self.network.loop.call_soon(self.on_room, context=Context())
-            self.on_room = None
+        if kind in (packets.RESET, packets.REFUSE) or (self.is_full and self.is_peer_gone):
+            self._reset()
         self.wake()
 
-    @property
-    def is_readable(self) -> bool:
-        return bool(self.buffer or self.queue or self.has_heard_end or self.error)
+    def _reset(self) -> None:
+        if self.is_reset or self.is_closed:
+            return
+        self.is_reset, self.is_full, self.awaits_reset = True, False, False
+        if self.is_connected:
+            self.error = errno.EPIPE if self.has_heard_end else errno.ECONNRESET
+        elif (path := self.far.port) in self.network.setting("paths", ()) or type(path) is int:
+            self.error = errno.ECONNREFUSED
+        else:
+            self.error = errno.ENOENT
+        self.wake()
 
-    @property
-    def is_writable(self) -> bool:
-        return bool(self.error) or (self.is_connected and not self.is_full)
-
-    def wake(self) -> None:
-        """Let the reader take what is there. What arrives within one turn it takes at once."""
-        if self.on_read is not None and not self.is_woken and self.is_readable:
-            self.is_woken = True
-            self.network.loop.call_soon(self._read, context=Context())
-
-    def _read(self) -> None:
-        self.is_woken = False
-        if self.on_read is not None and self.is_readable:
-            self.on_read()
+    def _bounce(self) -> None:
+        if not self.is_closed:
+            self.error = errno.ECONNREFUSED
             self.wake()
 
-    def take(self, most: int) -> bytes:
-        """Some of the bytes that have arrived."""
-        taken = self.buffer[:most]
-        self.buffer = self.buffer[most:]
-        if self.owes_room and not self.buffer:
-            self.owes_room = False
-            self.network.send(Packet(packets.ROOM, self.far))
-        return taken
+    def accepts_from(self, program: str, port: int) -> bool:
+        """Return whether a datagram may arrive. A connected socket hears its peer only."""
+        peer = self.peer
+        return not peer or (peer[1] == port and self.network.named(peer[0]) in (None, program))
 
-    # -- what it sends ---------------------------------------------------------------------------
+    # -- readiness -------------------------------------------------------------------------------
+
+    def is_readable(self) -> bool:
+        return bool(self.buffer or self.queue or self.has_heard_end or self.is_reset or self.error)
+
+    def is_writable(self) -> bool:
+        is_open = self.is_connected and not self.is_full
+        return is_open or self.is_datagram or self.is_reset or self.has_ended
+
+    def wake(self) -> None:
+        """Schedule the loop's handlers if it is ready. They are level-triggered."""
+        is_due = (self.reader and self.is_readable()) or (self.writer and self.is_writable())
+        if is_due and not self.is_woken:
+            self.is_woken = True
+            self.network.call_at_poll(self._handle)
+
+    def _handle(self) -> None:
+        self.is_woken = False
+        writer = self.writer if self.is_writable() else None
+        if self.reader is not None and self.is_readable():
+            self.reader._run()
+        if writer is not None and writer is self.writer:
+            writer._run()
+        self.wake()
+
+    def take_error(self) -> int:
+        """Return the pending error number and clear it, as `SO_ERROR` does."""
+        error, self.error = self.error, 0
+        return error
+
+    # -- connecting ------------------------------------------------------------------------------
+
+    def bind(self, address: Any) -> None:
+        network = self.network
+        host, port = parts_of(address)
+        if self.port or self.end is not None:
+            raise error_of(errno.EINVAL)
+        self.is_unused = not port
+        ports = count(network.first_port(network.name) + 1 + network.setting("skipped ports", 0))
+        port = port or next(n for n in ports if (self.is_datagram, n) not in network.bound)
+        other = network.bound.setdefault((self.is_datagram, port), self)
+        if other.family != self.family:
+            network.loop.refuse(f"binds port {port} for both IPv4 and IPv6", "let it bind one")
+        if other is not self:
+            raise error_of(errno.EADDRINUSE)
+        self.port, self.host = port, "0.0.0.0" if host in ("", "0.0.0.0", "::") else HERE
+        if isinstance(port, str):
+            network.keep("paths", sorted({*network.setting("paths", ()), port}))
+
+    def listen(self) -> None:
+        if self.is_datagram or self.end is not None or self.twin is not None:
+            raise error_of(errno.EOPNOTSUPP if self.is_datagram else errno.EINVAL)
+        if not self.port:
+            self.bind(("", 0))
+        self.is_listening, self.is_unused = True, False
+
+    def accept(self) -> Endpoint:
+        if not self.queue or not self.is_listening:
+            raise error_of(errno.EAGAIN if self.is_listening else errno.EINVAL)
+        made: Endpoint = self.queue.pop(0)
+        return made
 
     def join(self, end: End) -> None:
         self.end, self.far = end, end.other
         network = self.network
         network.ends[end], other = self, network.ends.get(self.far)
         self.route = network.route(end) if other is None else other.route
-        if network.gives_ports and other is None and end.client == end.server:
-            give_ports(network)
+        if other is None and end.client == end.server:
+            if self.route is not None and isinstance(self.port, int) and self.port:
+                self.route.client_port = self.port
+            if network.gives_ports:
+                give_ports(network)
 
-    def dial(self, address: Any) -> None:
-        """Begin to connect."""
+    def connect(self, address: Any) -> None:
+        """Begin to connect. A stream is writable once that has succeeded or failed."""
         network = self.network
-        host, port = _parts(address)
-        server = network.find(host, port, is_datagram=False)
+        host, port = parts_of(address)
+        server = network.find(host, port, self.is_datagram)
+        if self.is_datagram:
+            self._bind_to_send(port)
+            self.peer = HERE if is_loopback(host) else network.address_of(server), port
+            return
+        if self.is_connected or self.is_listening or (self.end and not self.is_reset):
+            raise error_of(errno.EALREADY if self.end and not self.is_connected else errno.EISCONN)
+        if self.end is not None:
+            if self.error:
+                raise error_of(self.take_error())
+            network.ends.pop(self.end, None)
+        self.is_reset = self.is_unused = False
         number = network.loop.scheduler.connection_number(server, port)
         self.join(End(network.name, server, port, number, serves=False))
         network.send(Packet(packets.CONNECT, self.far))
 
-    def put(self, data: bytes) -> None:
-        """Send bytes; `is_full` then says that the writer has to wait."""
-        network, loop = self.network, self.network.loop
-        if self.is_peer_gone:
-            if not self.has_ended:
-                self.has_ended = True
-                loop.arrive("a write to a closed connection fails", self._reset)
-            return
-        network.send(Packet(packets.DATA, self.far, data))
-        written = network.written[self.far] = network.written.get(self.far, 0) + len(data)
-        room = loop.start.window - written
-        if not self.is_full and loop.scheduler.is_window_full(self.far, room):
+    # -- reading and writing ---------------------------------------------------------------------
+
+    def receive(self, most: int, peeks: bool = False) -> tuple[bytes, Any]:
+        """Return up to `most` bytes, and the sender if they are a datagram."""
+        if self.buffer:
+            return self.buffer[:most] if peeks else self._take(most), None
+        if self.has_heard_end:
+            return b"", None
+        if self.error:
+            raise error_of(self.take_error())
+        if self.is_datagram and self.queue:
+            data, source = self.queue[0] if peeks else self.queue.pop(0)
+            return data[:most], source
+        if self.is_reset:
+            return b"", None
+        is_open = self.is_datagram or self.is_connected or self.end is not None
+        raise error_of(errno.EAGAIN if is_open else errno.ENOTCONN)
+
+    def _take(self, most: int) -> bytes:
+        taken, self.buffer = self.buffer[:most], self.buffer[most:]
+        if self.owes_room and not self.buffer:
+            self.owes_room = False
+            self._transmit(packets.ROOM)
+        return taken
+
+    def _transmit(self, kind: str, data: bytes = b"") -> None:
+        if self.twin is None:
+            self.network.send(Packet(kind, self.far, data))
+        elif not self.twin.is_closed:
+            self.twin.hear(kind, data)
+
+    def send(self, data: bytes) -> int:
+        """Send some of `data`, and return how much."""
+        if self.is_datagram:
+            return self.send_datagram(data, self.peer)
+        loop = self.network.loop
+        # On the loopback a reset comes at once.
+        may_be_reset = self.awaits_reset and not loop.start.latency[0] and not loop.is_over
+        if may_be_reset and loop.scheduler.choose((_NOT_YET, _IS_RESET)) == _IS_RESET:
+            self._reset()
+        is_broken = self.is_peer_gone and self.family not in (socket.AF_INET, socket.AF_INET6)
+        if self.is_reset or self.has_ended or is_broken or not (self.is_connected or self.end):
+            raise error_of(self.take_error() or errno.EPIPE)
+        if not self.is_writable():
+            raise error_of(errno.EAGAIN)
+        if data and self.is_peer_gone and not self.awaits_reset:
+            self.awaits_reset = True
+            loop.arrive("a write to a closed connection fails", self._reset)
+        return len(data) if self.is_peer_gone or not data else self._put(data)
+
+    def _put(self, data: bytes) -> int:
+        """Any write goes out in two parts at most, so that its size adds no states."""
+        network, window = self.network, self.network.loop.start.window
+        size = (
+            len(data) if self.was_cut else min(len(data), max(window, len(data) - 2 * HIGH_WATER))
+        )
+        size = size or 1
+        self.was_cut = size < len(data)
+        self._transmit(packets.DATA, data[:size])
+        if self.twin is not None:
+            is_full = len(self.twin.buffer) > window
+        else:
+            written = network.written[self.far] = network.written.get(self.far, 0) + size
+            is_full = network.loop.scheduler.is_window_full(self.far, window - written)
+        if is_full or self.was_cut:
             self.is_full = True
-            network.send(Packet(packets.FULL, self.far))
+            self._transmit(packets.FULL)
+        return size
 
-    def _reset(self) -> None:
-        self.hear(packets.RESET)
-
-    # -- as a socket of Python -------------------------------------------------------------------
-
-    def bind(self, address: Any) -> None:
-        network, is_datagram = self.network, self.type == socket.SOCK_DGRAM
-        ports = count(network.first_port(network.name) + 1)
-        port = _parts(address)[1] or next(n for n in ports if (is_datagram, n) not in network.bound)
-        if network.bound.setdefault((is_datagram, port), self) is not self:
-            raise OSError(errno.EADDRINUSE, f"address already in use: port {port}")
-        self.port = port
-
-    def listen(self, backlog: int = 0) -> None:
-        self.is_listening = True
-
-    def sendto(self, data: Any, address: Any) -> int:
-        network = self.network
+    def _bind_to_send(self, port: Port) -> None:
+        if not isinstance(self.port, int) or not isinstance(port, int):
+            self.network.loop.refuse(
+                "sends a datagram by a Unix socket", "let it use UDP, or a stream"
+            )
         if not self.port:
             self.bind((HERE, 0))
-        host, port = _parts(address)
-        if not isinstance(self.port, int) or not isinstance(port, int):
-            network.loop.refuse("sends a datagram by a Unix socket", "let it use UDP, or a stream")
-        end = End(network.name, network.find(host, port, True), port, self.port, serves=True)
-        source = HERE if host in _LOOPBACK else network.address_of(network.name)
-        network.send(Packet(packets.DATAGRAM, end, bytes(data), source))
+        self.is_unused = False
+
+    def send_datagram(self, data: bytes, address: Any) -> int:
+        network = self.network
+        if self.twin is not None:
+            if self.twin.is_closed:
+                raise error_of(errno.ECONNREFUSED)
+            self.twin.queue.append((data, None))
+            self.twin.wake()
+            return len(data)
+        if address is None or len(data) > _DATAGRAM_MAX or self.error:
+            wrong = errno.EDESTADDRREQ if address is None else errno.EMSGSIZE
+            raise error_of(self.take_error() or wrong)
+        host, port = parts_of(address)
+        self._bind_to_send(port)
+        owner = network.find(host, port, is_datagram=True)
+        if self.peer and owner == network.name and (True, port) not in network.bound:
+            network.loop.arrive("a datagram to a closed port fails", self._bounce)
+        else:
+            source = HERE if is_loopback(host) else network.address_of(network.name)
+            end = End(network.name, owner, port, int(self.port), serves=True)
+            network.send(Packet(packets.DATAGRAM, end, data, source))
         return len(data)
 
+    # -- closing ---------------------------------------------------------------------------------
+
     def shutdown(self, how: int) -> None:
-        if how != socket.SHUT_RD and self.end is not None and not self.has_ended:
+        if self.is_listening and how != socket.SHUT_WR:
+            self._drop_backlog()
+            self.is_listening, self.has_heard_end = False, True
+        elif not (self.is_connected or self.peer or self.is_listening) or self._is_finished():
+            raise error_of(errno.ENOTCONN)
+        elif how != socket.SHUT_RD and self.is_connected and not self.has_ended:
             self.has_ended = True
-            self.network.send(Packet(packets.EOF, self.far))
+            self._transmit(packets.EOF)
+        self.has_heard_end |= how != socket.SHUT_WR
+        self.wake()
+
+    def _is_finished(self) -> bool:
+        """Return whether TCP has forgotten the connection."""
+        is_tcp = self.family in (socket.AF_INET, socket.AF_INET6)
+        return is_tcp and (self.is_reset or (self.has_ended and self.is_peer_gone))
+
+    def _drop_backlog(self) -> None:
+        while self.is_listening and self.queue:
+            waiting = self.queue.pop(0)
+            waiting.resets_at_close = True
+            waiting.close()
 
     def close(self) -> None:
         network = self.network
         if self.is_closed or not network.loop.is_entered:
             return
-        network.bound.pop((self.type == socket.SOCK_DGRAM, self.port), None)
+        if self.holders:
+            self.holders -= 1
+            return
+        network.bound.pop((self.is_datagram, self.port), None)
+        if self.is_unused:  # It has looked for a free port, and the next one to look gets another.
+            network.keep("skipped ports", network.setting("skipped ports", 0) + 1)
         if self.end is not None:
             network.ends.pop(self.end, None)  # In a run that is being left, two may have one end.
-            if not self.error and not self.is_peer_gone:
-                network.send(Packet(packets.CLOSE, self.far))
-        for each in self.queue if self.is_listening else ():
-            each.close()
+        if (self.end or self.twin) and not (self.is_reset or self.is_peer_gone or self.is_datagram):
+            # RFC 2525, 2.17: closing with unread data resets the connection.
+            self._transmit(packets.RESET if self.buffer or self.resets_at_close else packets.CLOSE)
+        self._drop_backlog()
         # What it was makes no difference any more.
-        self.__dict__ = {name: vars(self)[name] for name in ("network", "family", "type")}
-        self.is_closed, self.queue, self.error = True, [], errno.EBADF
+        self.__dict__ = {name: vars(self)[name] for name in ("network", "family", "is_datagram")}
+        self.is_closed, self.queue = True, []
 
-    def getsockname(self) -> Any:
+    # -- addresses -------------------------------------------------------------------------------
+
+    def own_address(self) -> Any:
         if self.route is not None:
             return self.route.addresses(self.network, not self.far.serves)[0]
-        return self.port if isinstance(self.port, str) else (HERE, self.port)
+        if self.family not in (socket.AF_INET, socket.AF_INET6):
+            return self.port or ""
+        return self.host or "0.0.0.0", self.port
 
-    def getpeername(self) -> Any:
-        route = self.route
-        return self.peer if route is None else route.addresses(self.network, self.far.serves)[0]
-
-    def fileno(self) -> int:
-        if not self.is_closed and not self.descriptor:
-            others = (*self.network.ends.values(), *self.network.bound.values())
-            taken = {each.descriptor for each in others}
-            self.descriptor = next(n for n in count(_FIRST_DESCRIPTOR) if n not in taken)
-        return self.descriptor or -1
-
-    def getsockopt(self, *option: Any) -> int:
-        """No option makes a difference here."""
-        return 0
-
-    setsockopt = setblocking = settimeout = gettimeout = set_inheritable = getsockopt
-
-    def connect(self, *args: Any) -> NoReturn:
-        self.network.loop.refuse(
-            "uses a socket without its loop",
-            "asyncio.open_connection() and loop.sock_connect() lead to the programs of the world",
-        )
-
-    connect_ex = accept = send = sendall = recv = recv_into = recvfrom = makefile = connect
-
-    def __enter__(self) -> Socket:
-        return self
-
-    def __exit__(self, *error: object) -> None:
-        self.close()
+    def peer_address(self) -> Any:
+        if self.route is not None:
+            return self.route.addresses(self.network, self.far.serves)[0]
+        return self.peer if self.twin is None else ""
 
 
-def _parts(address: Any) -> tuple[Any, Port]:
-    if isinstance(address, tuple | list):
-        return address[0], int(address[1] or 0)
-    return None, os.fsdecode(address)
+def parts_of(address: Any) -> tuple[Any, Port]:
+    """Return the host and the port of `address`; of a Unix socket, None and the path."""
+    if not isinstance(address, tuple | list):
+        return None, os.fsdecode(address)
+    host, port = address[0], int(address[1] or 0)
+    if not ANY_PORT <= port <= 0xFFFF:
+        raise OverflowError("port must be 0-65535.")
+    return host.decode() if isinstance(host, bytes) else host, port
+
+
+def in_family(address: Any, family: int) -> Any:
+    """Return an IPv4 `address` as a socket of `family` shows it."""
+    if family != socket.AF_INET6 or not isinstance(address, tuple):
+        return address
+    host, port = address
+    return {HERE: "::1", "0.0.0.0": "::"}.get(host, f"::ffff:{host}"), port, 0, 0

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import asyncio
 import importlib
-import select
 import sys
 import weakref
 from collections.abc import Callable
@@ -14,50 +12,11 @@ from typing import Any
 from happysim.programs.frames import is_aside
 from happysim.programs.heap import patches
 from happysim.programs.loop import OWN_LOOP
-from happysim.programs.net import tls
-from happysim.programs.net.sockets import Network, Socket
-from happysim.programs.net.transports import Wire
-from happysim.programs.shims import captures, threads
+from happysim.programs.shims import captures, sockets, threads
 from happysim.programs.shims.sqlite import Connection, noted
 from happysim.programs.shims.stand_in import stand_in
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
 from happysim.sandbox.intercept import surrounded
-
-
-def _socket(around: Around, real: Any, kind: type, *args: Any, **how: Any) -> Any:
-    if is_aside():
-        return real(kind)
-    given = dict(zip(("family", "type", "proto", "fileno"), args, strict=False)) | how
-    if given.get("fileno") is not None:
-        around.loop.refuse("uses a real socket", "let it listen at a port, and connect there")
-    return Socket(around.loop.network, given.get("family", -1), given.get("type", -1))
-
-
-class _Poll:
-    """Pools of connections ask so whether one that was idle has ended."""
-
-    def __init__(self, network: Network) -> None:
-        self.network, self.asked = network, set[int]()
-
-    def register(self, descriptor: Any, events: int = 0) -> None:
-        self.asked.add(descriptor if isinstance(descriptor, int) else descriptor.fileno())
-
-    def poll(self, timeout: float | None = None) -> list[tuple[int, int]]:
-        if timeout != 0:
-            self.network.loop.refuse("waits in select.poll()", "let it await loop.sock_recv()")
-        ready = {each.descriptor for each in self.network.ends.values() if each.is_readable}
-        return [(each, select.POLLIN) for each in sorted(ready & self.asked)]
-
-
-def _no_certificates(around: Around, real: Any, *args: Any, **how: Any) -> None:
-    # What a module makes when it is imported may serve real connections later.
-    if is_aside():
-        real(*args, **how)
-
-
-def _plain_tls(around: Around, real: Any, context: Any, *args: Any, **how: Any) -> tls.PlainTls:
-    around.loop.note(tls.NOTE)
-    return tls.PlainTls(*args[:3])
 
 
 def _own_loop(around: Around, *args: Any, **how: Any) -> None:
@@ -108,21 +67,12 @@ def _parser_in_python(name: str, around: Around, real: Any, *args: Any, **how: A
 # By the package whose import makes them needed: `module:function`, and what stands in for it.
 _STAND_INS: dict[str, dict[str, Callable[..., Any]]] = {
     "asyncio": {
-        "socket:socket.__new__": _socket,
-        "socket:getaddrinfo": lambda around, real, *args, **how: around.loop.addresses(
-            *args, **how
-        ),
-        "socket:gethostname": lambda around, real: around.loop.start.name,
-        "select:poll": lambda around, real: _Poll(around.loop.network),
+        **sockets.STAND_INS,
         **captures.STAND_INS,
         "os:_Environ.__setitem__": patches.change_variable,
         "os:_Environ.__delitem__": patches.change_variable,
         "random:SystemRandom._randbelow": _secret_draw,
         "signal:signal": _signal,
-        "ssl:SSLContext.load_cert_chain": _no_certificates,
-        "ssl:SSLContext.load_verify_locations": _no_certificates,
-        "ssl:SSLContext.set_default_verify_paths": _no_certificates,
-        "ssl:SSLContext.wrap_bio": _plain_tls,
         "sqlite3:connect": _database,
         "sqlite3.dbapi2:connect": _database,
         **threads.STAND_INS,
@@ -154,17 +104,10 @@ _STAND_INS: dict[str, dict[str, Callable[..., Any]]] = {
 }
 
 
-def _hash_of_writer(writer: Any) -> int:
-    """Servers loop over sets of writers: in a program these have one order in all runs."""
-    transport = getattr(writer, "_transport", None)
-    return hash(transport) if type(transport) is Wire else object.__hash__(writer)
-
-
 def lead_libraries() -> None:
     """Put in place, once and for good, the stand-ins for the libraries that are imported."""
     for package in [each for each in _STAND_INS if each in sys.modules]:
         if package == "asyncio":
-            asyncio.StreamWriter.__hash__ = _hash_of_writer  # type: ignore[assignment, method-assign]
             threads.install()
         for path, instead in _STAND_INS.pop(package).items():
             module, _, inside = path.partition(":")
@@ -173,3 +116,5 @@ def lead_libraries() -> None:
             # Another version of a library may not have it.
             if hasattr(owner, name):
                 stand_in(owner, name, instead)
+        if package == "asyncio":
+            sockets.install()

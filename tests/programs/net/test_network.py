@@ -40,11 +40,12 @@ from tests.support.programs import arrival, assert_holds, verdict_on
 
 
 class Store:
-    def __init__(self, lag=0):
-        self.value, self.lag = 0, lag
+    def __init__(self, lag=0, is_secure=False):
+        self.value, self.lag, self.is_secure = 0, lag, is_secure
 
     async def run(self):
-        await (await asyncio.start_server(self.serve, "0.0.0.0", 80)).serve_forever()
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER) if self.is_secure else None
+        await (await asyncio.start_server(self.serve, "0.0.0.0", 80, ssl=tls)).serve_forever()
 
     async def serve(self, reader, writer):
         with contextlib.closing(writer), contextlib.suppress(ConnectionError):
@@ -249,7 +250,7 @@ async def reads_once(exactly):
 
 
 def test_a_segment_is_cut_by_budget_also_under_tls() -> None:
-    store = program("store", Store())
+    store = program("store", Store(is_secure=True))
     assert_holds(verdict_on(store, program("ann", reads_once, False)))
     assert verdict_on(store, program("ann", reads_once, False, cuts=1)).broken
     assert_holds(verdict_on(store, program("ann", reads_once, True, cuts=1)))

@@ -1,0 +1,68 @@
+"""`socket.makefile` with buffers written in Python, so that their contents can be hashed."""
+
+from __future__ import annotations
+
+import importlib
+import io
+import socket
+from typing import Any
+
+from happysim.programs.threads.thread import Wait
+
+_PYIO: Any = importlib.import_module("_pyio")
+
+
+class _RawFile(socket.SocketIO):
+    happysim_untold = ("_mode",)
+
+    _sock: Any
+
+    def write(self, b: Any) -> int | None:
+        # The buffer of a discarded run is flushed when it is collected.
+        loop = self._sock and self._sock.network.loop
+        return len(b) if loop and (loop.is_over or not loop.is_entered) else super().write(b)
+
+
+class _BufferLock:
+    """Unlike a mutex of the program, it is not a switch point while it is free."""
+
+    def __init__(self, loop: Any) -> None:
+        self.loop, self.is_held = loop, False
+
+    def is_free(self) -> bool:
+        return not self.is_held or self.loop.is_over
+
+    def __enter__(self) -> None:
+        self.loop.threads.wait(self.is_free, None, Wait.LOCK)
+        self.is_held = True
+
+    def __exit__(self, *error: object) -> None:
+        self.is_held = False
+
+
+def open_file(sock: Any, mode: str, buffering: int | None, text: dict[str, Any]) -> Any:
+    """Return `sock.makefile(mode, buffering, **text)`."""
+    if not set(mode) <= set("rwb"):
+        raise ValueError(f"invalid mode {mode!r} (only r, w, b allowed)")
+    writes = "w" in mode
+    reads = "r" in mode or not writes
+    raw = _RawFile(sock, "r" * reads + "w" * writes)  # type: ignore[arg-type]
+    sock._io_refs += 1
+    if buffering == 0:
+        if "b" not in mode:
+            raise ValueError("unbuffered streams must be binary")
+        return raw
+    size = io.DEFAULT_BUFFER_SIZE if buffering is None or buffering < 0 else buffering
+    if reads and writes:
+        made = _PYIO.BufferedRWPair(raw, raw, size)
+        parts = [made.reader, made.writer]
+    else:
+        made = (_PYIO.BufferedReader if reads else _PYIO.BufferedWriter)(raw, size)
+        parts = [made]
+    for part in parts:
+        name = "_read_lock" if isinstance(part, _PYIO.BufferedReader) else "_write_lock"
+        setattr(part, name, _BufferLock(sock.network.loop))
+    if "b" not in mode:
+        made = _PYIO.TextIOWrapper(made, **text | {"encoding": text.get("encoding") or "utf-8"})
+        made.mode = mode
+    return made
