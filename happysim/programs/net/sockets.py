@@ -401,22 +401,24 @@ class Endpoint:
         return len(data) if self.is_peer_gone or not data else self._put(data)
 
     def _put(self, data: bytes) -> int:
-        """Any write goes out in two parts at most, so that its size adds no states."""
-        network, window = self.network, self.network.loop.start.window
-        size = (
-            len(data) if self.was_cut else min(len(data), max(window, len(data) - 2 * HIGH_WATER))
-        )
-        size = size or 1
-        self.was_cut = size < len(data)
-        self._transmit(packets.DATA, data[:size])
+        """Send what the window takes. The rest goes whole, so that its size adds no states."""
+        network, window, size = self.network, self.network.loop.start.window, len(data)
+        written = 0 if self.twin else network.written.get(self.far, 0)
         if self.twin is not None:
-            is_full = len(self.twin.buffer) > window
+            self.is_full = len(self.twin.buffer) + size > window
         else:
-            written = network.written[self.far] = network.written.get(self.far, 0) + size
-            is_full = network.loop.scheduler.is_window_full(self.far, window - written)
-        if is_full or self.was_cut:
-            self.is_full = True
+            self.is_full = network.loop.scheduler.is_window_full(self.far, window - written - size)
+        if self.is_full and not self.was_cut:
+            size = max(window, size - 2 * HIGH_WATER) if size > window else 0
+        self.was_cut = size < len(data)
+        if size:
+            self._transmit(packets.DATA, data[:size])
+            if self.twin is None:
+                network.written[self.far] = written + size
+        if self.is_full:
             self._transmit(packets.FULL)
+        if not size:
+            raise error_of(errno.EAGAIN)
         return size
 
     def _bind_to_send(self, port: Port) -> None:
