@@ -1,143 +1,165 @@
-"""Shims for `open` and the `os` file functions, which redirect them to the program's disk."""
+"""Installs the shims that redirect file operations and SQLite to a program's virtual disk."""
 
 from __future__ import annotations
 
 import builtins
 import importlib
+import importlib.util
+import inspect
 import io
 import os
+import sqlite3
+import stat
+import sys
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from functools import cache, partial
-from pathlib import Path
 from typing import Any
-from zlib import crc32
 
-from happysim.programs.shims.files import Folder
+from happysim.programs.frames import is_aside
+from happysim.programs.heap.fingerprint import tell_by
+from happysim.programs.shims import file_objects, sqlite
+from happysim.programs.shims.descriptor_calls import FCNTL_CALLS, OS_CALLS
+from happysim.programs.shims.files import DESCRIPTORS, Folder, IsReal, disk_of
+from happysim.programs.shims.overlay import NotEmulated, read_file, status_of
+from happysim.programs.shims.path_calls import PATH_CALLS
 from happysim.programs.shims.stand_in import stand_in
 from happysim.programs.shims.time_and_random import ProgramSurroundings
-from happysim.sandbox.intercept import surrounded
-from happysim.sandbox.virtual import WALL_START
+from happysim.sandbox.early_bindings import gate_defaults
+from happysim.sandbox.intercept import LISTENERS, Surroundings, surrounded
 
-_WRITES = ("write", "pwrite", "writev", "ftruncate", "truncate")
-_OTHERS = (
-    *("open", "close", "read", "readinto", "pread", "lseek", "fsync", "fdatasync", "isatty"),
-    *("set_inheritable", "stat", "lstat", "fstat", "access", "chmod", "utime", "listdir"),
-    *("scandir", "mkdir", "rmdir", "remove", "unlink", "rename", "replace"),
-)
-# Python's own files, written in Python: they call `os`, and what they buffer has content.
-_pyio: Any = importlib.import_module("_pyio")
+_Shim = tuple[Any, str, Callable[..., Any]]
+# Modules of the standard library that keep `open` under another name.
+_OPEN_ALIASES = {"bz2": "_builtin_open", "tarfile": "bltn_open"}
 
 
-@cache
 def lead_files() -> None:
-    """Put the stand-ins in place, once and for good."""
-    for name in (*_WRITES, *_OTHERS):
-        if hasattr(os, name):
-            stand_in(os, name, partial(_call, name))
-    stand_in(tempfile, "_get_candidate_names", _temporary_names)
-    stand_in(builtins, "open", _open)
-    stand_in(io, "open", _open)
+    """Install the shims, for good. One whose place a mock has taken waits for the next call."""
+    waiting = _waiting()
+    if not waiting:
+        return
+    for shim in list(waiting):
+        owner, name, instead = shim
+        real = inspect.unwrap(getattr(owner, name), stop=_is_mock)
+        if inspect.isbuiltin(real) or getattr(real, "__module__", "") == "tempfile":
+            waiting.remove(shim)
+            stand_in(owner, name, instead)
+    for module, name in _OPEN_ALIASES.items():
+        if module in sys.modules:
+            setattr(sys.modules[module], name, builtins.open)
+    for method in filter(inspect.isfunction, vars(_closer()).values()):
+        gate_defaults(method)
     # Since Python 3.13 `pathlib` holds these itself.
     if globber := getattr(importlib.import_module("glob"), "_StringGlobber", None):
         for name in vars(globber).keys() & {"scandir", "lstat"}:
-            if getattr(globber, name) is getattr(os, name).__wrapped__:
+            if inspect.isbuiltin(getattr(globber, name)):
                 setattr(globber, name, getattr(os, name))
 
 
-def _temporary_names(around: ProgramSurroundings, real: Any) -> Iterator[str]:
-    return (f"{number:08}" for number in range(tempfile.TMP_MAX))
+def _is_mock(function: Any) -> bool:
+    return hasattr(function, "mock_calls")
 
 
-def _open(around: ProgramSurroundings, real: Any, file: Any, *args: Any, **how: Any) -> Any:
-    if around.folder is None or around.folder.real(file) is None:
-        return real(file, *args, **how)
-    made = _pyio.open(file, *args, **how)
-    buffer = getattr(made, "buffer", made)
-    around.folder.files.add(getattr(buffer, "raw", buffer))
-    return made
+def _closer() -> Any:
+    return vars(tempfile)["_TemporaryFileCloser"]
 
 
-def _call(name: str, around: ProgramSurroundings, real: Any, *args: Any, **how: Any) -> Any:
-    folder = around.folder
-    if folder is None or not args:
-        return real(*args, **how)
-    if how.get("dir_fd") in folder.open:
-        inside = surrounded(None, folder.path_of, how.pop("dir_fd"))
-        args = (inside / args[0], *args[1:])
-    first = args[0].fileno() if hasattr(args[0], "fileno") else args[0]
-    paths = (first, *args[1:2]) if name in ("rename", "replace") else (first,)
-    led = [folder.real(each) for each in paths]
-    if None in led:
-        return real(*args, **how)
-    call = partial(folder.opened if name == "open" else real, *led, *args[len(led) :], **how)
+@cache
+def _waiting() -> list[_Shim]:
+    """Return the list of the shims that are not installed yet."""
+    tell_by(
+        {
+            # `Folder.descriptors` has their state.
+            "happysim.programs.shims.files.Folder": lambda folder: None,
+            "happysim.programs.shims.files.OpenFile": lambda file: file.node or file.path,
+            "happysim.programs.shims.files.Node": lambda node: node.number,
+            # `Connection.parts` has its state.
+            "happysim.programs.shims.sqlite_session.Session": lambda session: None,
+        }
+    )
+    LISTENERS.update({"open": _check_open, "mmap.__new__": _check_mmap})
+    calls = [(os, name, *each) for name, each in PATH_CALLS.items()]
+    calls += [(os, name, each, ()) for name, each in OS_CALLS.items()]
+    if importlib.util.find_spec("fcntl"):
+        fcntl = importlib.import_module("fcntl")
+        calls += [(fcntl, name, each, ()) for name, each in FCNTL_CALLS.items()]
+    forget_file = file_objects.forgetting(
+        lambda closer: vars(closer).update(close_called=True, cleanup_called=True)
+    )
+    forget_folder = file_objects.forgetting(lambda folder: folder._finalizer.detach())
+    shims: list[_Shim] = [
+        *((owner, name, partial(_call, emulate, paths)) for owner, name, emulate, paths in calls),
+        (builtins, "open", file_objects.open_file),
+        (io, "open", file_objects.open_file),
+        (tempfile, "_get_candidate_names", file_objects.temporary_names),
+        (tempfile, "_gettempdir", file_objects.temporary_folder),
+        (tempfile.TemporaryDirectory, "__init__", forget_folder),
+        (_closer(), "__init__", forget_file),
+        (sqlite3, "connect", sqlite.connect),
+        (sqlite3.dbapi2, "connect", sqlite.connect),
+    ]
+    return [each for each in shims if hasattr(*each[:2])]
+
+
+def _call(
+    emulate: Callable[..., Any],
+    paths: tuple[str, ...],
+    around: ProgramSurroundings,
+    real: Any,
+    /,
+    *args: Any,
+    **how: Any,
+) -> Any:
+    """Call `emulate` on the disk of the run. `paths` are the parameters that an error names."""
     try:
-        return surrounded(None, _on_disk, name, folder, first, call)
-    except OSError as error:
-        named = () if isinstance(first, int) else (os.fspath(first),)
-        raise OSError(error.errno, error.strerror, *named) from None
+        return surrounded(None, lambda: emulate(disk_of(around), *args, **how))
+    except IsReal:
+        error: Exception | None = None
+    except (OSError, NotEmulated) as raised:
+        error = raised
+    if isinstance(error, NotEmulated):
+        around.loop.refuse(*error.args)
+    if isinstance(error, OSError):
+        given = [*args, *(how[each] for each in paths[len(args) :] if each in how)][: len(paths)]
+        names = [each if each is None or type(each) is int else os.fspath(each) for each in given]
+        raise OSError(error.errno, error.strerror, *names[:1], *(names[1:] and (None, names[1])))
+    if cwd := around.folder and around.folder.cwd:
+        args = (*(_inside(cwd, each) for each in args[: len(paths)]), *args[len(paths) :])
+    return real(*args, **how)
 
 
-def _on_disk(name: str, folder: Folder, first: Any, call: Callable[[], Any]) -> Any:
-    real = folder.real(first)
-    if name in ("fsync", "fdatasync"):
-        return folder.sync(real)
-    if name == "scandir":
-        inside = folder.path_of(first) if isinstance(first, int) else first
-        return _Entries([_Entry(inside, each) for each in sorted(os.listdir(real))])  # noqa: PTH208
-    if name in _WRITES:
-        folder.before_write(real)
-    found = call()
-    if name in _WRITES and first in folder.open and folder.open[first][1] & os.O_DSYNC:
-        folder.sync(real)
-    if name == "close":
-        del folder.open[first]
-    if name.endswith("stat"):
-        # Times and numbers of files differ from run to run.
-        path = folder.path_of(first) if isinstance(first, int) else Path(first).absolute()
-        shown = (found.st_mode, crc32(bytes(path)), 0, 1, 0, 0, found.st_size, *[WALL_START] * 3)
-        times = {f"st_{each}time_ns": WALL_START * 10**9 for each in "amc"}
-        return os.stat_result(shown, {"st_blksize": io.DEFAULT_BUFFER_SIZE, **times})
-    return sorted(found) if name == "listdir" else found
+def _inside(folder: str, path: Any) -> Any:
+    is_path = isinstance(path, str | bytes | os.PathLike)
+    return os.path.join(folder, os.fsdecode(path)) if is_path else path  # noqa: PTH118
 
 
-class _Entry:
-    """Stands for an `os.DirEntry`."""
+def _check_open(around: Surroundings, args: tuple[Any, ...]) -> None:
+    """Reject a read that bypasses the shims, if it would not find what the program wrote."""
+    if not isinstance(around, ProgramSurroundings) or around.folder is None or is_aside():
+        return
+    if surrounded(None, _differs, around.folder, args[0]):
+        around.loop.refuse(
+            "opens a virtual file by io.FileIO() or in an extension module", "use open()"
+        )
 
-    def __init__(self, folder: Any, name: str) -> None:
-        self.name, self.path = name, os.path.join(folder, name)  # noqa: PTH118 - as it was spelt
 
-    def __fspath__(self) -> str:
-        return self.path
-
-    def is_dir(self, *, follow_symlinks: bool = True) -> bool:
-        return Path(self).is_dir()
-
-    def is_file(self, *, follow_symlinks: bool = True) -> bool:
-        return Path(self).is_file()
-
-    def stat(self, *, follow_symlinks: bool = True) -> os.stat_result:
-        return Path(self).stat()
-
-    def is_symlink(self) -> bool:
+def _differs(folder: Folder, file: Any) -> bool:
+    if isinstance(file, int):
+        return file in DESCRIPTORS
+    try:
+        path = folder.resolve(file)
+    except (IsReal, OSError):
         return False
+    if not folder.overlay.owns(path):
+        return False
+    return _content(path) != _content(folder.overlay.locate(path))
 
-    is_junction = is_symlink
+
+def _content(real: str) -> bytes | None:
+    status = status_of(real)
+    return read_file(real) if status is not None and stat.S_ISREG(status.st_mode) else None
 
 
-class _Entries(Iterator[_Entry]):
-    """What `os.scandir` gives."""
-
-    def __init__(self, entries: list[_Entry]) -> None:
-        self.left = iter(entries)
-
-    def __next__(self) -> _Entry:
-        return next(self.left)
-
-    def __enter__(self) -> _Entries:
-        return self
-
-    def close(self, *error: object) -> None:
-        """Nothing is open."""
-
-    __exit__ = close
+def _check_mmap(around: Surroundings, args: tuple[Any, ...]) -> None:
+    if isinstance(around, ProgramSurroundings) and args[0] in DESCRIPTORS:
+        around.loop.refuse("maps a file into memory", "read and write the file instead")

@@ -1,184 +1,460 @@
-"""The emulated disk of a program, and the file contents that can survive a crash.
+"""The virtual disk of one run: its overlay, its open files, and their part of the state.
 
-Paths below the declared folder are redirected to a temporary one, so Python's file operations work
-as usual. A crash may revert a file to any of its contents since its last `fsync`. Directory entries
-are durable at once. Descriptors are renumbered, because the real ones differ between runs.
+Inode numbers, times and descriptors are virtual, because the real ones differ between runs.
 """
+
+# ruff: noqa: PTH100, PTH119 - paths are strings, because each file operation comes here
 
 from __future__ import annotations
 
 import errno
 import os
-import shutil
+import stat
+import sys
 import tempfile
 import weakref
 from collections.abc import Iterator
+from dataclasses import dataclass, field
+from functools import cache
+from hashlib import blake2b
 from itertools import count
-from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
+from zlib import crc32
 
-from happysim.programs.errors import ProgramError
+from happysim.programs.frames import callers, is_aside, package_of
 from happysim.programs.loop import Loop
-from happysim.programs.shims.sqlite import BESIDE, committed
+from happysim.programs.shims.database_file import BESIDE, committed
+from happysim.programs.shims.disk_image import Disk, File, after_crash, first_disk
+from happysim.programs.shims.overlay import (
+    NotEmulated,
+    Overlay,
+    failure,
+    is_below,
+    parent_of,
+    read_file,
+    status_of,
+    system,
+    write_file,
+)
+from happysim.sandbox.virtual import WALL_START_NS
 
-_FIRST_DESCRIPTOR = 1 << 29
-_COPIED_BYTES_MAX, _COPIED_FILES_MAX = 4 << 20, 200
+__all__ = ["Disk", "File", "Folder", "IsReal", "Node", "OpenFile", "after_crash", "first_disk"]
+
+# Those of sockets follow.
+DESCRIPTORS = range(1 << 29, 1 << 30)
+# How a step says in which order the folders of a run are listed.
+ASCENDING, DESCENDING = "listings ascend", "listings descend"
+_BLOCK_BYTES, _NS_PER_S = 4096, 10**9
+# Only for code with one of these names do writes read the clock, which adds the time to the state.
+_TIME_WORDS = frozenset(
+    {"filecmp", "ST_MTIME"}
+    | {form.format(each) for each in "amc" for form in ("st_{}time", "st_{}time_ns", "get{}time")}
+)
 
 
-class File(NamedTuple):
-    """`contents` are those since the last sync, the latest last; a folder has none.
+class IsReal(Exception):
+    """The call is not about the virtual disk. It goes to the system, if the sandbox permits."""
 
-    `older` is what was synced before that, where a fault may bring it back.
-    """
 
-    name: str
-    contents: tuple[bytes, ...] = ()
+@dataclass(eq=False)
+class Node:
+    """An inode of the overlay. `times` are those of access, modification and change, in ns."""
+
+    number: int
+    times: tuple[int, int, int]
+    # Of a merged folder: the mode that the program sees, and the times and mode of the real one.
+    mode: int | None = None
+    first: Any = None
+    is_database: bool = False
+    # Its content and the hash of that, until it is written.
+    cached: tuple[bytes, str] | None = None
+    # Its contents since the last sync, except the latest; and the one that was synced before.
+    unsynced: list[bytes] = field(default_factory=list)
     older: bytes | None = None
 
 
-Disk = tuple[File, ...]
+@dataclass(eq=False)
+class OpenFile:
+    """An open file description. Without a `node` it reads the real file at `path`."""
+
+    real: int
+    flags: int
+    path: str
+    node: Node | None
+    # `LOCK_SH` or `LOCK_EX`, if it holds a lock of `flock`.
+    lock: int = 0
 
 
-def first_disk(folder: str) -> Disk:
-    """What is really there now. A path with a suffix that is not there stands for one file."""
-    path = Path(folder)
-    if path.is_file():
-        paths: Any = [path]
-        found = []
-    else:
-        paths = path.rglob("*")
-        found = [File(path.name)] if path.is_dir() or not path.suffix else []
-    size = 0
-    for each in paths:
-        size += each.stat().st_size
-        if size > _COPIED_BYTES_MAX or len(found) > _COPIED_FILES_MAX:
-            raise ProgramError(
-                f"folder={folder!r} holds more than {_COPIED_FILES_MAX} files or 4 MiB, and each "
-                "run begins with a copy of it; name the folder, or the file, of the program's data"
-            )
-        contents = (each.read_bytes(),) if each.is_file() else ()
-        found.append(File(each.relative_to(path.parent).as_posix(), contents))
-    return tuple(sorted(found))
-
-
-def after_crash(file: File) -> Iterator[tuple[str, str, bytes]]:
-    """What a crash may leave of a file: its text, the budget that pays for it, and the content."""
-    name, contents, older = file
-    yield f"{name} is whole", "", contents[-1]
-    for lost in range(1, len(contents)):
-        old, new = contents[-1 - lost], contents[-lost]
-        writes = f"{lost} write{'s' * (lost > 1)}"
-        yield f"{name} loses {writes}", "", old
-        half = (len(os.path.commonprefix([old, new])) + len(new)) // 2  # noqa: RUF071
-        if (torn := new[:half] + old[half:]) not in (old, new):
-            yield f"{name} loses {writes}, the first in part", "tears", torn
-    if older is not None:
-        yield f"{name} loses what was synced last", "lies", older
-        yield f"{name} is stale", "stales", older
-    if rotten := bytearray(contents[-1]):
-        rotten[len(rotten) // 2] ^= 1
-        yield f"a bit of {name} rots", "rots", bytes(rotten)
+def disk_of(around: Any) -> Folder:
+    """Return the disk of the run with the surroundings `around`. It is made on first use."""
+    if around.folder is None:
+        around.folder = Folder(around.loop, ())
+    folder: Folder = around.folder
+    return folder
 
 
 class Folder:
-    """The files of a program that runs. Its methods run outside of the program's surroundings."""
+    """The files of one run. Its methods are called outside of the program's surroundings."""
 
     def __init__(self, loop: Loop, disk: Disk) -> None:
-        self.loop, self.declared = loop, Path(loop.start.folder)
-        self.root = Path(tempfile.mkdtemp(prefix="happysim-"))
-        # The raw files of Python that were opened here.
+        self.loop, self.overlay = loop, Overlay(self._copied)
+        self.declared = loop.start.folder and os.path.realpath(loop.start.folder)
+        self.open: dict[int, OpenFile] = {}
+        self.inheritable: set[int] = set()
+        # The file objects that it has opened, and its SQLite connections in order, each with the
+        # number of real descriptors that it may use.
         self.files = weakref.WeakSet[Any]()
-        # By the program's descriptor: the real one, and the flags that it was opened with.
-        self.open: dict[int, tuple[int, int]] = {}
-        self.databases: set[Path] = set()
-        # By inode: the contents since the last sync but for the latest, and the one synced before.
-        self._unsynced: dict[int, list[bytes]] = {}
-        self._older: dict[int, bytes] = {}
-        for name, contents, _ in disk:
-            if contents:
-                (self.root / name).write_bytes(contents[-1])
+        self.connections = weakref.WeakKeyDictionary[Any, int]()
+        # Empty until the program changes its working directory, or lists a folder.
+        self.cwd = self.order = ""
+        # True while a finalizer closes a file: no thread can pause there.
+        self.is_finalizing = False
+        clocks = loop.start.real_clocks
+        self._start_ns = WALL_START_NS if clocks is None else clocks.wall_ns
+        self._keeps_times = not _TIME_WORDS.isdisjoint(loop.words)
+        # By the inode of the copy.
+        self._nodes: dict[int, Node] = {}
+        self._is_mounted = not self.declared
+        # The declared folder and all the rest, until something changes; the rest at first.
+        self._scanned: tuple[Disk, list[Any]] | None = disk, []
+        self._first_rest: list[Any] = []
+
+    # -- paths -----------------------------------------------------------------------------------
+
+    def _mount(self) -> None:
+        """Copy the declared folder into the overlay."""
+        disk, self._is_mounted = self.disk(), True
+        for suffix in ("", *BESIDE):
+            self.overlay.claim(self.declared + suffix)
+        for name, contents, _, link in disk:
+            path = self.declared + "".join(name.partition("/")[1:])
+            real, first = self.overlay.root + path, status_of(path)
+            if link:
+                system.symlink(link, real)
+            elif contents:
+                is_same = first is not None and stat.S_ISREG(first.st_mode)
+                write_file(real, contents[-1], first.st_mode if first and is_same else 0o644)
             else:
-                (self.root / name).mkdir()
+                system.mkdir(real)
+            node = self._new_node(path, system.lstat(real))
+            if first is not None and self.loop.start.real_clocks:
+                node.times = (first.st_mtime_ns,) * 3
+        self._scanned = None
+        self._first_rest = self._scan()[1]
 
-    def real(self, path: Any) -> Any:
-        """What a path or a descriptor of the program stands for; None where it is not here."""
-        if isinstance(path, int):
-            return self.open[path][0] if path in self.open else None
-        if not isinstance(path, str | bytes | os.PathLike):
-            return None
-        whole = Path(os.path.abspath(os.fsdecode(path)))  # noqa: PTH100 - it follows no link
-        if not whole.is_relative_to(self.declared):
-            return None
-        return self.root / whole.relative_to(self.declared.parent)
-
-    def opened(self, path: Path, flags: int, mode: int = 0o777, dir_fd: None = None) -> int:
-        """As `os.open`, of a real path."""
-        is_new = not path.exists()
-        if flags & os.O_TRUNC and not is_new:
-            self.before_write(path)
-        real = os.open(path, flags, mode)
-        if is_new:
-            self._unsynced.pop(os.fstat(real).st_ino, None)
-            self._older.pop(os.fstat(real).st_ino, None)
-        descriptor = next(each for each in count(_FIRST_DESCRIPTOR) if each not in self.open)
-        self.open[descriptor] = real, flags
-        return descriptor
-
-    def before_write(self, real: int | Path) -> None:
-        """Keep what a file holds now, where a fault may bring that back."""
-        faults = self.loop.start.faults
-        if faults.fills and self.loop.scheduler.is_disk_full():
-            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-        if faults.tracks_writes or faults.images_kept:
-            inode = os.stat(real).st_ino  # noqa: PTH116 - also of a descriptor
-            if path := self._paths().get(inode):
-                self._unsynced.setdefault(inode, []).append(path.read_bytes())
-
-    def sync(self, real: int) -> None:
-        """As `os.fsync`."""
-        inode = os.fstat(real).st_ino
-        unsynced = self._unsynced.pop(inode, None)
-        if unsynced and self.loop.start.faults.images_kept:
-            self._older[inode] = unsynced[0]
-
-    def path_of(self, descriptor: int) -> Path:
-        """The path by which the program knows what it has open."""
-        real = self._paths().get(os.fstat(self.real(descriptor)).st_ino, self.root)
-        return self.declared.parent / real.relative_to(self.root)
-
-    def _paths(self) -> dict[int, Path]:
-        return {path.stat().st_ino: path for path in sorted(self.root.rglob("*"))}
-
-    def disk(self) -> Disk:
-        """All that lies there. Of a database that is what was committed."""
-        beside = {f"{path}{suffix}" for path in self.databases for suffix in BESIDE}
-        found = []
-        for inode, path in self._paths().items():
-            name = path.relative_to(self.root).as_posix()
-            if path in self.databases:
-                found.append(File(name, (committed(path),)))
-            elif path.is_dir():
-                found.append(File(name))
-            elif str(path) not in beside:
-                earlier = self._unsynced.get(inode, []) * self.loop.start.faults.tracks_writes
-                found.append(File(name, (*earlier, path.read_bytes()), self._older.get(inode)))
-        return tuple(found)
-
-    def descriptors(self) -> list[tuple[Any, ...]]:
-        """The content of what is open: which file, how, and how far it is."""
-        paths, found = self._paths() if self.open else {}, []
-        for descriptor, (real, flags) in sorted(self.open.items()):
-            status = os.fstat(real)
-            if path := paths.get(status.st_ino):
-                what: Any = path.relative_to(self.root).as_posix()
-            else:
-                what = status.st_size if flags & os.O_WRONLY else os.pread(real, status.st_size, 0)
-            found.append((descriptor, what, flags, os.lseek(real, 0, os.SEEK_CUR)))
+    def resolve(self, path: Any, dir_fd: int | None = None, follows: bool = True) -> str:
+        """Return the absolute path that the program means. Raises `IsReal` or `OSError`."""
+        if not self._is_mounted:
+            self._mount()
+        text = os.fsdecode(path)
+        if not text:
+            raise failure(errno.ENOENT)
+        is_inside = dir_fd is not None and not text.startswith("/")
+        if is_inside:
+            text = f"{self.path_of(self.file(dir_fd)) or '/dev/fd/-1'}/{text}"
+        elif not text.startswith("/"):
+            text = f"{self.cwd or system.getcwd()}/{text}"
+        if text.startswith(("/dev/", "/proc/", "/sys/")) and not text.startswith("/dev/shm/"):
+            raise failure(errno.ENOENT) if is_inside else IsReal
+        found = self.overlay.resolve(text, follows or text.endswith("/"))
+        if self.overlay.owns(found) or is_inside:
+            return found
+        if "files" in self.loop.start.allows or is_aside():
+            raise IsReal
         return found
 
+    def is_data(self, path: str) -> bool:
+        """Return whether the program may change `path`, unlike code or a file of the system.
+
+        Libraries read those once and cache them, which must leave no trace in a run.
+        """
+        if self.overlay.owns(path):
+            return True
+        if path.endswith((".py", ".pyc")) or any(is_below(path, each) for each in _installed()):
+            return False
+        return is_below(path, system.getcwd()) or is_below(path, _temporary_folder())
+
+    def switch(self) -> None:
+        """Let other threads go first."""
+        if self.loop.threads.all and not self.is_finalizing:
+            self.loop.threads.switch_before_io()
+
+    def reach(self, path: Any, dir_fd: int | None, follows: bool, changes: bool = False) -> str:
+        """Resolve `path` after a switch point."""
+        if self.loop.threads.all:
+            try:
+                found = self.resolve(path, dir_fd, follows)
+            except OSError:
+                found = os.path.abspath(os.fsdecode(path))
+            if changes or self.is_data(found):
+                self.switch()
+        return self.resolve(path, dir_fd, follows)
+
+    def writable(self, path: str, is_entry: bool = False) -> str:
+        """Return the real path at which to change `path`, or with `is_entry` to add or move it."""
+        overlay, start = self.overlay, self.loop.start
+        if not overlay.owns(path):
+            guard = parent_of(path) if is_entry else path
+            if not overlay.has_copy(guard) or is_entry:
+                may_write = overlay.owns(guard) or system.access(guard, os.W_OK)
+                if not may_write and (is_entry or system.lstat(guard).st_uid != system.geteuid()):
+                    raise failure(errno.EACCES)
+            crashes = start.faults.crashes or start.may_crash
+            if crashes and "tempfile" not in map(package_of, callers()):
+                raise NotEmulated(
+                    f"changes {path}, which would not survive a crash",
+                    'name its folder, as in program(..., folder="data") or `try --folder data`',
+                )
+            if start.names[1:]:
+                self.loop.note(f"other programs did not see the files that {start.name} wrote")
+        self._scanned = None
+        if is_entry:
+            real = overlay.own_tree(path)
+            self.touch(self.node_at(parent_of(path)))
+            return real
+        return overlay.own(path)
+
+    def names(self, path: str) -> list[str]:
+        """Return the entries of a folder, in an order that is a choice."""
+        found = self.overlay.names(path)
+        if len(found) > 1 and not self.order and self.is_data(path) and _may_notice_order():
+            self.loop.note("folders were listed in ascending and in descending order only")
+            self.order = self.loop.scheduler.choose((ASCENDING, DESCENDING))
+        return found[::-1] if self.order == DESCENDING else found
+
+    # -- inodes ----------------------------------------------------------------------------------
+
+    def _copied(self, path: str, first: os.stat_result) -> None:
+        real = self.overlay.root + path
+        node = self._nodes[system.lstat(real).st_ino] = Node(first.st_ino, self._times_of(first))
+        if path in self.overlay.merged:
+            node.mode, node.first = first.st_mode, (node.times, first.st_mode)
+        for file in dict.fromkeys(self.open.values()):
+            if file.node is None and file.path == path:
+                old, file.real, file.node = file.real, system.open(real, os.O_RDONLY), node
+                if stat.S_ISREG(first.st_mode):
+                    system.lseek(file.real, system.lseek(old, 0, os.SEEK_CUR), os.SEEK_SET)
+                system.close(old)
+
+    def _times_of(self, real: os.stat_result) -> tuple[int, int, int]:
+        """Other processes change the times of folders, and of access."""
+        time_ns = self._start_ns if stat.S_ISDIR(real.st_mode) else real.st_mtime_ns
+        return time_ns, time_ns, time_ns
+
+    def _new_node(self, path: str, status: os.stat_result) -> Node:
+        """Number it by its path, so that the order in which files are made does not matter."""
+        self._nodes.pop(status.st_ino, None)
+        wanted = 1 << 40 | crc32(os.fsencode(path.removeprefix(self.declared))) << 8
+        taken = {each.number for each in self._nodes.values()}
+        if wanted in taken:
+            living = [self._nodes.get(each.st_ino) for _, each in self.overlay.walk()]
+            living += [each.node for each in self.open.values()]
+            taken = {each.number for each in living if each is not None}
+        number = next(each for each in count(wanted) if each not in taken)
+        node = self._nodes[status.st_ino] = Node(number, (self._start_ns,) * 3)
+        return node
+
+    def created(self, path: str, descriptor: int | None = None) -> Node:
+        """Return the node of what was just made at `path`, or has no name but `descriptor`."""
+        real = self.overlay.root + path
+        status = system.lstat(real) if descriptor is None else system.fstat(descriptor)
+        node = self._new_node(path, status)
+        node.times = (self.now_ns(),) * 3
+        return node
+
+    def node_at(self, path: str) -> Node:
+        """Return the node of a path that has a copy."""
+        return self._node(path, system.lstat(self.overlay.root + path))
+
+    def _node(self, path: str, status: os.stat_result) -> Node:
+        # SQLite makes files without telling.
+        return self._nodes.get(status.st_ino) or self._new_node(path, status)
+
+    def now_ns(self) -> int:
+        """Return the time for a file."""
+        elapsed_us = self.loop.clock.read_us(sys._getframe()) if self._keeps_times else 0
+        return self._start_ns + elapsed_us * 1000
+
+    def touch(self, node: Node) -> None:
+        """Record that the content of `node` changes."""
+        self._scanned = node.cached = None
+        if self._keeps_times:
+            now_ns = self.now_ns()
+            node.times = node.times[0], now_ns, now_ns
+
+    def changed(self) -> None:
+        """Record that a mode, an owner or a time changes."""
+        self._scanned = None
+
+    def shown(self, status: os.stat_result, node: Node | None) -> os.stat_result:
+        """Return the real `status` of `node`, or of a real file, as the program sees it."""
+        times = self._times_of(status) if node is None else node.times
+        mode = (node and node.mode) or status.st_mode
+        links, size = (2, _BLOCK_BYTES) if stat.S_ISDIR(mode) else (status.st_nlink, status.st_size)
+        more: dict[str, Any] = {"st_blksize": _BLOCK_BYTES, "st_blocks": -(-size // 512)}
+        for kind, time_ns in zip("amc", times, strict=True):
+            more |= {f"st_{kind}time": time_ns / _NS_PER_S, f"st_{kind}time_ns": time_ns}
+        number = status.st_ino if node is None else node.number
+        fields = mode, number, 1, links, status.st_uid, status.st_gid, size
+        return os.stat_result((*fields, *(each // _NS_PER_S for each in times)), more)
+
+    def status(self, path: str) -> os.stat_result:
+        """Emulate `os.lstat` of a resolved path."""
+        status = system.lstat(self.overlay.locate(path))
+        return self.shown(status, self._node(path, status) if self.overlay.has_copy(path) else None)
+
+    def content(self, path: str, node: Node) -> tuple[bytes, str]:
+        """Return the content of a copied file and its hash. A database shows its last commit."""
+        if node.cached is None:
+            data = (committed if node.is_database else read_file)(self.overlay.root + path)
+            node.cached = data, blake2b(data, digest_size=16).hexdigest()
+        return node.cached
+
+    def before_write(self, node: Node, path: str | None) -> None:
+        """Keep the content of the file at `path`, if a fault may bring that back."""
+        faults = self.loop.start.faults
+        if faults.fills and self.loop.scheduler.is_disk_full():
+            raise failure(errno.ENOSPC)
+        if (faults.tracks_writes or faults.images_kept) and path and self._is_declared(path):
+            node.unsynced.append(self.content(path, node)[0])
+        self.touch(node)
+
+    def sync(self, node: Node | None) -> None:
+        """Emulate `os.fsync`."""
+        if node is not None and node.unsynced:
+            if self.loop.start.faults.images_kept:
+                node.older = node.unsynced[0]
+            node.unsynced, self._scanned = [], None
+
+    # -- descriptors -----------------------------------------------------------------------------
+
+    def add(self, file: OpenFile) -> int:
+        """Return a new descriptor for `file`."""
+        descriptor = next(each for each in DESCRIPTORS if each not in self.open)
+        self.open[descriptor] = file
+        return descriptor
+
+    def file(self, descriptor: Any) -> OpenFile:
+        """Return what a descriptor, or an object with one, has open. Raises `IsReal`."""
+        number = descriptor.fileno() if hasattr(descriptor, "fileno") else descriptor
+        if not isinstance(number, int) or number < DESCRIPTORS.start:
+            raise IsReal
+        if number >= DESCRIPTORS.stop:
+            raise NotEmulated("uses the descriptor of a socket as a file", "use the socket object")
+        if number not in self.open:
+            raise failure(errno.EBADF)
+        return self.open[number]
+
+    def remove(self, descriptor: int) -> None:
+        """Emulate `os.close`."""
+        file = self.open.pop(descriptor)
+        self.inheritable.discard(descriptor)
+        if file not in self.open.values():
+            system.close(file.real)
+
+    def path_of(self, file: OpenFile) -> str | None:
+        """Return the present path of an open file, or None if it was deleted."""
+        if file.node is None:
+            return file.path
+        inode = system.fstat(file.real).st_ino
+        status = status_of(self.overlay.root + file.path)
+        if status is not None and status.st_ino == inode:
+            return file.path
+        return min(
+            (path for path, each in self.overlay.walk() if each.st_ino == inode), default=None
+        )
+
+    def runs_max(self) -> int | None:
+        """Return how many runs like this one may be alive, given their real descriptors."""
+        used = len(self.open) + sum(self.connections.values())
+        return max(1, system.sysconf("SC_OPEN_MAX") // 8 // used) if used else None
+
+    # -- its part of the state -------------------------------------------------------------------
+
+    def _is_declared(self, path: str) -> bool:
+        return bool(self.declared) and is_below(path, self.declared)
+
+    def _entries(self) -> Iterator[tuple[str, os.stat_result, Node]]:
+        found = dict(sorted(self.overlay.walk()))
+        for path, status in found.items():
+            main, dash, suffix = path.rpartition("-")
+            is_beside = dash + suffix in BESIDE and main in found
+            if not (is_beside and self._node(main, found[main]).is_database):
+                yield path, status, self._node(path, status)
+
+    def _scan(self) -> tuple[Disk, list[Any]]:
+        if self._scanned is not None:
+            return self._scanned
+        disk, rest, overlay = [], list[Any](), self.overlay
+        for path, status, node in self._entries():
+            if path in overlay.merged and node.first == (node.times, node.mode):
+                continue
+            data, told = self.content(path, node) if stat.S_ISREG(status.st_mode) else (None, "")
+            link = system.readlink(overlay.root + path) if stat.S_ISLNK(status.st_mode) else ""
+            owner = status.st_uid, status.st_gid
+            rest.append(
+                (path, told, link, node.mode or status.st_mode, node.number, node.times, owner)
+            )
+            if self._is_declared(path):
+                name = os.path.basename(self.loop.start.folder) + path[len(self.declared) :]
+                earlier = node.unsynced * (self.loop.start.faults.tracks_writes > node.is_database)
+                disk.append(File(name, () if data is None else (*earlier, data), node.older, link))
+        deleted = [each for each in overlay.owned if not overlay.status(each) and status_of(each)]
+        self._scanned = tuple(sorted(disk)), rest + sorted(deleted)
+        return self._scanned
+
+    def disk(self) -> Disk:
+        """Return the files of the declared folder."""
+        return self._scan()[0]
+
+    def descriptors(self) -> Any:
+        """Return the rest of its state, such as what is open; None if it is as at first."""
+        rest = self._scan()[1]
+        found: list[Any] = [] if rest == self._first_rest else [_hashed(rest, self.declared)]
+        files = sorted(self.open.items())
+        for descriptor, file in files:
+            first = next(number for number, each in files if each is file)
+            how = file.flags, file.lock, descriptor in self.inheritable
+            found.append((descriptor, first, *how, *self._position(file)))
+        return (found, self.cwd, self.order) if found or self.cwd or self.order else None
+
+    def _position(self, file: OpenFile) -> tuple[Any, ...]:
+        status, node = system.fstat(file.real), file.node
+        offset = system.lseek(file.real, 0, os.SEEK_CUR) if stat.S_ISREG(status.st_mode) else 0
+        if node is None or status.st_nlink:
+            return offset, file.path if node is None else node.number
+        can_read = stat.S_ISREG(status.st_mode) and not file.flags & os.O_WRONLY
+        data = system.pread(file.real, status.st_size, 0) if can_read else status.st_size
+        return offset, node.number, node.times, status.st_mode, data
+
     def close(self) -> None:
-        while self.open:
-            os.close(self.open.popitem()[1][0])
+        """Discard it all. What file objects have buffered is lost, as in a crash."""
+        for connection in list(self.connections):
+            connection.discard()
+        for descriptor in list(self.open):
+            self.remove(descriptor)
         for file in self.files:
-            file._fd = -1  # What it has buffered is lost, as in a crash.
-        shutil.rmtree(self.root, ignore_errors=True)
+            if "_fd" in vars(file):
+                file._fd = -1
+        self.overlay.close()
+
+
+def _hashed(entries: list[Any], declared: str) -> str:
+    """Leave out the name of the declared folder, which pytest makes up for each session."""
+    text = ascii(entries).replace(ascii(declared)[1:-1], "")
+    return blake2b(text.encode(), digest_size=16).hexdigest()
+
+
+def _may_notice_order() -> bool:
+    """Return False if `shutil` lists a folder to copy or remove all of it."""
+    return next((p for p in map(package_of, callers()) if p != "happysim"), "") != "shutil"
+
+
+@cache
+def _installed() -> set[str]:
+    return {os.path.realpath(each) for each in (sys.prefix, sys.base_prefix)}
+
+
+@cache
+def _temporary_folder() -> str:
+    return os.path.realpath(tempfile.gettempdir())

@@ -1,0 +1,254 @@
+"""A copy-on-write overlay of the real file system, private to one run.
+
+A path that the program changes is first copied to the same place below a temporary root, where the
+kernel does the rest. The overlay follows symbolic links itself, so none can lead a write out of it.
+"""
+
+from __future__ import annotations
+
+import errno
+import importlib
+import os
+import shutil
+import stat
+import tempfile
+import weakref
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from functools import cache
+from typing import Any
+
+from happysim.sandbox.intercept import surrounded
+
+# The functions of `os`, without our shims or a program's mocks.
+system: Any = importlib.import_module(os.name)
+_LINKS_MAX = 40
+_COPIED_BYTES_MAX, _COPIED_FILES_MAX = 64 << 20, 2000
+_MEMORY, _MEMORY_FREE_MIN = "/dev/shm", 1 << 30
+
+
+class NotEmulated(Exception):
+    """Its arguments say what the program does, and what it could do instead."""
+
+
+def failure(code: int) -> OSError:
+    """Return the error that the system raises for the errno `code`."""
+    return OSError(code, os.strerror(code))
+
+
+def is_below(path: str, folder: str) -> bool:
+    """Return whether `path` is `folder` or inside it."""
+    return path == folder or path.startswith(folder.rstrip("/") + "/")
+
+
+def parent_of(path: str) -> str:
+    """Return the folder that holds the absolute `path`."""
+    return path.rpartition("/")[0] or "/"
+
+
+def status_of(real: str) -> os.stat_result | None:
+    """Return `lstat` of a real path, or None if nothing is there."""
+    try:
+        found: os.stat_result = system.lstat(real)
+    except (FileNotFoundError, NotADirectoryError):
+        return None
+    return found
+
+
+def read_file(real: str) -> bytes:
+    """Return the content of a file, also if the program has taken away its permissions."""
+    descriptor = _as_owner(real, lambda: system.open(real, os.O_RDONLY))
+    try:
+        return b"".join(iter(lambda: system.read(descriptor, 1 << 16), b""))
+    finally:
+        system.close(descriptor)
+
+
+def write_file(real: str, data: bytes, mode: int) -> None:
+    """Create a file."""
+    descriptor = system.open(real, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
+    try:
+        system.fchmod(descriptor, mode)
+        while data:
+            data = data[system.write(descriptor, data) :]
+    finally:
+        system.close(descriptor)
+
+
+def _as_owner(real: str, read: Callable[[], Any]) -> Any:
+    try:
+        return read()
+    except PermissionError:
+        if not real.startswith(f"{_scratch_folder()}/happysim-"):
+            raise
+    mode = system.stat(real).st_mode
+    system.chmod(real, 0o700)
+    try:
+        return read()
+    finally:
+        system.chmod(real, mode)
+
+
+@cache
+def _scratch_folder() -> str:
+    """Return a folder in memory if there is a large one, because `fsync` is free there."""
+    with suppress(OSError):
+        if system.access(_MEMORY, os.W_OK) and shutil.disk_usage(_MEMORY).free > _MEMORY_FREE_MIN:
+            return _MEMORY
+    return os.path.realpath(tempfile.gettempdir())
+
+
+def _remove_tree(real: str) -> None:
+    system.chmod(real, 0o700)
+    with system.scandir(real) as entries:
+        for entry in list(entries):
+            (_remove_tree if entry.is_dir(follow_symlinks=False) else system.unlink)(entry.path)
+    system.rmdir(real)
+
+
+def _remove_root(root: str, creator: int) -> None:
+    # A forked process has the finalizers of its parent. A cleaner may have come first.
+    if system.getpid() == creator and status_of(root) is not None:
+        surrounded(None, _remove_tree, root)
+
+
+class Overlay:
+    """Maps the absolute, resolved paths of a program to real ones.
+
+    At and below an `owned` path only the copy counts, so a missing copy means a deleted file. A
+    `merged` folder has a copy too, but its entries are real unless they are owned.
+    """
+
+    def __init__(self, on_copy: Callable[[str, os.stat_result], None]) -> None:
+        """`on_copy` is called with each path that was copied, and the status of the real one."""
+        self.root, self._on_copy = "", on_copy
+        self.owned: set[str] = set()
+        self.merged: set[str] = set()
+        self.close: Callable[[], object] = lambda: None
+
+    def owns(self, path: str) -> bool:
+        while path and self.owned:
+            if path in self.owned:
+                return True
+            path = path.rpartition("/")[0]
+        return False
+
+    def has_copy(self, path: str) -> bool:
+        return path in self.merged or self.owns(path)
+
+    def locate(self, path: str) -> str:
+        """Return the real path from which `path` is read."""
+        return self.root + path if self.has_copy(path) else path
+
+    def status(self, path: str) -> os.stat_result | None:
+        return status_of(self.locate(path))
+
+    def resolve(self, path: str, follows: bool) -> str:
+        """Return the absolute `path` without links and dots. Its last part need not exist.
+
+        A link in the last part is kept, unless `follows`. Raises `OSError` as the system would.
+        """
+        found, left, links = "", [each for each in reversed(path.split("/")) if each], 0
+        while left:
+            part = left.pop()
+            if part in (".", ".."):
+                found = found if part == "." else found.rpartition("/")[0]
+                continue
+            inside = f"{found}/{part}"
+            status = self.status(inside) if left or follows else None
+            if status is not None and stat.S_ISLNK(status.st_mode):
+                if (links := links + 1) > _LINKS_MAX:
+                    raise failure(errno.ELOOP)
+                target = system.readlink(self.locate(inside))
+                found = "" if target.startswith("/") else found
+                left += [each for each in reversed(target.split("/")) if each]
+            elif left and (status is None or not stat.S_ISDIR(status.st_mode)):
+                raise failure(errno.ENOENT if status is None else errno.ENOTDIR)
+            else:
+                found = inside
+        return found or "/"
+
+    def names(self, path: str) -> list[str]:
+        """Return the sorted entries of the folder `path`."""
+        found = set(system.listdir(self.locate(path)))
+        if path in self.merged and not self.owns(path):
+            inside = path.rstrip("/")
+            found |= {each for each in system.listdir(path) if f"{inside}/{each}" not in self.owned}
+        return sorted(found)
+
+    def claim(self, path: str) -> str:
+        """Own `path` without copying what is there. Return the place of its copy."""
+        parent = parent_of(path)
+        if not self.owns(parent):
+            if status_of(parent) is None:
+                system.mkdir(self.claim(parent))
+            else:
+                self._merge(parent)
+                self.owned.add(path)
+        return self.root + path
+
+    def own(self, path: str) -> str:
+        """Return the real path at which `path` may be changed. A folder is only merged."""
+        if self.has_copy(path):
+            return self.root + path
+        status = status_of(path)
+        if status is None:
+            return self.claim(path)
+        if stat.S_ISDIR(status.st_mode):
+            self._merge(path)
+            return self.root + path
+        if stat.S_ISLNK(status.st_mode):
+            system.symlink(system.readlink(path), self.claim(path))
+        elif not stat.S_ISREG(status.st_mode):
+            raise NotEmulated(f"changes {path}, which is not a regular file", "use a regular file")
+        elif status.st_size > _COPIED_BYTES_MAX:
+            raise NotEmulated(
+                f"changes {path}, which has more than 64 MiB", "each run copies it; use less data"
+            )
+        else:
+            data = read_file(path)
+            write_file(self.claim(path), data, stat.S_IMODE(status.st_mode))
+        self._on_copy(path, status)
+        return self.root + path
+
+    def own_tree(self, path: str) -> str:
+        """Own `path` and all below it, so that it can be moved or removed."""
+        paths = [] if self.owns(path) else [path]
+        for each in paths:
+            self.own(each)
+            if each in self.merged:
+                inside = (f"{each}/{name}" for name in self.names(each))
+                paths += [entry for entry in inside if entry not in self.owned]
+            if len(paths) > _COPIED_FILES_MAX:
+                raise NotEmulated(
+                    f"moves {path}, which holds more than {_COPIED_FILES_MAX} files",
+                    "each run copies them; use less data",
+                )
+        if path in self.merged:
+            self.merged = {each for each in self.merged if not is_below(each, path)}
+            self.owned = {each for each in self.owned if not is_below(each, path)} | {path}
+        return self.root + path
+
+    def _merge(self, path: str) -> None:
+        if path in self.merged:
+            return
+        status = system.stat(path)
+        if path == "/":
+            self.root = f"{_scratch_folder()}/happysim-{system.urandom(8).hex()}"
+            system.mkdir(self.root, 0o700)
+            self.close = weakref.finalize(self, _remove_root, self.root, system.getpid())
+        else:
+            self._merge(parent_of(path))
+            system.mkdir(self.root + path)
+        self.merged.add(path)
+        self._on_copy(path, status)
+
+    def walk(self, folder: str = "") -> Iterator[tuple[str, os.stat_result]]:
+        """Yield each path that has a copy, with the status of the copy."""
+        real = self.root + folder
+        for name in _as_owner(real, lambda: system.listdir(real)) if self.root else ():
+            path = f"{folder}/{name}"
+            status = system.lstat(self.root + path)
+            yield path, status
+            if stat.S_ISDIR(status.st_mode):
+                yield from self.walk(path)
