@@ -7,14 +7,14 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
 from happysim.errors import HappysimError
-from happysim.front.commands.try_app.checker import Checker, Failed, OutOfTime
+from happysim.front.commands.try_app.checker import Checker, Failed, OutOfTime, Undecided
 from happysim.front.commands.try_app.trials import Kind, Status, Trial
 
 # After each round of sampling, a trial has had so many runs. The searches start after the third.
-_RUNS = (2, 6, 16, 48, 200)
+_RUNS = (1, 4, 12, 48, 200)
 _EARLY_ROUNDS = 3
 # Most races are between a write and itself, so those trials get so many times the runs.
-_TWICE_WEIGHT = 4
+_TWICE_WEIGHT = 8
 # A shorter search of a real app would hardly ever end.
 _SEARCH_SECONDS_MIN = 4
 # After so many searches of a kind of trial ran out of time, the others of that kind have to wait.
@@ -54,8 +54,9 @@ class Budget:
     def _sample(self, trials: Sequence[Trial], runs: int) -> None:
         for trial in trials:
             is_racy = trial.kind is Kind.TWICE and trial.focus[0].method != "GET"
-            wanted = {Kind.CRASH: 0, Kind.ALONE: runs // 2}.get(trial.kind, runs)
-            wanted *= _TWICE_WEIGHT if is_racy else 1
+            # A cancellation goes through the `await`s one by one, and a crash is only searched.
+            weights = {Kind.CRASH: 0, Kind.CANCEL: 2}
+            wanted = runs * (_TWICE_WEIGHT if is_racy else weights.get(trial.kind, 1))
             try:
                 while trial.is_open and not trial.is_sampled_out and trial.runs < wanted:
                     with self.trying(trial):
@@ -68,6 +69,7 @@ class Budget:
         timeouts = Counter[Kind]()
         for overlaps in range(self.checker.overlaps + 1):
             waiting = [each for each in trials if each.is_open and each.searches == overlaps]
+            waiting = [each for each in waiting if not each.is_searched_out]
             for at, trial in enumerate(waiting):
                 left = self.checker.seconds_left
                 if left <= 0 or (timeouts[trial.kind] >= _TIMEOUTS_MAX and not is_last):
@@ -81,5 +83,7 @@ class Budget:
                         trial.searches += 1
                         is_done = not trial.is_concurrent or overlaps == self.checker.overlaps
                         trial.status = Status.HOLDS if is_done else Status.SAMPLED
+                except Undecided:
+                    trial.is_searched_out = True
                 except OutOfTime:
                     timeouts[trial.kind] += 1

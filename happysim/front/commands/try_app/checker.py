@@ -20,11 +20,14 @@ from happysim.programs.program import Program, program
 from happysim.sandbox.watchdog import OutOfBudget, Watch, ended_by_the_watch
 from happysim.search.check import check
 from happysim.spec.property import always
-from happysim.spec.verdict import Broken
+from happysim.spec.verdict import Broken, Unknown
 from happysim.worlds.world import World
 
 # A sequence is run so often before its answers count against a concurrent run.
 _ORACLE_RUNS = 6
+_ALL_RUNS = (_ORACLE_RUNS, _ORACLE_RUNS)
+# A search tries so many values of a random draw that is too large to enumerate.
+_SAMPLES = 4
 # A random run is ended so long after the deadline.
 _RUN_PATIENCE_SECONDS = 3
 # Notes that are about how a trial is made, and not about the app.
@@ -41,6 +44,10 @@ class Failed(Exception):
 
 class OutOfTime(Exception):
     """A run or a search has used up its time."""
+
+
+class Undecided(Exception):
+    """A search has ended without a verdict, and more time would not help."""
 
 
 @dataclass
@@ -122,16 +129,15 @@ class Checker:
         reason = again.raised.reason if again.raised else why
         return Failed(story((*self.before, *scene), again.steps, reason, len(rounds[0])))
 
-    def _oracle(self, trial: Trial, runs: int) -> list[set[Answers]]:
+    def _oracle(self, trial: Trial, runs: Sequence[int]) -> list[set[Answers]]:
         """Return the known answers to each order of `trial`, after at least so many `runs`."""
         found = []
-        for order in trial.orders:
+        for order, wanted in zip(trial.orders, runs, strict=False):
             sampled = self._sampled[trial.scene, order]
-            while len(sampled) < runs:
+            while len(sampled) < wanted:
                 draw = Draw(len(sampled), entropy=len(sampled))
-                sampled.append(
-                    self._answers(trial.scene, in_turn(order), draw).result[-len(order) :]
-                )
+                sample = self._answers(trial.scene, in_turn(order), draw)
+                sampled.append(sample.result[-len(order) :])
                 if len(sampled) == _ORACLE_RUNS:
                     self.volatile.learn(order, sampled)
             found.append({*sampled, *self._searched.get((trial.scene, order), ())})
@@ -139,25 +145,25 @@ class Checker:
 
     def sample(self, trial: Trial) -> None:
         """Make the next random run of `trial`. Raises `Failed` and `OutOfTime`."""
-        skipped = len(self.before) + len(trial.scene)
-        draw = Draw(trial.runs)
-        if trial.kind is Kind.CANCEL:
-            draw = Draw(cancelled=skipped, at=trial.runs)
-        oracle = self._oracle(trial, 1)
+        skipped, is_cancel = len(self.before) + len(trial.scene), trial.kind is Kind.CANCEL
+        draw = Draw(cancelled=skipped, at=trial.runs) if is_cancel else Draw(trial.runs)
         sample = self._answers(trial.scene, trial.rounds, draw)
-        answers = sample.result[skipped:]
-        if trial.mismatch(answers, oracle, self.volatile):
-            oracle = self._oracle(trial, _ORACLE_RUNS)
+        trial.is_sampled_out = is_cancel and not sample.was_cancelled
+        why = "" if trial.is_sampled_out else self._mismatch(trial, sample.result[skipped:])
+        if not why:
+            trial.runs, trial.status = trial.runs + 1, Status.SAMPLED
+        elif any(self._vary(trial.scene, order) for order in trial.orders):
             # Answers that vary at random may have more values than the runs have shown.
-            if any(self._vary(trial.scene, order) for order in trial.orders):
-                trial.is_sampled_out = bool(trial.mismatch(answers, oracle, self.volatile))
-                if trial.is_sampled_out:
-                    trial.status = Status.UNKNOWN
-                    return
-            if why := trial.mismatch(answers, oracle, self.volatile):
-                raise self._failure(trial.scene, trial.rounds, draw, sample, why)
-        trial.runs, trial.status = trial.runs + 1, Status.SAMPLED
-        trial.is_sampled_out = trial.kind is Kind.CANCEL and not sample.was_cancelled
+            trial.status, trial.is_sampled_out = Status.UNKNOWN, True
+        else:
+            raise self._failure(trial.scene, trial.rounds, draw, sample, why)
+
+    def _mismatch(self, trial: Trial, answers: Answers) -> str:
+        """Return what is wrong with `answers`. Sequential runs are made until one explains them."""
+        for runs in ((1, 0), (1, 1), _ALL_RUNS):
+            if not (why := trial.mismatch(answers, self._oracle(trial, runs), self.volatile)):
+                break
+        return why
 
     def _vary(self, scene: tuple[Request, ...], order: tuple[Request, ...]) -> bool:
         return len({self.volatile.masked(order, each) for each in self._sampled[scene, order]}) > 1
@@ -176,7 +182,7 @@ class Checker:
         if trial.kind is Kind.CRASH:
             options["faults"] = Faults(crashes=1, crashable=(APP,), unsynced_loss=True)
         # The search cannot run the app itself, so more sequential runs are made only afterwards.
-        for runs in (0, _ORACLE_RUNS):
+        for runs in ((0, 0), _ALL_RUNS):
             oracle = self._oracle(trial, runs)
 
             def judge(answers: Answers, oracle: Any = oracle) -> str:
@@ -189,7 +195,7 @@ class Checker:
                 self._search(trial.scene, trial.rounds, judge, deadline, **options)
             except Failed:
                 known = self.volatile.count
-                self._oracle(trial, _ORACLE_RUNS)
+                self._oracle(trial, _ALL_RUNS)
                 if self.volatile.count == known:
                     raise
             else:
@@ -219,11 +225,12 @@ class Checker:
 
         if (seconds := deadline - time.perf_counter()) <= 0:
             raise OutOfTime
-        verdict = check(answers_are_explained, seconds=seconds)
+        verdict = check(answers_are_explained, seconds=seconds, samples=_SAMPLES)
         if isinstance(verdict, Broken):
             raise Failed(story(scene, steps_of(verdict), verdict.reason, len(rounds[0])))
         self._hear(verdict.notes)
-        if not verdict.holds:
+        if isinstance(verdict, Unknown):
             if time.perf_counter() < deadline:
-                self.notes.add(f"a search ended undecided: {getattr(verdict, 'reason', '')}")
+                self.notes.add(f"a search ended undecided: {verdict.reason}")
+                raise Undecided
             raise OutOfTime

@@ -10,6 +10,7 @@ import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, redirect_stdout, suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, TextIO
 
@@ -75,7 +76,12 @@ def _plan(planner: Planner, budget: Budget) -> list[Trial]:
 
 
 def _trials(plans: Sequence[Plan]) -> Iterator[Trial]:
-    yield from (Trial(Kind.ALONE, e.scene, (e.request,)) for e in plans if not e.is_rejected)
+    for plan in plans:
+        alone = Trial(Kind.ALONE, plan.scene, (plan.request,))
+        if plan.is_success:  # It has had a run when it was planned.
+            yield replace(alone, runs=1, status=Status.SAMPLED)
+        elif not plan.is_rejected:
+            yield alone
     reads = [each for each in plans if each.request.method == "GET" and each.answer is not None]
     yield from trials_of([each for each in plans if each.is_success], reads)
 

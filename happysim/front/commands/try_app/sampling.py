@@ -93,6 +93,20 @@ class _Recorded(_Run):
     def boots(self) -> int:
         return self.draw.entropy  # The entropy of a program depends on it.
 
+    def _enter(self, run: Running | None) -> None:
+        """Run the clients inside the app, because swapping the app's globals takes long."""
+        if self.inside is run:
+            return
+        if self.inside is None:
+            self.app.__enter__()
+        elif self.inside is not self.app:
+            self.inside.__exit__()
+        if run is None:
+            self.app.__exit__()
+        elif run is not self.app:
+            run.__enter__()
+        self.inside = run
+
     def check_isolation(self) -> None:
         self._enter(self.app)
         surrounded(None, self.app.isolation.check)

@@ -48,10 +48,11 @@ class Trial:
     status: Status = Status.UNKNOWN
     # Why it is broken or unsupported. It is not tried again then.
     lines: list[str] = field(default_factory=list)
-    # How many random runs and searches it has passed, and whether more runs could show anything.
+    # How many random runs and searches it has passed, and whether more would be of no use.
     runs: int = 0
     searches: int = 0
     is_sampled_out: bool = False
+    is_searched_out: bool = False
 
     @property
     def title(self) -> str:
