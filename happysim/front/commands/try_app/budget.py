@@ -45,6 +45,10 @@ class Budget:
         except Failed as failure:
             trial.status, trial.lines = Status.BROKEN, failure.lines
         except HappysimError as error:
+            # Only the files in `--folder` can go through a crash.
+            if trial.kind is Kind.CRASH and self.checker.folder is None:
+                trial.is_searched_out = True
+                return
             self.rejections.append(error)
             trial.status, trial.lines = Status.UNKNOWN, [f"unknown: {error}"]
         else:
