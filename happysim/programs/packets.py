@@ -39,7 +39,8 @@ class End(NamedTuple):
 class Packet(NamedTuple):
     """What is on its way to an end. Those of one end arrive in order, but for datagrams.
 
-    Of a datagram, the client is the sender and the number its port; `host` is its address.
+    Of a datagram, the client is the sender and the number its port; `host` is its address. One
+    without a `host` reports that this port is closed, as ICMP does.
     """
 
     kind: str
@@ -52,6 +53,8 @@ class Packet(NamedTuple):
         end = self.end
         port = f"port {end.port}" if isinstance(end.port, int) else end.port
         what = _WORDS.get(self.kind) or _short(self.data, is_alone)
+        if self.kind == DATAGRAM and not self.host:
+            what = f"that port {end.number} is closed"
         if not is_alone:
             what = f"connects to {port}" if self.kind == CONNECT else what
             return f"{end.other.owner} -> {end.owner}: {what}"

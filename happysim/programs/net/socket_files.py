@@ -16,6 +16,32 @@ class _RawFile(socket.SocketIO):
     happysim_untold = ("_mode",)
 
     _sock: Any
+    readline, readlines, __next__ = (
+        _PYIO.IOBase.readline,
+        _PYIO.IOBase.readlines,
+        _PYIO.IOBase.__next__,
+    )
+
+    def read(self, size: int | None = -1, /) -> Any:
+        """As that of `RawIOBase`, which would block in C with an uninitialized buffer."""
+        if size is None or size < 0:
+            return self.readall()
+        self._checkClosed()  # type: ignore[attr-defined]
+        if vars(self)["_timeout_occurred"]:
+            raise OSError("cannot read from timed out object")
+        try:
+            return self._sock.recv(size)
+        except TimeoutError:
+            self._timeout_occurred = True
+            raise
+        except BlockingIOError:
+            return None
+
+    def readall(self) -> Any:
+        data = b""
+        while more := self.read(io.DEFAULT_BUFFER_SIZE):
+            data += more
+        return data or more
 
     def write(self, b: Any) -> int | None:
         # The buffer of a discarded run is flushed when it is collected.

@@ -149,7 +149,10 @@ class Network:
             self._meet(end)
         elif kind == packets.DATAGRAM:
             at = self.bound.get((True, end.port))
-            if at is not None and at.accepts_from(end.client, end.number):
+            if at is not None and not host:
+                at.error = errno.ECONNREFUSED
+                at.wake()
+            elif at is not None and at.accepts_from(end.client, end.number):
                 at.queue.append((data, (host, end.number)))
                 at.wake()
         elif at := self.ends.get(end):
@@ -246,11 +249,6 @@ class Endpoint:
         else:
             self.error = errno.ENOENT
         self.wake()
-
-    def _bounce(self) -> None:
-        if not self.is_closed:
-            self.error = errno.ECONNREFUSED
-            self.wake()
 
     def accepts_from(self, program: str, port: int) -> bool:
         """Return whether a datagram may arrive. A connected socket hears its peer only."""
@@ -397,7 +395,10 @@ class Endpoint:
             raise error_of(errno.EAGAIN)
         if data and self.is_peer_gone and not self.awaits_reset:
             self.awaits_reset = True
-            loop.arrive("a write to a closed connection fails", self._reset)
+            if loop.start.is_plain:  # It may have no loop to run a callback.
+                self.network.send(Packet(packets.RESET, self.far.other))
+            else:
+                loop.arrive("a write to a closed connection fails", self._reset)
         return len(data) if self.is_peer_gone or not data else self._put(data)
 
     def _put(self, data: bytes) -> int:
@@ -445,7 +446,7 @@ class Endpoint:
         self._bind_to_send(port)
         owner = network.find(host, port, is_datagram=True)
         if self.peer and owner == network.name and (True, port) not in network.bound:
-            network.loop.arrive("a datagram to a closed port fails", self._bounce)
+            network.send(Packet(packets.DATAGRAM, End(owner, owner, self.port, int(port), True)))
         else:
             source = HERE if is_loopback(host) else network.address_of(network.name)
             end = End(network.name, owner, port, int(self.port), serves=True)

@@ -23,6 +23,7 @@ def running():
 
 def listening(port=80):
     sock = socket.socket()
+    sock.setblocking(False)
     sock.bind(("0.0.0.0", port))
     sock.listen()
     return sock
@@ -47,6 +48,7 @@ async def ends_with_an_open_connection():
 
 async def echoes_datagrams():
     loop, sock = running(), socket.socket(type=socket.SOCK_DGRAM)
+    sock.setblocking(False)
     sock.bind(("0.0.0.0", 80))
     while True:
         await loop.sock_sendto(sock, *await loop.sock_recvfrom(sock, 10))
@@ -55,6 +57,7 @@ async def echoes_datagrams():
 async def connect(port=80, host="localhost"):
     await asyncio.sleep(1)  # By then every server has started.
     sock = socket.socket()
+    sock.setblocking(False)
     await running().sock_connect(sock, (host, port))
     return sock
 
@@ -91,6 +94,7 @@ async def blocks_on_a_full_window():
 async def tells_udp_from_tcp():
     await asyncio.sleep(1)
     loop, sock = running(), socket.socket(type=socket.SOCK_DGRAM)
+    sock.setblocking(False)
     await loop.sock_sendto(sock, b"u", ("localhost", 80))
     assert await loop.sock_recv(sock, 10) == b"u"
 
