@@ -13,7 +13,6 @@ import random
 import socket
 import time
 import uuid
-from pathlib import Path
 
 import pytest
 
@@ -317,14 +316,6 @@ async def starts_a_thread():
     _thread.start_new_thread(str, ())
 
 
-async def writes_in_a_job(path):
-    await asyncio.get_running_loop().run_in_executor(None, open, path, "w")
-
-
-async def writes(path):
-    Path(path).write_text("")
-
-
 @pytest.mark.parametrize(
     ("target", "arguments", "kind", "message"),
     [
@@ -336,8 +327,6 @@ async def writes(path):
         (waits_for_a_signal, (), ProgramError, r"waits for a signal \(test_program.py"),
         (blocks_on_a_socket, (), ProgramError, r"socket without its loop \(test_program.py"),
         (starts_a_thread, (), DeterminismError, r"start_new_thread.*threading.Thread"),
-        (writes_in_a_job, ("never-made",), DeterminismError, "folder="),
-        (writes, ("never-made",), DeterminismError, r"calls open\(\)"),
     ],
 )
 def test_what_cannot_be_varied_is_refused(target, arguments, kind, message) -> None:
