@@ -67,7 +67,7 @@ class Volatile:
         others = sorted(self.masked(requests, each) for each in allowed)
         nearest = min(others, key=lambda each: sum(map(str.__ne__, each, answers)))
         return [
-            "{} got {}, and not {}".format(request, *_excerpts(got, expected))
+            "{} {} got {}, and not {}".format(*request.resolved({})[:2], *_excerpts(got, expected))
             for request, got, expected in zip(requests, answers, nearest, strict=True)
             if got != expected
         ]

@@ -14,7 +14,7 @@ from happysim.front.commands.try_app.trials import Kind, Status, Trial
 _RUNS = (1, 4, 12, 48, 200)
 _EARLY_ROUNDS = 3
 # Most races are between a write and itself, so those trials get so many times the runs.
-_TWICE_WEIGHT = 8
+_TWICE_WEIGHT = 4
 # A shorter search of a real app would hardly ever end.
 _SEARCH_SECONDS_MIN = 4
 # After so many searches of a kind of trial ran out of time, the others of that kind have to wait.

@@ -24,6 +24,8 @@ from happysim.sandbox.intercept import surrounded
 from happysim.step.local_step import raised_by
 
 REQUEST_LINE = re.compile(r"(GET|POST|PUT|PATCH|DELETE) /")
+# One run in so many has random delays. In the others, each delay is as short as it can be.
+_RUNS_PER_DELAYED = 3
 _DAY_US = 86_400 * US_PER_S
 
 
@@ -92,6 +94,18 @@ class _Recorded(_Run):
 
     def boots(self) -> int:
         return self.draw.entropy  # The entropy of a program depends on it.
+
+    def _when(self, least: int, most: int) -> tuple[int, float]:
+        """Return when an event is due, and its rank among those that are due together.
+
+        A switch of threads takes no time, so threads interleave only if events are due together.
+        In the first run they take turns, which makes two equal requests read before either writes.
+        """
+        if not self.draw.seed:
+            return self.now + least, 0
+        if self.draw.seed % _RUNS_PER_DELAYED:
+            return self.now + least, self.random()
+        return super()._when(least, most)
 
     def _enter(self, run: Running | None) -> None:
         """Run the clients inside the app, because swapping the app's globals takes long."""
