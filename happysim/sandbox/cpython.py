@@ -108,6 +108,16 @@ def imports_in(code: types.CodeType) -> list[tuple[str, Any, int]]:
     return found
 
 
+@lru_cache(maxsize=4096)
+def makes_set(code: types.CodeType) -> bool:
+    """Return whether `code` has a set display, or names the builtin `set` or `frozenset`."""
+    if dis.opmap["BUILD_SET"] in code.co_code[::2]:
+        return True
+    names = {"set", "frozenset"}.intersection(code.co_names)
+    steps = dis.get_instructions(code) if names else ()
+    return any(each.opname == "LOAD_GLOBAL" and each.argval in names for each in steps)
+
+
 def awaits_next(frame: types.FrameType) -> bool:
     """Return whether `frame` awaits the result of the call that it is making."""
     later = (each for each in frame.f_code.co_code[frame.f_lasti + 2 :: 2] if each not in _OF_CALL)

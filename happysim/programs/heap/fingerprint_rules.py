@@ -15,9 +15,11 @@ from operator import itemgetter
 from types import FunctionType
 from typing import Any
 
+from happysim.programs.heap import orm
 from happysim.programs.heap.fingerprint import Opaque, tell_by
 from happysim.programs.heap.reachable import is_followed
 from happysim.sandbox.cpython import attributes_of, dict_of, is_in_c, local_values
+from happysim.sandbox.stacks import Unreadable, stack_state
 
 _ADDRESS = re.compile(r"\b(0x)?[0-9a-f]{9,}\b")
 _HASHES = ("_hashlib.HASH", "_hashlib.HMAC", "_blake2.blake2b", "_blake2.blake2s")
@@ -82,6 +84,24 @@ def _of_mock(mock: Any) -> Any:
     return sorted(dict_of(mock).items()), sorted(special, key=itemgetter(0))
 
 
+def _of_greenlet(greenlet: Any) -> Any:
+    """Return its paused stack. That of a main greenlet is the stack of its thread."""
+    if greenlet.parent is None:
+        return None
+    frames, frame = [], greenlet.gr_frame
+    while frame is not None:
+        frames.append(frame)
+        frame = frame.f_back
+    try:
+        values, hidden = stack_state(frames)
+    except Unreadable as error:
+        raise Opaque(str(error)) from None
+    if hidden:
+        raise Opaque(f"a greenlet that paused inside a builtin ({hidden})")
+    is_new = not greenlet and not greenlet.dead
+    return values, is_new and greenlet.run, attributes_of(greenlet), greenlet.parent
+
+
 def _of_hash(made: Any) -> Any:
     return made.name, made.digest() if made.digest_size else made.digest(32)
 
@@ -136,6 +156,8 @@ def tell_parts() -> None:
     tell_by(
         {
             **dict.fromkeys(constant, _nothing),
+            **orm.PARTS,
+            "greenlet.greenlet": _of_greenlet,
             **dict.fromkeys(_HASHES, _of_hash),
             "_random.Random": _of_generator,
             "random.SystemRandom": _nothing,

@@ -26,6 +26,7 @@ from importlib.util import resolve_name
 from operator import is_
 from typing import Any
 
+from happysim.programs.heap import orm
 from happysim.programs.heap.copies import CACHED, ITERATORS, cache_entries
 from happysim.programs.heap.fingerprint import Opaque, digest
 from happysim.programs.heap.patches import assigned_in
@@ -39,7 +40,15 @@ from happysim.programs.heap.places import (
     Place,
     Slots,
 )
-from happysim.sandbox.cpython import ATOMS, imports_in, is_in_c, names_in, nested_code
+from happysim.sandbox.cpython import (
+    ATOMS,
+    dict_of,
+    imports_in,
+    is_in_c,
+    makes_set,
+    names_in,
+    nested_code,
+)
 from happysim.sandbox.early_bindings import gate_defaults, gated
 from happysim.sandbox.ownership import Owner, Ownership
 
@@ -48,7 +57,11 @@ _APART = {"happysim", "pytest", "_pytest", "hypothesis", "typing", "typing_exten
 _APART |= {"logging", "loguru", "structlog", "rich", "pydantic_core", "annotated_types"}
 _FRAMEWORKS = {"aiohttp", "aiosqlite", "anyio", "attr", "attrs", "fastapi", "h11", "httpcore"}
 _FRAMEWORKS |= {"httpx", "multidict", "numpy", "pandas", "pydantic", "redis", "sqlalchemy"}
-_FRAMEWORKS |= {"starlette", "uvicorn", "uvloop", "websockets", "yarl"}
+_FRAMEWORKS |= {"starlette", "uvicorn", "uvloop", "websockets", "yarl", "greenlet", "sqlmodel"}
+# These are too large to search for nothing.
+_WITHOUT_GENERATORS = {"numpy", "pandas", "pydantic", "sqlalchemy"}
+# By module name: its generators, each with a name.
+_GENERATORS: dict[str, list[tuple[str, Any]]] = {}
 _CONSTANT = (
     *(logging.Logger, asyncio.AbstractEventLoop, type(os.environ)),
     *(types.CodeType, types.GetSetDescriptorType, types.MemberDescriptorType),
@@ -89,34 +102,45 @@ class Reachable:
         self.assigned: list[tuple[Any, str]] = []
         # Fixtures of pytest that hear what is logged, printed or warned of.
         self.captures: list[Any] = []
-        self._kept: list[Any] = []
-        self._searched: dict[int, type] = {}
+        self.objects: list[Any] = []
+        # Whether the user's code creates a set.
+        self.makes_sets = False
+        # Objects that lead to others, and have no places themselves.
+        self._searched: dict[int, Any] = {}
         self._taken: dict[str, int] = {}
         self._functions: list[types.FunctionType] = []
-        self._classes: list[type] = []
-        self._walk(roots.items())
+        self.classes: list[type] = []
+        self._walk([*roots.items(), *(_shared_generators() if roots else ())])
 
     def extend(self, roots: Iterable[tuple[str, Any]]) -> None:
         """Add `roots`, and what known code can reach now that more modules are loaded."""
         again = [each for function in self._functions for each in self._named_by(function)]
-        self._walk([*roots, *again])
+        self._walk([*roots, *again, *_shared_generators()])
 
     def _walk(self, roots: Iterable[tuple[str, Any]]) -> None:
-        waiting, known = deque(roots), len(self.places)
+        waiting, known, classes = deque(roots), len(self.places), len(self.classes)
+        searched = 0
         while waiting:
             self._visit(*waiting.popleft(), waiting)
             if not waiting and "__subclasses__" in self.words:
-                kinds = (each for kind in self._classes for each in type.__subclasses__(kind))
-                waiting += [(each.__name__, each) for each in kinds]
-                self._classes = []
+                kinds = map(type.__subclasses__, self.classes[searched:])
+                waiting += [(each.__name__, each) for some in kinds for each in some]
+                searched = len(self.classes)
+        for kind in self.classes[classes:]:
+            orm.configure(kind)
         for place in self.places[known:]:
+            if type(place) is OfClass:
+                place.first = place.read()
             _rebind(place)
 
     def _visit(self, name: str, value: Any, waiting: deque[tuple[str, Any]]) -> None:
         kind = type(value)
-        if kind in ATOMS or id(value) in self.names:
+        if kind in ATOMS or id(value) in self.names or id(value) in self._searched:
             return
-        if kind in (tuple, frozenset):
+        if leads := orm.leads_of(kind):
+            self._searched[id(value)] = value
+            waiting += _numbered(name, leads(value))
+        elif kind in (tuple, frozenset):
             waiting += _numbered(name, value)
         elif issubclass(kind, weakref.ref):
             waiting.append((name, weakref.ref.__call__(value)))
@@ -126,9 +150,8 @@ class Reachable:
             self.captures.append(value)
             waiting.append(("caplog.records", getattr(value, "records", None)))
         elif issubclass(kind, type) and not _is_isolated(value):
-            if id(value) not in self._searched:
-                self._searched[id(value)] = value
-                waiting += _fakes_in(value, self._ownership)
+            self._searched[id(value)] = value
+            waiting += _fakes_in(value, self._ownership)
         elif _may_change(value):
             waiting += self._inside(self._named(name, value), value)
 
@@ -149,7 +172,7 @@ class Reachable:
         while namesakes and self._taken.setdefault(name, -1) >= 0:
             name += "'"
         self._taken[name] = max(0, self._taken[name])
-        self._kept.append(value)
+        self.objects.append(value)
         self.names[id(value)] = name
         return name
 
@@ -177,7 +200,7 @@ class Reachable:
         is_mock = _is_mock_class(kind)
         name = name if is_mock else kind.__name__
         self.places.append(OfClass(name, kind))
-        self._classes.append(kind)
+        self.classes.append(kind)
         yield from ((each.__name__, each) for each in kind.__mro__)
         for key, held in vars(kind).items():
             is_method = type(held) in (types.FunctionType, classmethod, staticmethod)
@@ -230,6 +253,7 @@ class Reachable:
         if self._ownership.of_function(function) is not Owner.LIBRARY:
             for each in nested_code(code):
                 self.assigned += assigned_in(each, function.__globals__, is_followed)
+                self.makes_sets = self.makes_sets or makes_set(each)
         self._functions.append(function)
         yield from self._named_by(function)
 
@@ -263,6 +287,26 @@ class Reachable:
             if name := self._named(module, space):
                 self.places.append(Entries(name, space, is_namespace=True))
             yield from ((word, space[word]) for word in words if word in space)
+
+
+def _shared_generators() -> _Found:
+    """Yield the `random.Random` objects that frameworks keep, as aiohttp does for its masks."""
+    for name in sorted(sys.modules.keys() - _GENERATORS.keys()):
+        is_searched = name.partition(".")[0] in _FRAMEWORKS - _WITHOUT_GENERATORS
+        _GENERATORS[name] = [*_generators_in(sys.modules[name], name)] if is_searched else []
+        for _, generator in _GENERATORS[name]:
+            generator.seed(name)  # so that all processes draw the same
+    return (each for found in filter(None, _GENERATORS.values()) for each in found)
+
+
+def _generators_in(owner: Any, module: str, depth: int = 0) -> _Found:
+    for key, held in list(dict_of(owner).items()):
+        values = [held]
+        if type(held) is types.FunctionType:
+            values += *(held.__defaults__ or ()), *(held.__kwdefaults__ or {}).values()
+        elif issubclass(type(held), type) and held.__module__ == module and not depth:
+            yield from _generators_in(held, module, 1)
+        yield from ((f"{module}.{key}", each) for each in values if type(each) is random.Random)
 
 
 def _rebind(place: Place) -> None:

@@ -14,21 +14,26 @@ import warnings
 from builtins import id
 from collections.abc import Callable
 from contextvars import copy_context
+from functools import partial
 from types import ModuleType
 from typing import Any
 from weakref import WeakSet
 
 from happysim.programs.config import Start
 from happysim.programs.errors import ProgramError, StartAgain
+from happysim.programs.heap import stable_hashes
 from happysim.programs.heap.changes import Scanner, differ
 from happysim.programs.heap.copies import CACHED, COPIES, ITERATORS
 from happysim.programs.heap.fingerprint import Opaque, digest
 from happysim.programs.heap.places import Held, Place
 from happysim.programs.heap.reachable import Reachable, is_followed
+from happysim.programs.shims import repeatable
 from happysim.programs.shims.sqlite import Connection, image
 from happysim.programs.shims.time_and_random import program_id
 from happysim.programs.states import late_imports
 from happysim.programs.threads.thread import is_pooled
+from happysim.sandbox.intercept import is_exempt
+from happysim.sandbox.ownership import Owner
 
 _COPIES = {**COPIES, sqlite3.Connection: Connection.copy_of}
 _INSTEAD = "let the program make it when it begins"
@@ -53,6 +58,7 @@ class Isolation:
             getattr(start.target, "__name__", "app"): start.target,
             "arguments": start.arguments,
         }
+        repeatable.install()
         self.reachable = Reachable({} if "state" in start.allows else roots, start.ownership)
         # Whether a run has found that its event loop needs a thread of its own.
         self.needs_thread = False
@@ -65,11 +71,17 @@ class Isolation:
         self._marks: dict[int, tuple[Any, Any]] = {}
         self._survey()
         _ALIVE.add(self)
+        if self.reachable.makes_sets:  # A set that lasts less than a step is in no fingerprint.
+            kinds = filter(stable_hashes.is_unstable, self.reachable.classes)
+            owner = start.ownership.of_module
+            if own := [each for each in kinds if owner(each.__module__) is Owner.USER]:
+                self.stabilize(own)
 
     def _survey(self) -> None:
         """Derive all that depends on the reachable objects, while no run's changes are in force."""
         found = self.reachable
         self._scanner = Scanner(found.places)
+        stable_hashes.pin(found.objects)
         hiding = [
             each
             for each in found.hiding
@@ -151,23 +163,31 @@ class Isolation:
         is_new = type(module) is ModuleType and id(module) not in self.reachable.names
         return is_new and is_followed(module.__name__) and "state" not in self.start.allows
 
+    def stabilize(self, kinds: list[type]) -> None:
+        """Give stable hashes to the objects of `kinds`. Paused runs have others, and are useless."""
+        self.extend(partial(stable_hashes.stabilize, kinds), "")
+        for each in _ALIVE:
+            each.version += 1
+
     def extend(self, load: Callable[[], Any], name: str) -> Any:
         """Call `load` with the run's changes swapped out, and isolate the module `name`.
 
         What `load` changes becomes part of the state with which all programs begin.
         """
         path = {place: held for place, held in self.changed().items() if place.owner is sys.path}
-        inside, modules = self._put(self._outer[-1] | path), set(sys.modules)
+        inside = self._put(self._outer[-1] | path) if self._outer else {}
+        modules = set(sys.modules)
         before = {each: each.changed() for each in _ALIVE}
         try:
             return load()
         finally:
-            has_more = any(map(is_followed, sys.modules.keys() - modules))
+            has_more = not all(map(is_exempt, sys.modules.keys() - modules))
             for isolation, earlier in before.items():
                 roots = [(name, sys.modules.get(name))] if name and isolation is self else []
                 isolation._adopt(earlier, roots, has_more)
             # The run is discarded, but until then it must not touch what the others begin with.
-            self._put(self.fresh() | inside)
+            if self._outer:
+                self._put(self.fresh() | inside)
 
     def _adopt(self, before: dict[Place, Held], roots: list[Any], has_more: bool) -> None:
         """Make all that changed since `before` a part of the first state."""

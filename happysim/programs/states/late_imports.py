@@ -14,6 +14,7 @@ from types import ModuleType
 from typing import Any, Protocol
 
 from happysim.programs.errors import StartAgain
+from happysim.programs.shims import repeatable
 from happysim.programs.shims.libraries import lead_libraries
 from happysim.programs.shims.time_and_random import ProgramSurroundings
 from happysim.sandbox.intercept import here, surrounded
@@ -65,6 +66,7 @@ def _load(spec: ModuleSpec) -> Any:
         if parent in sys.modules:
             setattr(sys.modules[parent], child, module)
         lead_libraries()
+        repeatable.install()
         return module
 
     return _outside(load, "")

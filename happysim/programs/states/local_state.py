@@ -9,10 +9,11 @@ from typing import Any, NamedTuple
 from weakref import ref
 
 from happysim.model.raised import Details
-from happysim.programs.errors import Stuck
+from happysim.programs.errors import StartAgain, Stuck
 from happysim.programs.frames import logged_kinds, own_frame, place
 from happysim.programs.heap.fingerprint import Walk, digest, hashed, with_walk
 from happysim.programs.heap.fingerprint_rules import cancel_messages, kept_for
+from happysim.programs.heap.stable_hashes import numbering_of, unstable_in_sets
 from happysim.programs.loop import Future, Pending, Task
 from happysim.programs.net.connections import Numbering
 from happysim.programs.packets import End, Port
@@ -137,7 +138,7 @@ class Content:
         return key if what.is_timer and not self.running.start.reorders_timers else 0, what
 
     def name(self) -> str:
-        """One text for all states with the same future. Raises `Opaque`."""
+        """One text for all states with the same future. Raises `Opaque` or `StartAgain`."""
         return with_walk(self._name, self.running.isolation.reachable.names)
 
     def _name(self, walk: Walk) -> str:
@@ -184,7 +185,11 @@ class Content:
                 if len(tasks) > 1 and {Task, Future}.issuperset(map(type, tasks)):
                     walk.all(tasks)
             self.keys, self.numbering = keys, numbering
-        self.held, self.accidents = walk.kept, [walk.orders]
+        names = running.isolation.reachable.names
+        if walk.orders and (kinds := unstable_in_sets(walk.kept, names)):
+            running.isolation.stabilize(kinds)
+            raise StartAgain
+        self.held, self.accidents = walk.kept, [walk.orders, numbering_of(around, walk.kept)]
         if loop.hashed:
             futures = [each for each in self.held if type(each) in (Task, Future)]
             self.accidents += loop.hashed, [each._happysim_hash for each in futures]

@@ -1,0 +1,176 @@
+"""SQLAlchemy: which of its objects are state, and which only describe tables and statements.
+
+Descriptions fill caches when they are first used. They are neither restored nor hashed by their
+attributes. Sessions, transactions, pools, results and mapped objects are state like any other.
+"""
+
+from __future__ import annotations
+
+import re
+import sys
+import warnings
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from functools import cache
+from typing import Any
+
+from happysim.sandbox.cpython import attributes_of, dict_of
+
+# The `id()` in the name of an anonymous label or parameter.
+_ANONYMOUS = re.compile(r"%\(\d+ ")
+_Parts = Callable[[Any], Any]
+
+
+def _nothing(value: Any) -> None:
+    """Its class says enough."""
+
+
+def _text(name: Any) -> str:
+    return _ANONYMOUS.sub("%(", str.__str__(name))
+
+
+def _without(*names: str) -> _Parts:
+    def parts(value: Any) -> Any:
+        held = attributes_of(value)
+        skipped = {*names, *held.get("_memoized_keys", ()), "_memoized_keys", "dispatch"}
+        return [(name, held[name]) for name in sorted(held.keys() - skipped)]
+
+    return parts
+
+
+def _of_schema_item(item: Any) -> Any:
+    held = dict_of(item)
+    return held.get("name"), dict_of(held.get("table")).get("name")
+
+
+def _of_statement(element: Any) -> Any:
+    """Return its structure and its parameters, which is how SQLAlchemy's own cache sees it."""
+    keyed = sys.modules["sqlalchemy.sql.cache_key"].HasCacheKey
+    with warnings.catch_warnings(action="ignore"):
+        key = keyed._generate_cache_key(element)
+    return _without("comparator", "proxy_set")(element) if key is None else key
+
+
+def _of_key(key: Any) -> Any:
+    return key.key, [(each.value, each.callable) for each in key.bindparams], key[2:]
+
+
+def _of_instance(state: Any) -> Any:
+    sessions = sys.modules["sqlalchemy.orm.session"]._sessions
+    return _without("session_id", "runid")(state), sessions.get(state.session_id)
+
+
+def _of_record(record: Any) -> Any:
+    """The age of a pooled connection matters only if the pool recycles it."""
+    pool = record._ConnectionRecord__pool
+    start = record.starttime
+    age = start if pool._recycle > -1 else start < pool._invalidate_time
+    return _without("starttime")(record), age
+
+
+def _listeners(dispatch: Any) -> Iterator[Any]:
+    """Yield the event listeners, and the flags of events that fire once."""
+    for each in attributes_of(dispatch).values():
+        if type(each).__name__ == "_ListenerCollection":
+            yield each
+        elif type(each).__name__ == "_EmptyListener":
+            yield tuple(each.parent_listeners)
+
+
+def _in_table(table: Any) -> Iterator[Any]:
+    for column in table.columns:
+        yield from (dict_of(each).get("arg") for each in (column.default, column.onupdate))
+        yield type(column.type)
+
+
+def _in_mapper(mapper: Any) -> Iterator[Any]:
+    related = (dict_of(each).get("entity") for each in mapper._props.values())
+    yield from (mapper.class_, *mapper.tables, mapper.dispatch, *related)
+
+
+# By class: the parts by which a description is hashed.
+_DESCRIPTIONS: dict[str, _Parts] = {
+    "sql.schema.SchemaItem": _of_schema_item,
+    "sql.type_api.TypeEngine": _nothing,
+    "sql.elements.ClauseElement": _of_statement,
+    "sql.base.ExecutableOption": _of_statement,
+    "sql.base.ColumnCollection": lambda columns: columns.keys(),
+    "sql.base.CompileState": _nothing,
+    "sql.compiler.Compiled": lambda compiled: compiled.string,
+    "sql.compiler.IdentifierPreparer": _nothing,
+    "engine.interfaces.Dialect": _nothing,
+    "engine.interfaces.CacheStats": _nothing,
+    "engine.result.ResultMetaData": lambda about: [*getattr(about, "_keys", ())],
+    "engine.url.URL": lambda url: (url.drivername, url.host, url.port, url.database),
+    "event.base._DispatchCommon": _nothing,
+    "event.attr._ClsLevelDispatch": _nothing,
+    "event.attr._EmptyListener": _nothing,
+    "log.InstanceLogger": _nothing,
+    "util._collections.LRUCache": _nothing,
+    "orm.decl_api.registry": _nothing,
+    "orm.mapper.Mapper": lambda mapper: mapper.class_.__qualname__,
+    "orm.util.AliasedInsp": lambda alias: (alias.mapper, alias.selectable),
+    "orm.instrumentation.ClassManager": lambda manager: manager.class_.__qualname__,
+    "orm.interfaces.MapperProperty": lambda each: (each.parent, each.key),
+    "orm.interfaces.LoaderStrategy": lambda each: each.parent_property,
+    "orm.attributes.QueryableAttribute": lambda each: (each._parententity, each.key),
+    "orm.attributes.AttributeImpl": lambda each: each.key,
+    "orm.attributes.AttributeEventToken": lambda token: (token.impl, token.op),
+    "orm.dependency.DependencyProcessor": lambda each: each.prop,
+    "orm.path_registry.PathRegistry": lambda path: (
+        str(path) if isinstance(path, str) else path.path
+    ),
+}
+# Version 2.1 has made some classes private.
+_DESCRIPTIONS |= {"._".join(name.rsplit(".", 1)): each for name, each in _DESCRIPTIONS.items()}
+# By class: the user's functions and objects that a description leads to.
+_LEADS: dict[str, Callable[[Any], Iterable[Any]]] = {
+    "sql.schema.MetaData": lambda data: data.tables.values(),
+    "sql.schema.Table": _in_table,
+    "orm.mapper.Mapper": _in_mapper,
+    "orm.instrumentation.ClassManager": lambda manager: [dict_of(manager).get("mapper")],
+    "event.base._Dispatch": _listeners,
+}
+_STATE: dict[str, _Parts] = {
+    "sql.cache_key.CacheKey": _of_key,
+    "sql.elements.quoted_name": _text,
+    "util.langhelpers.symbol": int,
+    "util._collections_cy.IdentitySet": list,
+    "cyextension.collections.IdentitySet": list,
+    "util._collections_cy.OrderedSet": list,
+    "cyextension.collections.OrderedSet": list,
+    "engine.row.Row": lambda row: (row._parent, tuple(row)),
+    "engine.result.ResultInternal": lambda result: [
+        _without()(result),
+        [getattr(result, name, None) for name in ("_metadata", "_real_result", "_yield_per")],
+        [
+            getattr(result, name, None)
+            for name in ("_unique_filter_state", "_post_creational_filter")
+        ],
+    ],
+    "pool.base._ConnectionRecord": _of_record,
+    "orm.session.Session": _without("hash_key"),
+    "orm.state.InstanceState": _of_instance,
+    "orm.context.QueryContext": _without("runid"),
+}
+# For `tell_by`.
+PARTS = {f"sqlalchemy.{name}": parts for name, parts in (_DESCRIPTIONS | _STATE).items()}
+
+
+@cache
+def leads_of(kind: type) -> Callable[[Any], Iterable[Any]] | None:
+    """Return what lists the objects behind a description of class `kind`, or None for state."""
+    names = [
+        f"{each.__module__}.{each.__name__}".removeprefix("sqlalchemy.") for each in kind.__mro__
+    ]
+    if _DESCRIPTIONS.keys().isdisjoint(names):
+        return None
+    return next((_LEADS[each] for each in names if each in _LEADS), lambda value: ())
+
+
+def configure(kind: type) -> None:
+    """Finish the mapping of `kind`, if it has one. That adds attributes to related classes."""
+    mapper = dict_of(vars(kind).get("_sa_class_manager")).get("mapper")
+    if mapper is not None and mapper.registry._new_mappers:
+        with suppress(Exception):  # SQLAlchemy raises it again when the program uses the class.
+            mapper.registry.configure(cascade=True)
