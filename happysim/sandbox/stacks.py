@@ -49,6 +49,8 @@ _STATELESS = frozenset(
     {"next", "len", "getattr", "setattr", "generator.send", "generator.throw", "generator.close"}
     | {"coroutine.send", "coroutine.throw"}
 )
+# Its builtins only collect the rows of a result, which is hashed with its statement and data.
+_COLLECTS_ROWS = "sqlalchemy."
 _object_at = _ctypes.PyObj_FromPtr
 _RUN_IN_CONTEXT = contextvars.Context.run.__qualname__
 
@@ -92,7 +94,8 @@ def stack_state(frames: list[FrameType], traced: FrameType | None = None) -> Sta
             raise Unreadable(f"a stack that is paused at the start of {code.co_qualname}")
         alive = _top(frame) if frame is traced else site.alive
         if inner is not None and not _is_clear(frame, site, inner):
-            hidden = f"{code.co_filename.rpartition('/')[2]}, line {frame.f_lineno}"
+            if not str(frame.f_globals.get("__name__")).startswith(_COLLECTS_ROWS):
+                hidden = f"{code.co_filename.rpartition('/')[2]}, line {frame.f_lineno}"
             # The operands of an instruction that is not listed here may be gone.
             is_known = site.name in _CALLS or site.name == "FOR_ITER"
             alive = alive if is_known else max(len(_slot_names(code)), alive - 2)

@@ -70,11 +70,11 @@ def _of_record(record: Any) -> Any:
 
 def _listeners(dispatch: Any) -> Iterator[Any]:
     """Yield the event listeners, and the flags of events that fire once."""
-    for each in attributes_of(dispatch).values():
-        if type(each).__name__ == "_ListenerCollection":
-            yield each
-        elif type(each).__name__ == "_EmptyListener":
-            yield tuple(each.parent_listeners)
+    held = [each for _, each in sorted(attributes_of(dispatch).items())]
+    yield from (each for each in held if type(each).__name__ == "_ListenerCollection")
+    for each in held:
+        if type(each).__name__ == "_EmptyListener":
+            yield from each.parent_listeners
 
 
 def _in_table(table: Any) -> Iterator[Any]:
@@ -166,6 +166,12 @@ def leads_of(kind: type) -> Callable[[Any], Iterable[Any]] | None:
     if _DESCRIPTIONS.keys().isdisjoint(names):
         return None
     return next((_LEADS[each] for each in names if each in _LEADS), lambda value: ())
+
+
+def kept_in_sets() -> list[type]:
+    """Return the classes whose objects a flush takes from sets, which decides its statements."""
+    state = sys.modules.get("sqlalchemy.orm.state")
+    return [] if state is None else [state.InstanceState]
 
 
 def configure(kind: type) -> None:

@@ -14,7 +14,7 @@ from collections.abc import Container, Iterable, Iterator
 from typing import Any
 from weakref import WeakKeyDictionary, ref
 
-from happysim.programs.heap.orm import leads_of
+from happysim.programs.heap.orm import kept_in_sets, leads_of
 from happysim.sandbox.cpython import is_in_c
 from happysim.sandbox.intercept import here
 
@@ -24,6 +24,8 @@ _HASHES: dict[int, tuple[int, ref[Any]]] = {}
 _COUNTS: WeakKeyDictionary[Any, Counter[str]] = WeakKeyDictionary()
 # The modules and names of the classes that were given stable hashes.
 _NAMES: set[tuple[str, str]] = set()
+# So many ORM rows share a hash. Then it does not show which of two sessions has loaded first.
+_ALIKE = 128
 _build_class = builtins.__build_class__
 
 
@@ -32,9 +34,11 @@ def _stable_hash(value: Any) -> int:
         return found[0]
     if not hasattr(here.surroundings, "loop"):
         return _assign(value, object.__hash__(value))
+    kind = type(value)
     counts = _COUNTS.setdefault(here.surroundings, Counter())
-    counts[type(value).__qualname__] += 1
-    return _assign(value, counts[type(value).__qualname__])
+    counts[kind.__qualname__] += 1
+    number = counts[kind.__qualname__]
+    return _assign(value, number // _ALIKE if kind in kept_in_sets() else number)
 
 
 def _assign(value: Any, number: int) -> int:
@@ -86,8 +90,11 @@ def pin(objects: Iterable[Any]) -> None:
 
 def numbering_of(surroundings: Any, objects: Iterable[Any]) -> Any:
     """Return what decides the order of the sets that a run will make from `objects` or new ones."""
-    counts = _COUNTS.get(surroundings)
-    return counts and (dict(counts), [_HASHES[at][0] for at in map(id, objects) if at in _HASHES])
+    counts = dict(_COUNTS.get(surroundings, ()))
+    for kind in kept_in_sets() if counts else ():
+        if counts.get(kind.__qualname__, _ALIKE) < _ALIKE:
+            del counts[kind.__qualname__]
+    return counts and (counts, [_HASHES[at][0] for at in map(id, objects) if at in _HASHES])
 
 
 def _build_stable_class(*args: Any, **how: Any) -> Any:

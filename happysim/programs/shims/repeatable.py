@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from happysim.programs.shims.stand_in import stand_in
@@ -30,16 +30,27 @@ def _no_time(around: Around, real: Any) -> float:
     return 0.0
 
 
-# By module: its function, and the shim.
-_SHIMS = {
-    "asyncio": ("as_completed", _as_completed),
-    "asyncio.tasks": ("as_completed", _as_completed),
-    "sqlalchemy.sql.compiler": ("perf_counter", _no_time),
-    "sqlalchemy.engine.default": ("perf_counter", _no_time),
+def _no_address(around: Around, real: Any, action: Any) -> int:
+    """Order the actions of a flush, which exist only during it, by insertion."""
+    return 0
+
+
+# By module and attribute path: the shim.
+_SHIMS: dict[tuple[str, str], Callable[..., Any]] = {
+    ("asyncio", "as_completed"): _as_completed,
+    ("asyncio.tasks", "as_completed"): _as_completed,
+    ("sqlalchemy.sql.compiler", "perf_counter"): _no_time,
+    ("sqlalchemy.engine.default", "perf_counter"): _no_time,
+    ("sqlalchemy.orm.unitofwork", "_PostSortRec.__hash__"): _no_address,
+    ("sqlalchemy.orm.unitofwork", "PostSortRec.__hash__"): _no_address,
 }
 
 
 def install() -> None:
     """Install the shims of the modules that are loaded."""
-    for module in [each for each in _SHIMS if each in sys.modules]:
-        stand_in(sys.modules[module], *_SHIMS.pop(module))
+    for module, path in [each for each in _SHIMS if each[0] in sys.modules]:
+        shim, owner = _SHIMS.pop((module, path)), sys.modules[module]
+        kind, _, name = path.rpartition(".")
+        # Another version of a library may not have it.
+        if (owner := getattr(owner, kind, None) if kind else owner) and hasattr(owner, name):
+            stand_in(owner, name, shim)

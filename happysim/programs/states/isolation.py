@@ -21,7 +21,7 @@ from weakref import WeakSet
 
 from happysim.programs.config import Start
 from happysim.programs.errors import ProgramError, StartAgain
-from happysim.programs.heap import stable_hashes
+from happysim.programs.heap import orm, stable_hashes
 from happysim.programs.heap.changes import Scanner, differ
 from happysim.programs.heap.copies import CACHED, COPIES, ITERATORS
 from happysim.programs.heap.fingerprint import Opaque, digest
@@ -71,11 +71,11 @@ class Isolation:
         self._marks: dict[int, tuple[Any, Any]] = {}
         self._survey()
         _ALIVE.add(self)
-        if self.reachable.makes_sets:  # A set that lasts less than a step is in no fingerprint.
-            kinds = filter(stable_hashes.is_unstable, self.reachable.classes)
-            owner = start.ownership.of_module
-            if own := [each for each in kinds if owner(each.__module__) is Owner.USER]:
-                self.stabilize(own)
+        # A set that lasts less than a step is in no fingerprint, so its classes are guessed.
+        kinds = self.reachable.classes if self.reachable.makes_sets else []
+        own = [each for each in kinds if start.ownership.of_module(each.__module__) is Owner.USER]
+        if unstable := [*filter(stable_hashes.is_unstable, own + orm.kept_in_sets())]:
+            self.stabilize(unstable)
 
     def _survey(self) -> None:
         """Derive all that depends on the reachable objects, while no run's changes are in force."""
@@ -164,7 +164,7 @@ class Isolation:
         return is_new and is_followed(module.__name__) and "state" not in self.start.allows
 
     def stabilize(self, kinds: list[type]) -> None:
-        """Give stable hashes to the objects of `kinds`. Paused runs have others, and are useless."""
+        """Give stable hashes to the objects of `kinds`. That makes all paused runs useless."""
         self.extend(partial(stable_hashes.stabilize, kinds), "")
         for each in _ALIVE:
             each.version += 1

@@ -185,20 +185,26 @@ class Content:
                 if len(tasks) > 1 and {Task, Future}.issuperset(map(type, tasks)):
                     walk.all(tasks)
             self.keys, self.numbering = keys, numbering
-        names = running.isolation.reachable.names
-        if walk.orders and (kinds := unstable_in_sets(walk.kept, names)):
-            running.isolation.stabilize(kinds)
+        self._note_accidents(walk)
+        self.encoding = walk.encoding()
+        self.size_bytes = len(self.encoding)
+        return hashed(self.encoding)
+
+    def _note_accidents(self, walk: Walk) -> None:
+        """Record what may differ between runs in this state, such as the order of a set."""
+        running, loop, isolation = self.running, self.running.loop, self.running.isolation
+        walk.finish()
+        if walk.orders and (kinds := unstable_in_sets(walk.kept, isolation.reachable.names)):
+            isolation.stabilize(kinds)
             raise StartAgain
-        self.held, self.accidents = walk.kept, [walk.orders, numbering_of(around, walk.kept)]
+        self.held = walk.kept
+        self.accidents = [walk.orders, numbering_of(running.surroundings, walk.kept)]
         if loop.hashed:
             futures = [each for each in self.held if type(each) in (Task, Future)]
             self.accidents += loop.hashed, [each._happysim_hash for each in futures]
         if running.start.cancels:
             numbers = [each._happysim_number for each in walk.in_order(loop.tasks)]
             self.accidents += loop.made, numbers
-        self.encoding = walk.encoding()
-        self.size_bytes = len(self.encoding)
-        return hashed(self.encoding)
 
     def _tell_connections(self, walk: Walk) -> Numbering:
         ends = self.running.loop.network.ends
