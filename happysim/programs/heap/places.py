@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import _random
+import gc
 import threading
 from collections import OrderedDict, deque
 from collections.abc import Iterable, Iterator, Mapping
@@ -31,6 +32,10 @@ class Place:
 
     def write(self, held: Held) -> None:
         raise NotImplementedError
+
+    def container(self) -> Any:
+        """Return the object that `write` changes."""
+        return self.owner
 
     def views(self) -> tuple[Iterable[Any], ...] | None:
         """Return live iterables that show each change, or None if it has to be read."""
@@ -169,6 +174,9 @@ class Attributes(Place):
     def space(self) -> Any:
         return dict_of(self.owner)
 
+    def container(self) -> Any:
+        return self.space()
+
     def read(self) -> Held:
         space = self.space()
         return (*space, *space.values())
@@ -197,6 +205,9 @@ class OfClass(Attributes):
 
     def space(self) -> Any:
         return type.__getattribute__(self.owner, "__dict__")
+
+    def container(self) -> Any:
+        return gc.get_referents(self.space())[0]
 
     def write(self, held: Held) -> None:
         now, space = dict(self.pairs(held)), vars(self.owner)

@@ -81,6 +81,8 @@ class Isolation:
         """Derive all that depends on the reachable objects, while no run's changes are in force."""
         found = self.reachable
         self._scanner = Scanner(found.places)
+        # The ids of the objects that `swap` may write to.
+        self.containers = {id(each.container()) for each in found.places}
         stable_hashes.pin(found.objects)
         hiding = [
             each

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import gc
+from collections import OrderedDict, deque
 from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Any, NamedTuple
@@ -53,6 +55,12 @@ _IDLE = (
     "ProgramLoop.sock_accept()",
     "receive()",
 )
+# Iterators that fail if their container is emptied and filled again.
+_FRAGILE = frozenset(
+    type(direction(each))
+    for each in ({}, {}.values(), {}.items(), OrderedDict(), deque())
+    for direction in (iter, reversed)
+) | {type(iter(set()))}
 # These outlive a step; and a reader that only its stream holds is read by nobody.
 _NOT_MISSED = (type(None), type, asyncio.AbstractEventLoop, asyncio.StreamReader)
 
@@ -263,10 +271,10 @@ class Content:
         """
         if self._has_lost_lock or self._holds_only_weakly():
             return False
-        kinds = {kind.__name__ for kind in set(map(type, self.held))} if self.changes else ()
-        return not any(
-            "iter" in name and name.startswith(("dict", "odict", "set", "_deque")) for name in kinds
-        )
+        if not self.changes:
+            return True
+        iterated = gc.get_referents(*(each for each in self.held if type(each) in _FRAGILE))
+        return self.running.isolation.containers.isdisjoint(map(id, iterated))
 
     def fill(self, local: Local, tasks: tuple[str, ...] | None) -> None:
         """Note in a new state what the world has to know. Its `tasks` may be known."""
