@@ -46,7 +46,7 @@ def owner_of_file(file: str) -> Owner:
         return Owner.PROTOCOL if file.startswith(_PROTOCOLS) else Owner.ENGINE
     if file.startswith("<frozen"):
         return Owner.PYTHON
-    if file == "<string>":
+    if file == "<string>" or (file.startswith("<") and " generated " in file):
         return Owner.GENERATED
     # Before the standard library, because without a virtual environment that holds site-packages.
     if not _SITE_FOLDERS.isdisjoint(Path(file).parts) or file.startswith((_PURELIB, _PLATLIB)):

@@ -218,6 +218,25 @@ class OfClass(Attributes):
                 type.__setattr__(self.owner, key, value)
 
 
+class Bases(Place):
+    """The `__bases__` of a class, which a library may change to select a backend."""
+
+    has_referents = True
+
+    def read(self) -> Held:
+        return tuple(self.owner.__bases__)
+
+    def views(self) -> tuple[Iterable[Any], ...]:
+        return ()
+
+    def write(self, held: Held) -> None:
+        if held != self.owner.__bases__:
+            type.__setattr__(self.owner, "__bases__", held)
+
+    def changes(self, held: Held) -> list[tuple[str, Any]]:
+        return [(f"{self.name}.__bases__", held)]
+
+
 class Slots(Place):
     """The `__slots__` of an object."""
 

@@ -32,6 +32,7 @@ from happysim.programs.heap.fingerprint import Opaque, digest
 from happysim.programs.heap.patches import assigned_in
 from happysim.programs.heap.places import (
     Attributes,
+    Bases,
     Cell,
     Entries,
     Generator,
@@ -199,7 +200,7 @@ class Reachable:
     def _in_class(self, name: str, kind: type) -> _Found:
         is_mock = _is_mock_class(kind)
         name = name if is_mock else kind.__name__
-        self.places.append(OfClass(name, kind))
+        self.places += OfClass(name, kind), Bases(name, kind)
         self.classes.append(kind)
         yield from ((each.__name__, each) for each in kind.__mro__)
         for key, held in vars(kind).items():

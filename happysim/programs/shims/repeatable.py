@@ -1,14 +1,16 @@
-"""Shims for library code whose behaviour would differ between equal runs."""
+"""Shims for library code that would differ between equal runs, or be too slow to replay."""
 
 from __future__ import annotations
 
 import asyncio
 import sys
 from collections.abc import Callable, Iterator
+from functools import lru_cache
 from typing import Any
 
 from happysim.programs.shims.stand_in import stand_in
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
+from happysim.sandbox.cpython import ATOMS
 
 
 def _as_completed(around: Around, real: Any, awaitables: Any, **how: Any) -> Any:
@@ -35,10 +37,26 @@ def _no_address(around: Around, real: Any, action: Any) -> int:
     return 0
 
 
+def _memoized(around: Around, real: Any, *args: Any, **how: Any) -> Any:
+    """Hash each password once. That is slow on purpose, and every replay would do it again."""
+    if ATOMS.issuperset(map(type, (*args, *how.values()))):
+        return _call_once(real, *args, **how)
+    return real(*args, **how)
+
+
+@lru_cache(maxsize=256, typed=True)
+def _call_once(function: Any, /, *args: Any, **how: Any) -> Any:
+    return function(*args, **how)
+
+
 # By module and attribute path: the shim.
 _SHIMS: dict[tuple[str, str], Callable[..., Any]] = {
     ("asyncio", "as_completed"): _as_completed,
     ("asyncio.tasks", "as_completed"): _as_completed,
+    ("bcrypt", "hashpw"): _memoized,
+    ("bcrypt", "checkpw"): _memoized,
+    ("hashlib", "pbkdf2_hmac"): _memoized,
+    ("hashlib", "scrypt"): _memoized,
     ("sqlalchemy.sql.compiler", "perf_counter"): _no_time,
     ("sqlalchemy.engine.default", "perf_counter"): _no_time,
     ("sqlalchemy.orm.unitofwork", "_PostSortRec.__hash__"): _no_address,

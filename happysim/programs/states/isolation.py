@@ -13,6 +13,7 @@ import threading
 import warnings
 from builtins import id
 from collections.abc import Callable
+from contextlib import suppress
 from contextvars import copy_context
 from functools import partial
 from types import ModuleType
@@ -24,18 +25,18 @@ from happysim.programs.errors import ProgramError, StartAgain
 from happysim.programs.heap import orm, stable_hashes
 from happysim.programs.heap.changes import Scanner, differ
 from happysim.programs.heap.copies import CACHED, COPIES, ITERATORS
-from happysim.programs.heap.fingerprint import Opaque, digest
+from happysim.programs.heap.fingerprint import digest
 from happysim.programs.heap.places import Held, Place
 from happysim.programs.heap.reachable import Reachable, is_followed
 from happysim.programs.shims import repeatable
-from happysim.programs.shims.sqlite import Connection, image
+from happysim.programs.shims.sqlite_copies import Originals
 from happysim.programs.shims.time_and_random import program_id
 from happysim.programs.states import late_imports
 from happysim.programs.threads.thread import is_pooled
 from happysim.sandbox.intercept import is_exempt
 from happysim.sandbox.ownership import Owner
 
-_COPIES = {**COPIES, sqlite3.Connection: Connection.copy_of}
+_OF_SQLITE = (sqlite3.Connection, sqlite3.Cursor)
 _INSTEAD = "let the program make it when it begins"
 # An import concerns the isolations of all programs.
 _ALIVE: WeakSet[Isolation] = WeakSet()
@@ -89,9 +90,12 @@ class Isolation:
             for each in found.hiding
             if type(each) is not CACHED or is_followed(each.__module__)
         ]
-        self._copied = {id(each): each for each in hiding if type(each) in _COPIES}
-        holders = found.places if self._copied else ()
-        self._holders = [each for each in holders if self._copied.keys() & map(id, each.first)]
+        databases = [each for each in hiding if issubclass(type(each), _OF_SQLITE)]
+        self._databases = Originals(databases, self.start.name)
+        self._copied = {id(each): each for each in hiding if type(each) in COPIES}
+        copied = {*self._copied, *map(id, databases)}
+        holders = found.places if copied else ()
+        self._holders = [each for each in holders if not copied.isdisjoint(map(id, each.first))]
         self._modules_with_id = [each for each in found.places if id(each.owner) in found.call_id]
         self._marks = {
             id(each): (each, mark) for each in hiding if (mark := self._first_mark(each))
@@ -109,23 +113,17 @@ class Isolation:
 
     def _first_mark(self, value: Any) -> Any:
         name = f"`{self.reachable.names[id(value)]}`, a {type(value).__name__}"
-        if isinstance(value, sqlite3.Connection):
-            (_, _, file), *_ = sqlite3.Cursor(value).execute("pragma database_list")
-            if file:
-                raise ProgramError(
-                    f"program {self.start.name} cannot be isolated: {name}, has {file} open; "
-                    f"{_INSTEAD}, below program(..., folder=...)"
-                )
         try:
             return _mark(value)
-        except (Opaque, RecursionError):
+        except Exception:  # `Opaque`, or what an object in C raises when it is pickled
             remarks = self.start.remarks
             remarks.fixed.add(f"{name} without content, was taken to stay as it is")
             return None
 
     def fresh(self) -> Changed:
         """What a run has for itself from its beginning."""
-        copies = {key: _COPIES[type(each)](each) for key, each in self._copied.items()}
+        copies = {key: COPIES[type(each)](each) for key, each in self._copied.items()}
+        copies |= self._databases.copies()
         found = Changed()
         found.version = self.version
         for place in self._holders:
@@ -240,8 +238,10 @@ class Isolation:
 
 
 def _mark(value: Any) -> Any:
-    if isinstance(value, sqlite3.Connection):
-        return value.total_changes, image(value)
+    if issubclass(type(value), _OF_SQLITE):
+        with suppress(AttributeError, sqlite3.ProgrammingError):  # a cursor, or closed
+            return [value.total_changes]
+        return None
     if type(value) is CACHED:
         return value.cache_info()
     if type(value) in ITERATORS:  # How far it is: what it goes over has places of its own.
