@@ -122,7 +122,8 @@ def main() -> int:
     exhaustive = sum(result == HOLDS for _, result in fixed)
     print(
         f"releases: {len(buggy) - len(missed)} of {len(buggy)} bugs found; "
-        f"{len(fixed) - len(alarms)} of {len(fixed)} fixed releases clean, {exhaustive} exhaustively"
+        f"{len(fixed) - len(alarms)} of {len(fixed)} fixed releases clean, "
+        f"{exhaustive} exhaustively"
     )
     for title, names in ("missed", missed), ("not clean", alarms):
         if names:

@@ -6,7 +6,11 @@ from collections.abc import Mapping
 from contextlib import AbstractContextManager
 from typing import Protocol
 
-from happysim.errors import HappysimError
+from happysim.errors import DeterminismError, HappysimError
+
+
+class RunsDiffer(DeterminismError):
+    """Two equal runs of a program behaved differently, so no schedule reproduces this error."""
 
 
 class WrongMerge(HappysimError):

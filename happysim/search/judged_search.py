@@ -118,7 +118,8 @@ class JudgedSearch:
         shortest: bool = False,
     ) -> Verdict:
         """The verdict on a property that was found broken or reached, and how."""
-        confirm(self.starts[start], schedule)
+        if finding.reason not in (self.scenario.errors or ()):
+            confirm(self.starts[start], schedule)
         if self.scenario.errors is not None:
             # So that a replay notes them, too.
             noting = replace(prop.scenario, errors=self.scenario.errors)

@@ -20,7 +20,7 @@ from happysim.search.judge import is_decided
 from happysim.search.judged_search import JudgedSearch, Progress
 from happysim.search.mixed_runs import MixedRuns
 from happysim.search.sampling import EARLY, Samples
-from happysim.spec.property import Property
+from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken, Unknown, Verdict
@@ -96,7 +96,11 @@ class ProgramRounds:
     def joined(self, report: Report) -> Report:
         """The last report, with what was found before it."""
         verdicts = dict(report.verdicts)
+        # Each search has its own property for this.
+        raised = [each for prop, each in self.found.items() if prop.sort is Sort.NO_RAISE]
         for prop, verdict in verdicts.items():
+            if raised and prop.sort is Sort.NO_RAISE:
+                self.found.setdefault(prop, replace(raised[0], of=prop))
             if prop in self.found and getattr(verdict, "schedule", None) is None:
                 verdicts[prop] = self.found[prop]
             elif self._is_decided and report.stopped == "worlds" and prop not in self.found:

@@ -19,6 +19,7 @@ from happysim.errors import HappysimError, NoClock, ProtocolError
 from happysim.model.choice import BUDGET_OF, Choice, Faults, Kind
 from happysim.model.disk import DiskFault
 from happysim.model.network import Delivery
+from happysim.model.program_control import RunsDiffer
 from happysim.model.raised import Misused
 from happysim.model.script import Operation
 from happysim.model.unexplored import Unexplored, joined
@@ -328,7 +329,7 @@ class LocalSteps:
 
     def _misused(self, error: ProtocolError) -> Outcome:
         """What ends a run where errors of protocols are kept; raises it where they are not."""
-        if self.errors is None or isinstance(error, NoClock):
+        if self.errors is None or isinstance(error, NoClock | RunsDiffer):
             raise error
         self.errors[str(error)] = error
         return Outcome(None, raised=Misused("", str(error), ""))

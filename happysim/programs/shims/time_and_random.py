@@ -28,11 +28,12 @@ _SUBMIT = "ThreadPoolExecutor.submit"
 _INSTEAD = {
     "time": "time.monotonic() and time.time() read the virtual clock",
     "chance": "draws of the module `random` are choices, and a random.Random(seed) is its own",
-    "files": 'files below program(..., folder="data"), or `try --folder data`, lie on its own disk',
+    "files": "open(), pathlib, os, shutil, tempfile and sqlite3.connect() work on its virtual "
+    "disk, but this call would reach a real file",
     "network": "the streams and sockets of its loop lead to the programs of the world",
     "processes": "let a coroutine, or another program(), stand for the process",
     "threads": "threading.Thread and executors run under the scheduler",
-    **dict.fromkeys(("os.putenv", "os.unsetenv", "os.chdir"), "do that before the check begins"),
+    **dict.fromkeys(("os.putenv", "os.unsetenv"), "do that before the check begins"),
 }
 
 

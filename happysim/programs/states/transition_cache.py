@@ -12,8 +12,8 @@ from contextlib import suppress
 from functools import cached_property
 from typing import Any, NamedTuple
 
-from happysim.errors import DeterminismError, HappysimError
-from happysim.model.program_control import WrongMerge
+from happysim.errors import HappysimError
+from happysim.model.program_control import RunsDiffer, WrongMerge
 from happysim.programs.config import Start
 from happysim.programs.errors import StartAgain
 from happysim.programs.heap.difference import first_difference
@@ -40,8 +40,8 @@ from happysim.programs.states.replay import (
 from happysim.programs.states.task_text import task_texts
 from happysim.sandbox.intercept import surrounded
 
-# Runs kept alive, of which those with files hold descriptors; others are made again.
-_LIVE_MAX, _LIVE_WITH_FILES_MAX = 500, 24
+# Runs kept alive; others are made again.
+_LIVE_MAX = 500
 # Of small ones more are kept: while the content of no state has more bytes than these.
 _LIVE_SMALL_MAX, _SMALL_BYTES = 2000, 32_000
 # Each of their threads is one of the operating system.
@@ -85,9 +85,7 @@ class States:
         self.taken: list[Recorded] | None = None
         self._may_merge, self._has_ended = True, False
         self._named = self._merge_count = 0
-        most = _LIVE_WITH_FILES_MAX if start.folder else _LIVE_MAX
-        self._spare = SpareRuns(most if start.folder else _LIVE_SMALL_MAX)
-        self._shown = SpareRuns(most)
+        self._spare, self._shown = SpareRuns(_LIVE_SMALL_MAX), SpareRuns(_LIVE_MAX)
 
     @cached_property
     def isolation(self) -> Isolation:
@@ -185,6 +183,8 @@ class States:
             if threads := len(running.loop.threads.all):
                 self._shown.most = min(self._shown.most, max(1, _THREADS_MAX // threads))
                 self._spare.most = self._shown.most
+            if (folder := running.surroundings.folder) and (most := folder.runs_max()):
+                self._spare.most = self._shown.most = min(self._shown.most, most)
             self._named += name not in self.known
             after = self.known.get(name) or Local(name, may_pause=content.may_pause)
         order = list(map(running.keys.index, content.keys))
@@ -241,7 +241,7 @@ class States:
         """Return the error for a replay that behaved differently: a merge may be the cause."""
         if self._merge_count:
             return WrongMerge(self.start.name, how)
-        return DeterminismError(
+        return RunsDiffer(
             f"program {self.start.name} is not deterministic: two equal runs of it differ: {how}. "
             "It may depend on an address, on a __del__, or on randomness or state in a C library"
         )

@@ -9,6 +9,7 @@ import pytest
 from happysim import World, always, check, explore, program, simulated
 from happysim.errors import DeterminismError
 from happysim.programs.heap.fingerprint_rules import tell_by
+from happysim.search import program_rounds
 from happysim.search.mixed_runs import MixedRuns
 from happysim.spec.stopped import stop_in
 from tests.support.programs import arrival, verdict_on
@@ -132,3 +133,19 @@ def test_an_interrupt_between_searches_is_called_one(monkeypatch):
 
     monkeypatch.setattr(MixedRuns, "run", interrupt)
     assert stop_in(check(fine(program("p", counts))).reason).cause == "interrupt"
+
+
+async def fails_late():
+    async def count():
+        for _ in range(2):
+            await arrival()
+
+    await asyncio.gather(count(), count())
+    raise ValueError
+
+
+def test_an_error_that_a_partial_search_finds_is_kept(monkeypatch):
+    monkeypatch.setattr(program_rounds, "_ROUNDS", ((4, 512, 1),))
+    monkeypatch.setattr(program_rounds, "_PROOF_WORLDS", 1)
+    verdict = check(fine(program("p", fails_late)))
+    assert "ValueError" in str(verdict)
