@@ -160,17 +160,10 @@ def logged_kinds(loop: Any) -> list[str]:
 
     They keep states apart, or a counterexample could show the errors of another way to its state.
     """
-    return (
-        sorted({each.ending.partition(":")[0] for each in logged_by(loop)}) if loop.logged else []
-    )
+    return sorted({each.ending.partition(":")[0] for each in loop.logged}) if loop.logged else []
 
 
 def with_traceback(at: str, error: BaseException, loop: Any, name: str = "") -> Place:
     """Add the traceback of `error` and the logged errors to `at`. `name` is that of its task."""
     title = f"traceback{name and f' of task {name!r}'}"
-    return Place.of(at, [error_stack(title, error, loop.start.ownership), *logged_by(loop)])
-
-
-def logged_by(loop: Any) -> tuple[Stack, ...]:
-    """Return the errors that the program of `loop` has logged."""
-    return tuple(each for each in loop.logged if isinstance(each, Stack))
+    return Place.of(at, [error_stack(title, error, loop.start.ownership), *loop.logged])

@@ -9,7 +9,7 @@ from types import AsyncGeneratorType, CoroutineType, FrameType, GeneratorType
 from typing import Any
 
 from happysim.model.raised import Details, Line, Place, Stack
-from happysim.programs.frames import lines_of, logged_by, name_of, package_of
+from happysim.programs.frames import lines_of, name_of, package_of
 from happysim.programs.states.task_text import called_in, shown_frame, task_text
 from happysim.programs.threads.state import paused
 from happysim.programs.threads.switching import is_own
@@ -32,7 +32,7 @@ def details_of(loop: Any) -> Details:
     owners = (getattr(each._callback, "__self__", None) for each in loop._ready)
     ready = tuple(filter(None, (_caption(each) for each in owners if each is not None)))
     if names or ready or loop.logged:
-        return Details(names, tuple(dict.fromkeys(ready)), logged_by(loop))
+        return Details(names, tuple(dict.fromkeys(ready)), tuple(loop.logged))
     return _NOTHING
 
 
@@ -45,7 +45,7 @@ def with_waits(at: str, loop: Any) -> Place:
     blocked = [each._replace(is_blocked=True) for each in stacks if each is not None and each.lines]
     # The user's tasks come first, because a long list is cut short.
     blocked.sort(key=lambda each: not any(line.is_own for line in each.lines))
-    return Place.of(at, [*logged_by(loop), *blocked])
+    return Place.of(at, [*loop.logged, *blocked])
 
 
 def _caption(task: object) -> str:

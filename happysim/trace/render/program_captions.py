@@ -72,7 +72,7 @@ def program_step(choice: Choice, before: World, after: World | None) -> ProgramS
             drawn, event = _drawn(event, names)
     else:
         event = ast.literal_eval(choice.what.removeprefix("next "))
-    if event == _GOES_ON and (ready := _details(before, drawn.node).ready):
+    if event == _GOES_ON and drawn.node in names and (ready := _details(before, drawn.node).ready):
         event += f" with {', '.join(ready)}"
     if draws := [str(each) for each in picks if each not in (*PACES, _NEXT_LINE)]:
         event += f", choosing {', '.join(draws)}"
@@ -96,10 +96,10 @@ def logged_in(world: World) -> list[Stack]:
 
 def _details(world: World, name: str) -> Details:
     program: Any = world[name]
-    if not hasattr(program, "happysim_local") and hasattr(program, "happysim_member"):
+    if not hasattr(program, "happysim_local"):  # The only program is its own node.
         program = program.happysim_member(name)
-    local = getattr(program, "happysim_local", lambda: None)()
-    return getattr(local, "details", Details())
+    details: Details = program.happysim_local().details
+    return details
 
 
 def _named(texts: Iterable[str], was: Details, now: Details) -> Iterator[str]:

@@ -31,7 +31,13 @@ _SAMPLES = 4
 # A random run is ended so long after the deadline.
 _RUN_PATIENCE_SECONDS = 3
 # Notes that are about how a trial is made, and not about the app.
-_OF_OURS: tuple[str, ...] = ("program clients", "without waiting", "no segment", "on its way", "has `cancels`")
+_OF_OURS: tuple[str, ...] = (
+    "program clients",
+    "without waiting",
+    "no segment",
+    "on its way",
+    "has `cancels`",
+)
 _OF_OURS += ("idle connections", "other programs did not see")
 _Sequence = tuple[tuple[Request, ...], tuple[Request, ...]]
 

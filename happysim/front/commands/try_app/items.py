@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Iterator, Sequence
 from typing import Any
 from urllib.parse import parse_qsl
@@ -27,14 +26,14 @@ def creators_of(name: str, route: Route, routes: Sequence[Route]) -> list[Route]
     """
     words = words_of(name)
     is_in_path, is_id = name in route.parameters, bool(_ID_WORDS.intersection(words[-1:]))
-    nouns = {_singular(each) for each in words if each not in _ID_WORDS}
+    nouns = {_stem(each) for each in words if each not in _ID_WORDS}
     nouns |= {_USER} if nouns & _USER_WORDS else set()
     # `username` and `product_name` refer to an item too.
     nouns |= {each.removesuffix("name") for each in nouns}
     if not is_in_path and not is_id and not name.lower().endswith("name"):
         return []
     before = route.before(name) if is_in_path else ""
-    near = {*map(_singular, words_of(before.rpartition("/")[2]))}
+    near = {*map(_stem, words_of(before.rpartition("/")[2]))}
 
     def likelihood(other: Route) -> int:
         noun = noun_of(other)
@@ -61,12 +60,12 @@ def noun_of(route: Route) -> str:
     words = words_of(route.shape)
     if words[-1:] in (["register"], ["signup"]):
         return _USER
-    return next((_singular(each) for each in reversed(words) if each not in _CREATES), "")
+    return next((_stem(each) for each in reversed(words) if each not in _CREATES), "")
 
 
-def _singular(word: str) -> str:
+def _stem(word: str) -> str:
     """Return a stem that a noun shares with its plural."""
-    return re.sub(r"(ies|y|e?s|e)$", "", re.sub(r"(?<=[su])s$", "s-", word)).rstrip("-") or word
+    return word.rstrip("eisy") or word
 
 
 def fields_of(request: Request) -> dict[str, Any]:
@@ -94,13 +93,13 @@ def find_id(name: str, noun: str, schema: Any, value: Any) -> tuple[Keys, str | 
 
     def rank(keys: Keys) -> int:
         words = words_of(str(keys[-1])) if keys else ["id"]
-        is_own = all(_singular(each) == noun for each in words[:-1])
+        is_own = all(_stem(each) == noun for each in words[:-1])
         tests = (
             words == wanted,
             is_own and words[-1:] == wanted[-1:],
             is_own and words[-1:] == ["id"] and not name.lower().endswith("name"),
             is_own and is_id and bool(_ID_WORDS.intersection(words[-1:])),
-            len(words) == 1 and _singular(words[0]) == noun,
+            len(words) == 1 and _stem(words[0]) == noun,
         )
         return next((at for at, test in enumerate(tests) if test), -1)
 

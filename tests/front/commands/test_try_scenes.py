@@ -1,0 +1,206 @@
+"""`happysim try` creates items through the app's routes, and ignores volatile values."""
+
+from __future__ import annotations
+
+import re
+import sys
+
+import pytest
+
+from happysim.front.cli import main
+from happysim.front.commands.try_app import budget
+from happysim.front.commands.try_app.answers import Volatile
+from happysim.front.commands.try_app.examples import Examples, Style
+from happysim.programs.http_clients import Request
+
+pytest.importorskip("fastapi")
+
+HEAD = """
+import asyncio, secrets, sqlite3, time, uuid
+from contextlib import closing
+from fastapi import Depends, FastAPI, Header, HTTPException, Response
+from pydantic import BaseModel, Field, field_validator
+
+app, rows = FastAPI(), {}
+
+def row(key):
+    if key not in rows:
+        raise HTTPException(404)
+    return rows[key]
+"""
+# The order is declared before the product that it refers to.
+SHOP = """
+class Order(BaseModel):
+    product_id: uuid.UUID
+
+class Product(BaseModel):
+    code: str = Field(pattern=r"^[A-Z]{2}-\\d{3}$")
+    stock: int = 0
+
+@app.post("/orders")
+async def order(body: Order):
+    left = row(body.product_id)
+    if not left:
+        raise HTTPException(409)
+    await asyncio.sleep(0.01)
+    rows[body.product_id] = left - 1
+
+@app.post("/products")
+async def add(body: Product):
+    key = uuid.uuid4()
+    rows[key] = body.stock
+    return {"data": {"id": key}}
+"""
+LOGIN = """
+class User(BaseModel):
+    username: str
+    password: str = Field(min_length=8)
+
+@app.post("/login")
+async def login(body: User):
+    if rows.get(body.username) != body.password:
+        raise HTTPException(401)
+    token = secrets.token_urlsafe()
+    rows[token] = 0
+    return {"access_token": token}
+
+@app.post("/users")
+async def register(body: User):
+    rows[body.username] = body.password
+
+@app.post("/points")
+async def earn(authorization: str = Header("")):
+    token = authorization.removeprefix("Bearer ")
+    if token not in rows:
+        raise HTTPException(401)
+    seen = rows[token]
+    await asyncio.sleep(0.01)
+    rows[token] = seen + 1
+    return seen
+"""
+# It returns no id, and its validator is not in the schema.
+TABLE = """
+class Person(BaseModel):
+    name: str
+    age: int
+
+    @field_validator("age")
+    def adult(cls, age):
+        assert age >= 18
+        return age
+
+def sql(*statement):
+    with closing(sqlite3.connect("people.db")) as db, db:
+        return db.execute(*statement).fetchall()
+
+@app.post("/new-person")
+def add(body: Person):
+    sql("create table if not exists people (id, name, age)")
+    sql("insert into people values (77, ?, ?)", [body.name, body.age])
+
+@app.get("/everybody")
+def everybody():
+    return sql("select * from people") if sql("select * from sqlite_master") else []
+
+@app.put("/birthday/{id}")
+def birthday(id: int):
+    [(age,)] = sql("select age from people where id = ?", [id])
+    sql("update people set age = ? where id = ?", [age + 1, id])
+"""
+STEPS = """
+@app.post("/ship")
+async def ship():
+    row("paid")
+    await asyncio.sleep(0.01)
+    return rows.pop("paid", None)
+
+@app.post("/pay")
+async def pay():
+    rows["paid"] = 5
+"""
+VOLATILE = """
+@app.post("/links")
+async def link():
+    began, code = time.monotonic(), secrets.token_urlsafe(5)
+    await asyncio.sleep(0.01)
+    rows[code] = {"number": len(rows), "at": time.strftime("%H:%M:%S")}
+    return {"code": code, "took": time.monotonic() - began, **rows[code]}
+
+@app.get("/links")
+async def links():
+    return rows
+"""
+CLOSED = """
+@app.get("/secret")
+async def secret():
+    raise HTTPException(403, "not for you")
+"""
+
+
+@pytest.fixture
+def tried(tmp_path, monkeypatch, capsys):
+    def run(routes):
+        (tmp_path / "scene_app.py").write_text(HEAD + routes)
+        return main(["try", "scene_app:app", "--seconds", "600"]), capsys.readouterr().out
+
+    # A few random runs only, so that the result does not depend on the time.
+    monkeypatch.setattr(budget, "_RUNS", (1,))
+    monkeypatch.setattr(budget.Budget, "_search", lambda *_, **__: None)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)
+    yield run
+    sys.modules.pop("scene_app", None)
+
+
+@pytest.mark.parametrize(
+    ("routes", "said"),
+    [
+        (SHOP, r'POST /orders .*, twice at once:\n  after POST /products {"code": "\w\w-\d{3}"'),
+        (LOGIN, r"POST /points, twice at once:\n  after POST /users .*\n  after POST /login"),
+        (TABLE, r"PUT /birthday/77, twice at once:(.|\n)*,21\]\], and not 200 .*,22\]\]"),
+        (STEPS, r"POST /ship, twice at once:\n  after POST /pay\n"),
+    ],
+    ids=["foreign key", "login", "listing", "earlier write"],
+)
+def test_a_race_is_found_on_an_item_that_the_app_has_created(tried, tmp_path, routes, said) -> None:
+    code, text = tried(routes)
+    assert code == 1, text
+    assert re.search(said, text), text
+    assert "not exercised" not in text
+    assert not (tmp_path / "people.db").exists()
+
+
+def test_tokens_times_and_durations_are_no_failure(tried) -> None:
+    code, text = tried(VOLATILE)
+    assert code == 0, text
+    assert re.search(r"were not compared: .*code", text), text
+
+
+def test_a_route_that_only_rejects_does_not_hold(tried) -> None:
+    code, text = tried(CLOSED)
+    assert code == 3
+    assert 'GET /secret, not exercised: it only got 403 {"detail":"not for you"}' in text
+    assert "0 hold, 0 broken, 0 unknown, 1 route not exercised" in text
+
+
+def test_a_field_beside_a_volatile_one_is_still_compared() -> None:
+    requests, volatile = [Request("GET", "/")], Volatile()
+    runs = [(f'200 {{"token":"t{each}","left":2}}',) for each in range(4)]
+    volatile.learn(requests, runs)
+    assert not volatile.difference(requests, runs, ('200 {"token":"new","left":2}',))
+    assert volatile.difference(requests, runs, ('200 {"token":"t1","left":1}',))
+
+
+@pytest.mark.parametrize(
+    ("schema", "is_valid"),
+    [
+        ({"type": "number", "exclusiveMinimum": 0, "exclusiveMaximum": 1}, lambda x: 0 < x < 1),
+        ({"type": "integer", "minimum": 11, "multipleOf": 5}, lambda x: x >= 11 and x % 5 == 0),
+        ({"type": "integer", "exclusiveMaximum": 0}, lambda x: x < 0),
+        ({"anyOf": [{"type": "null"}, {"type": "string"}], "minLength": 3}, lambda x: len(x) >= 3),
+        ({"type": "string", "pattern": "^(red|green)$"}, lambda x: x in ("red", "green")),
+        ({"type": "string", "pattern": r"^\+?\d{7,15}$"}, re.compile(r"\+?\d{7,15}").fullmatch),
+    ],
+)
+def test_a_made_up_value_fits_its_schema(schema, is_valid) -> None:
+    assert is_valid(Examples({}, Style(), 1, lambda *_: None).of(schema))
