@@ -118,10 +118,13 @@ def test_a_logged_error_is_shown_only_in_a_run_that_has_it() -> None:
 async def yields_twice():
     async def wait():
         await asyncio.sleep(0)
+        open_files.append(1)
         await asyncio.sleep(0)
+        open_files.pop()
 
-    [result] = await asyncio.gather(asyncio.create_task(wait(), name="ann"), return_exceptions=True)
-    assert result is not None
+    open_files = []
+    await asyncio.wait([asyncio.create_task(wait(), name="ann")])
+    assert not open_files
 
 
 def test_a_step_between_turns_says_which_task_runs() -> None:
