@@ -36,7 +36,7 @@ class WebSocket:
         except ImportError:
             connection.loop.refuse("is asked for a WebSocket", "that needs `pip install wsproto`")
         self.connection, self.scope, self.events = connection, scope, wsproto.events
-        self.framing = wsproto.WSConnection(wsproto.SERVER)
+        self.framing = wsproto.WSConnection(wsproto.ConnectionType.SERVER)
         self.received = asyncio.Queue[Message]()
 
     def begin(self, target: bytes, early: bytes) -> bool:

@@ -118,6 +118,8 @@ class TlsSocket(_Session, Socket, ssl.SSLSocket):
     """The result of `wrap_socket`."""
 
     shakes_on_connect = False
+    # httpcore asks it for the negotiated protocol.
+    _sslobj = property(lambda self: self)
 
     def _pull(self, most: int) -> bytes:
         try:

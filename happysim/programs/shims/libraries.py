@@ -1,4 +1,4 @@
-"""Shims for libraries that create sockets, TLS contexts or database connections."""
+"""The table of shims, by the library whose import makes them needed."""
 
 from __future__ import annotations
 
@@ -6,17 +6,16 @@ import importlib
 import sys
 import weakref
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial, reduce
 from typing import Any
 
 from happysim.programs.frames import is_aside
 from happysim.programs.heap import patches
 from happysim.programs.loop import OWN_LOOP
-from happysim.programs.shims import captures, sockets, threads
-from happysim.programs.shims.sqlite import Connection, noted
+from happysim.programs.shims import captures, compression, sockets, threads
 from happysim.programs.shims.stand_in import stand_in
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
-from happysim.sandbox.intercept import surrounded
 
 
 def _own_loop(around: Around, *args: Any, **how: Any) -> None:
@@ -36,18 +35,6 @@ def _signal(around: Around, real: Any, number: int, handler: Any) -> Any:
     return sys.modules["signal"].SIG_DFL
 
 
-def _database(around: Around, real: Any, database: Any, *args: Any, **how: Any) -> Any:
-    folder = around.folder
-    path = None if folder is None or database == ":memory:" else folder.real(database)
-    if path is None and database != ":memory:":
-        return real(database, *args, **how)
-    if "factory" in how:
-        around.loop.refuse("gives sqlite3.connect() a factory", "let it use a plain connection")
-    if folder is not None and path is not None:
-        folder.databases.add(path)
-    return noted(surrounded(None, partial(Connection, path, *args, **how)))
-
-
 def _aiosqlite(around: Around, real: Any, connection: Any, *args: Any, **how: Any) -> None:
     real(connection, *args, **how)
     around.at_end.append(partial(_forget_database, weakref.ref(connection)))
@@ -59,9 +46,24 @@ def _forget_database(reference: Callable[[], Any]) -> None:
         connection._connection = None
 
 
-def _parser_in_python(name: str, around: Around, real: Any, *args: Any, **how: Any) -> Any:
-    """That of aiohttp in C has no content to tell."""
-    return getattr(sys.modules["aiohttp.http_parser"], name)(*args, **how)
+def _in_python(path: str, around: Around, real: Any, *args: Any, **how: Any) -> Any:
+    """Use aiohttp's class at `path` instead of its compiled one, which cannot be hashed."""
+    module, _, name = path.partition(":")
+    found = sys.modules.get(f"aiohttp.{module}")
+    return getattr(found, name, real)(*args, **how)
+
+
+class _FixedMask:
+    """Replaces the generator of WebSocket masks, whose value does not matter to the peer."""
+
+    def getrandbits(self, *bounds: int) -> int:
+        return 0
+
+    randrange = getrandbits
+
+
+def _websocket_writer(around: Around, real: Any, *args: Any, **how: Any) -> None:
+    real(*args, **{"random": _FixedMask(), **how})
 
 
 # By the package whose import makes them needed: `module:function`, and what stands in for it.
@@ -73,8 +75,6 @@ _STAND_INS: dict[str, dict[str, Callable[..., Any]]] = {
         "os:_Environ.__delitem__": patches.change_variable,
         "random:SystemRandom._randbelow": _secret_draw,
         "signal:signal": _signal,
-        "sqlite3:connect": _database,
-        "sqlite3.dbapi2:connect": _database,
         **threads.STAND_INS,
         "asyncio:set_event_loop_policy": _own_loop,
     },
@@ -95,11 +95,20 @@ _STAND_INS: dict[str, dict[str, Callable[..., Any]]] = {
         "anyio._backends._asyncio:CancelScope.__hash__": lambda around, real, scope: 0,
     },
     "aiosqlite": {"aiosqlite.core:Connection.__init__": _aiosqlite},
+    "zlib": compression.STAND_INS,
     "aiohttp": {
-        "aiohttp.web_protocol:HttpRequestParser": partial(_parser_in_python, "HttpRequestParserPy"),
-        "aiohttp.client_proto:HttpResponseParser": partial(
-            _parser_in_python, "HttpResponseParserPy"
+        "aiohttp.web_protocol:HttpRequestParser": partial(
+            _in_python, "http_parser:HttpRequestParserPy"
         ),
+        "aiohttp.client_proto:HttpResponseParser": partial(
+            _in_python, "http_parser:HttpResponseParserPy"
+        ),
+        "aiohttp.http_websocket:WebSocketWriter.__init__": _websocket_writer,
+        **{
+            f"aiohttp.{module}:{name}": partial(_in_python, f"_websocket.reader_py:{name}")
+            for module in ("client", "web_ws")
+            for name in ("WebSocketReader", "WebSocketDataQueue")
+        },
     },
 }
 
@@ -109,6 +118,9 @@ def lead_libraries() -> None:
     for package in [each for each in _STAND_INS if each in sys.modules]:
         if package == "asyncio":
             threads.install()
+        if package == "aiohttp":
+            with suppress(ImportError):  # It is new in aiohttp 3.11.
+                importlib.import_module("aiohttp._websocket.reader_py")
         for path, instead in _STAND_INS.pop(package).items():
             module, _, inside = path.partition(":")
             *owners, name = inside.split(".")

@@ -1,0 +1,70 @@
+"""Shims for zlib's streams, whose state is in C. Each is hashed by the calls made on it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from hashlib import blake2b
+from typing import Any
+
+from happysim.programs.frames import is_aside
+from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
+
+
+def _digest(before: bytes, name: str, args: tuple[Any, ...], how: dict[str, Any]) -> bytes:
+    made = blake2b(before + f"{name} {sorted(how)}".encode(), digest_size=16)
+    for each in (*args, *(how[key] for key in sorted(how))):
+        data = repr(each).encode() if isinstance(each, int | None) else bytes(each)
+        made.update(len(data).to_bytes(8) + data)
+    return made.digest()
+
+
+class _Stream:
+    happysim_untold = ("_real",)
+
+    def __init__(self, real: Any, history: bytes) -> None:
+        self._real, self._history = real, history
+
+    def _call(self, name: str, args: tuple[Any, ...], how: dict[str, Any]) -> Any:
+        try:
+            return getattr(self._real, name)(*args, **how)
+        except TypeError:
+            args, how = (), {}
+            raise
+        finally:
+            self._history = _digest(self._history, name, args, how)
+
+    def flush(self, *args: Any) -> Any:
+        return self._call("flush", args, {})
+
+    def copy(self, *memo: Any) -> _Stream:
+        return type(self)(self._real.copy(), self._history)
+
+    __copy__ = __deepcopy__ = copy
+
+
+class _Compressor(_Stream):
+    def compress(self, *args: Any) -> Any:
+        return self._call("compress", args, {})
+
+
+class _Decompressor(_Stream):
+    eof = property(lambda self: self._real.eof)
+    unused_data = property(lambda self: self._real.unused_data)
+    unconsumed_tail = property(lambda self: self._real.unconsumed_tail)
+
+    def decompress(self, *args: Any, **how: Any) -> Any:
+        return self._call("decompress", args, how)
+
+
+def _shim_of(kind: type[_Stream]) -> Callable[..., Any]:
+    def create(around: Around, real: Any, *args: Any, **how: Any) -> Any:
+        made = real(*args, **how)
+        return made if is_aside() else kind(made, _digest(b"", "", args, how))
+
+    return create
+
+
+STAND_INS = {
+    "zlib:compressobj": _shim_of(_Compressor),
+    "zlib:decompressobj": _shim_of(_Decompressor),
+}

@@ -1,0 +1,139 @@
+"""Published clients and servers run on emulated sockets, and what is not emulated is rejected."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import select
+import socket
+
+import pytest
+
+from happysim import program
+from happysim.errors import HappysimError
+from happysim.programs.net.socket_api import Socket
+from tests.programs.shims.test_libraries import QUICK, small_redis
+from tests.support.programs import assert_holds, outcomes_of, verdict_on
+
+aiohttp, fastapi, httpx, redis, requests = map(
+    pytest.importorskip, ("aiohttp", "fastapi", "httpx", "redis", "requests")
+)
+web, test_utils, websockets = map(
+    pytest.importorskip, ("aiohttp.web", "aiohttp.test_utils", "websockets")
+)
+app = fastapi.FastAPI()
+
+
+@app.post("/")
+async def double(request: fastapi.Request):
+    return 2 * await request.json()
+
+
+@app.websocket("/")
+async def echo(talker: fastapi.WebSocket):
+    await talker.accept()
+    async for text in talker.iter_text():
+        await talker.send_text(text)
+
+
+def by_requests():
+    with requests.Session() as session:
+        session.trust_env = False
+        assert [session.post("https://app/", json=n, timeout=5).json() for n in (1, 2)] == [2, 4]
+
+
+def by_httpx():
+    with httpx.Client(trust_env=False) as client:
+        assert [client.post("https://app/", json=n).json() for n in (1, 2)] == [2, 4]
+
+
+async def in_a_job():
+    await asyncio.to_thread(by_httpx)
+
+
+async def by_aiohttp_websocket():
+    async with aiohttp.ClientSession() as session, session.ws_connect("ws://app/") as talker:
+        await talker.send_str("a")
+        assert await talker.receive_str() == "a"
+
+
+@pytest.mark.filterwarnings("ignore:System time is way off")
+@pytest.mark.parametrize("client", [by_requests, by_httpx, in_a_job, by_aiohttp_websocket])
+def test_a_client_talks_to_an_app(client) -> None:
+    assert_holds(verdict_on(program("app", app, **QUICK), program("ann", client, **QUICK)))
+
+
+def adds_in_redis(is_atomic):
+    with redis.Redis(host="redis", protocol=2) as client:
+        return client.incr("n") if is_atomic else client.set("n", client.get("n") + 1)
+
+
+def test_blocking_redis_py_loses_an_update_between_get_and_set() -> None:
+    def adding(is_atomic):
+        clients = [program(name, adds_in_redis, is_atomic, **QUICK) for name in ("ann", "bob")]
+        return verdict_on(program("redis", small_redis, **QUICK), *clients)
+
+    assert "AssertionError: lost" in str(adding(False))
+    assert_holds(adding(True))
+
+
+async def with_test_utilities():
+    async def hello(request):
+        return web.Response(text="hello")
+
+    served = web.Application()
+    served.router.add_get("/", hello)
+    server = test_utils.TestServer(served, port=test_utils.unused_port())
+    async with test_utils.TestClient(server) as client:
+        assert await (await client.get("/")).text() == "hello"
+
+
+async def with_compressed_websockets():
+    async def shout(talker):
+        await talker.send((await talker.recv()).upper())
+
+    server = websockets.serve(shout, "localhost", 80)
+    async with server, websockets.connect("ws://localhost", proxy=None) as talker:
+        await talker.send("a")
+        assert await talker.recv() == "A"
+
+
+@pytest.mark.parametrize("main", [with_test_utilities, with_compressed_websockets])
+def test_a_library_serves_itself(main) -> None:
+    assert_holds(verdict_on(program("main", main, **QUICK)))
+
+
+def test_a_subclass_of_socket_is_emulated() -> None:
+    class Loud(socket.socket):
+        def send(self, data):
+            return super().send(data.upper())
+
+    def main():
+        one, other = socket.socketpair()
+        with Loud(fileno=one.detach()) as loud, other:
+            loud.send(b"a")
+            return other.recv(1)
+
+    assert outcomes_of(main) == {b"A"}
+
+
+@pytest.mark.parametrize(
+    ("call", "reason"),
+    [
+        (lambda: socket.socket().recvmsg_into([]), "socket.recvmsg_into"),
+        (lambda: socket.socket().recv(1, socket.MSG_OOB), "flags"),
+        (lambda: socket.socket(type=socket.SOCK_RAW), "only TCP, UDP and Unix"),
+        (lambda: select.select([0], [], []), "real file descriptor 0"),
+    ],
+)
+def test_what_is_not_emulated_is_rejected_even_if_it_is_caught(call, reason) -> None:
+    def main():
+        with contextlib.suppress(Exception):
+            call()
+
+    with pytest.raises(HappysimError, match=reason):
+        verdict_on(program("main", main))
+
+
+def test_no_method_of_a_real_socket_is_inherited() -> None:
+    assert {each for each in dir(socket.socket) if each[0] != "_"} <= vars(Socket).keys()
