@@ -255,13 +255,6 @@ class Connection(sqlite3.Connection):
             self._session.owner = threads.number if checks else None
             self._join(os.fsdecode(database))
 
-    @staticmethod
-    def copy_of(other: sqlite3.Connection) -> Any:
-        """Return a copy of a connection from before the run."""
-        from happysim.programs.shims.sqlite_copies import Originals  # noqa: PLC0415
-
-        return Originals([other], "").copies()[id(other)]
-
     def _connect(self, database: Database, real: str) -> None:
         options = self._session.options | {"timeout": 0, "check_same_thread": False}
         kept = dict(vars(self))

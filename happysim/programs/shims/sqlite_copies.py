@@ -28,6 +28,7 @@ _ATTRIBUTES = ("isolation_level", "row_factory", "text_factory")
 _FUNCTIONS = "select distinct name, narg, type, flags from pragma_function_list where not builtin"
 _COLLATIONS = "select name from pragma_collation_list"
 _DETERMINISTIC = 0x800
+_READS = (sqlite3.SQLITE_SELECT, sqlite3.SQLITE_READ, sqlite3.SQLITE_FUNCTION, sqlite3.SQLITE_RECURSIVE)
 
 
 class Originals:
@@ -103,6 +104,16 @@ def _detect_types(connection: sqlite3.Connection) -> int:
     return by_name * sqlite3.PARSE_COLNAMES | (by_type == [(None,)]) * sqlite3.PARSE_DECLTYPES
 
 
+def _only_reads(file: str, action: int, *details: Any) -> int:
+    """Keep a program from writing the real file by a reference that was not replaced by a copy."""
+    if action not in _READS and (threads := threads_here()) is not None:
+        threads.loop.refuse(
+            f"would change the real {file}, by a connection that cannot be replaced by a copy",
+            "keep the connection in a global or an attribute, or connect inside the program",
+        )
+    return sqlite3.SQLITE_OK
+
+
 class _Original:
     """What is known of a connection from before the run."""
 
@@ -134,6 +145,8 @@ class _Original:
 
             self.functions, self.collations = added(_FUNCTIONS), added(_COLLATIONS)
             self.pragmas = [(each, row[0]) for each in _PRAGMAS for row in added(f"pragma {each}")]
+        if self.file:
+            sqlite3.Connection.set_authorizer(real, partial(_only_reads, self.file))
 
     def copy(self) -> Connection:
         """Return a connection that opens the run's own database when it is first used."""

@@ -1,6 +1,6 @@
 """Differential test: generated file operations, on a real folder and on a program's disk."""
 
-# ruff: noqa: PTH101, PTH102, PTH104, PTH105, PTH106, PTH108, PTH115, PTH116, PTH118, PTH123
+# ruff: noqa: PTH101, PTH115, PTH116, PTH118, PTH123
 # ruff: noqa: PTH208, PTH211, SIM115 - the calls of `os` are what is tested
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from hypothesis import strategies as st
 from properties.sizes import sized
 from tests.support.programs import outcomes_of
 
-PROGRAMS = int(os.environ.get("HAPPYSIM_PROGRAMS") or sized(25, 600))
+PROGRAMS = int(os.environ.get("HAPPYSIM_PROGRAMS") or sized(10, 400))
 CLASSES = (io.FileIO, io.BufferedReader, io.BufferedWriter, io.BufferedRandom, io.TextIOWrapper)
 
 

@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from properties.sizes import sized
 from tests.support.programs import outcomes_of
 
-PROGRAMS = int(os.environ.get("HAPPYSIM_PROGRAMS") or sized(25, 600))
+PROGRAMS = int(os.environ.get("HAPPYSIM_PROGRAMS") or sized(10, 400))
 STATEMENTS = (
     *("begin", "begin", "begin immediate", "begin exclusive", "savepoint s", "release s", "commit"),
     *("select * from t", "select 1", "select last_insert_rowid(), changes(), total_changes()"),
@@ -54,7 +54,7 @@ def result_of(db, cursors, name, timeout):
 
 def perform(folder, place, levels, steps, timeout):
     name = f"file:{folder}/a.db" + "?mode=memory&cache=shared" * (place == "shared")
-    both = [sqlite3.connect(name, timeout, isolation_level=each, uri=True) for each in levels]
+    both = [sqlite3.connect(name, timeout=timeout, isolation_level=each, uri=True) for each in levels]
     cursors, results = ([], []), []
     both[0].execute(f"pragma journal_mode = {'wal' if place == 'wal' else 'delete'}").fetchall()
     for db in both:

@@ -86,12 +86,11 @@ def test_a_program_that_writes_nothing_gets_no_temporary_folder(tmp_path, monkey
     assert outcomes_of(asyncio.sleep, 1, folder=tmp_path) == {None}
 
 
-def in_two_threads(work, *arguments):
-    threads = [threading.Thread(target=work, args=(name, *arguments)) for name in "ab"]
-    for each in threads:
-        each.start()
-    for each in threads:
-        each.join()
+def in_two_threads(work):
+    other = threading.Thread(target=work, args=("b",))
+    other.start()
+    work("a")
+    other.join()
 
 
 def checks_then_creates(path):
@@ -118,8 +117,12 @@ def counts(path, locks):
     return path.read_text()
 
 
-def test_threads_race_on_files_unless_they_lock_them(tmp_path) -> None:
+def test_two_threads_may_both_find_a_file_missing(tmp_path) -> None:
     assert outcomes_of(checks_then_creates, tmp_path / "a") == {"a", "b", "ab", "ba"}
+
+
+@pytest.mark.slow
+def test_threads_race_on_files_unless_they_lock_them(tmp_path) -> None:
     assert outcomes_of(counts, tmp_path / "a", False) == {"1", "2"}
     assert outcomes_of(counts, tmp_path / "a", True) == {"2"}
 

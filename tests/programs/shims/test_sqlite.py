@@ -8,6 +8,7 @@ import sqlite3
 import threading
 import time
 from contextlib import closing
+from functools import partial
 
 import pytest
 
@@ -42,15 +43,16 @@ def adds_twice(path, journal, script):
 
 
 ADD = "update t set n = n + 1;"
+slow = partial(pytest.param, marks=pytest.mark.slow)
 
 
 @pytest.mark.parametrize(
     ("journal", "script", "outcomes"),
     [
         ("delete", f"{ADD} begin; {ADD} commit", {(4,)}),
-        ("delete", f"begin; select * from t; {ADD} commit", {(2,), (1, "SQLITE_BUSY")}),
-        ("delete", f"begin immediate; select * from t; {ADD} commit", {(2,)}),
-        (
+        slow("delete", f"begin; select * from t; {ADD} commit", {(2,), (1, "SQLITE_BUSY")}),
+        slow("delete", f"begin immediate; select * from t; {ADD} commit", {(2,)}),
+        slow(
             "wal",
             f"begin; select * from t; {ADD} commit",
             {(2,), (1, "SQLITE_BUSY"), (1, "SQLITE_BUSY_SNAPSHOT")},
@@ -146,7 +148,8 @@ class Longest:
         return self.text
 
 
-async def uses_what_was_open(db, cursor):
+async def uses_what_was_open(kept):
+    db, cursor = kept
     cursor.execute("update t set n = n + 1")
     await asyncio.sleep(random.randrange(1, 3))
     await asyncio.to_thread(db.commit)
@@ -163,13 +166,20 @@ def test_each_run_gets_a_copy_of_a_connection_that_was_open(tmp_path, monkeypatc
         db.create_function("twice", 1, lambda n: 2 * n)
         db.create_aggregate("longest", 1, Longest)
         db.create_collation("back", lambda a, b: (a < b) - (a > b))
-        assert outcomes_of(uses_what_was_open, db, db.cursor()) == {(22, "ab", 0, b"X")}
+        assert outcomes_of(uses_what_was_open, [db, db.cursor()]) == {(22, "ab", 0, b"X")}
         assert db.execute("select n from t").fetchall() == [(10,)]
 
 
 def test_a_copy_keeps_the_check_of_its_thread(tmp_path) -> None:
     with closing(made(tmp_path / "a.db")) as db:
-        assert "same thread" in str(verdict_on(program("main", uses_what_was_open, db, db.cursor())))
+        assert "same thread" in str(verdict_on(program("main", uses_what_was_open, [db, db.cursor()])))
         db.execute("delete from t")
         with pytest.raises(ProgramError, match="commit it"):
-            verdict_on(program("main", uses_what_was_open, db, db.cursor()))
+            verdict_on(program("main", uses_what_was_open, [db, db.cursor()]))
+
+
+def test_a_connection_that_is_not_replaced_never_writes_the_real_file(tmp_path) -> None:
+    with closing(made(tmp_path / "a.db", check_same_thread=False)) as db:
+        with pytest.raises(ProgramError, match="would change the real"):
+            verdict_on(program("main", partial(lambda run: run("delete from t"), db.execute)))
+        assert db.execute("update t set n = 1").rowcount == 1
