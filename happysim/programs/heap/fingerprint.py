@@ -352,8 +352,9 @@ class Walk:
         try:
             with warnings.catch_warnings(action="ignore"):  # such as of pickling an iterator
                 made = value.__reduce_ex__(4)
-        except TypeError as error:
-            raise Opaque(str(error)) from None
+        except (TypeError, NotImplementedError):
+            kind = type(value)
+            raise Opaque(f"a {kind.__module__}.{kind.__qualname__}") from None
         self.tell(made)
 
     def reduced_by_base(self, value: Any) -> None:

@@ -1,0 +1,117 @@
+"""Addresses differ between equal runs, and decide neither a fingerprint nor an order."""
+
+from __future__ import annotations
+
+import asyncio
+import builtins
+import random
+import sys
+import types
+
+import pytest
+
+from happysim import program
+from happysim.programs.heap import fingerprint
+from happysim.programs.heap.fingerprint import digest
+from tests.support.programs import assert_holds, outcomes_of, verdict_on
+
+
+class Client:
+    pass
+
+
+async def race():
+    await asyncio.gather(*(asyncio.sleep(1) for _ in range(2)))
+
+
+def assert_one_outcome(main, *arguments) -> None:
+    verdict = verdict_on(program("main", main, *arguments))
+    assert_holds(verdict)
+    assert not [each for each in verdict.notes if "history" in each], verdict.notes
+    assert len(outcomes_of(main, *arguments) | outcomes_of(main, *arguments)) == 1
+
+
+@pytest.mark.parametrize("form", [builtins.id, object.__repr__, lambda each: f"key {id(each)}"])
+def test_the_address_of_an_object_is_hashed_as_a_reference(form) -> None:
+    one, other = Client(), Client()
+    assert digest(one, form(one))[0] == digest(other, form(other))[0]
+    assert digest(one, other, form(one))[0] != digest(one, other, form(other))[0]
+
+
+def test_as_completed_starts_coroutines_in_one_order() -> None:
+    async def main():
+        started = []
+
+        async def fetch(number):
+            started.append(number)
+            await asyncio.sleep(number)
+            return number
+
+        calls = [fetch(number) for number in (3, 1, 5, 2, 4)]
+        assert [await each for each in asyncio.as_completed(calls)] == [1, 2, 3, 4, 5]
+        return tuple(started)
+
+    assert_one_outcome(main)
+
+
+def local_client():
+    class Local:
+        pass
+
+    return Local
+
+
+@pytest.mark.parametrize("kind", [lambda: asyncio.Queue, local_client], ids=["library", "local"])
+def test_a_set_of_objects_has_one_order(kind) -> None:
+    async def main():
+        make = kind()
+        made = [make() for _ in range(9)]
+        held = set(made)
+        await race()
+        return tuple(map(made.index, held))
+
+    assert_one_outcome(main)
+
+
+def test_a_set_that_lasts_less_than_a_step_has_one_order_and_old_keys_stay() -> None:
+    old = Client()
+    table = {old: "found"}
+
+    async def main():
+        await race()
+        made = [Client() for _ in range(9)]
+        return table[old], *map(made.index, set(made))
+
+    assert_one_outcome(main)
+    assert table[old] == "found"
+
+
+def test_a_generator_that_a_framework_shares_is_restored(monkeypatch) -> None:
+    masks = types.ModuleType("websockets.test_masks")
+    masks.source = random.Random()
+    exec("def mask():\n    return source.getrandbits(32)", vars(masks))
+    monkeypatch.setitem(sys.modules, masks.__name__, masks)
+
+    async def main(mask):
+        await race()
+        return mask()
+
+    assert_one_outcome(main, masks.mask)
+
+
+def test_nested_task_groups_are_hashed_in_polynomial_time(monkeypatch) -> None:
+    async def level(depth):
+        if not depth:
+            return await asyncio.sleep(1)
+        async with asyncio.TaskGroup() as group:
+            watchdog = group.create_task(asyncio.Event().wait())
+            await group.create_task(level(depth - 1))
+            return watchdog.cancel()
+
+    sorted_sets = []
+    real = fingerprint.Walk._sort_keys
+    monkeypatch.setattr(
+        fingerprint.Walk, "_sort_keys", lambda *args: sorted_sets.append(0) or real(*args)
+    )
+    assert_holds(verdict_on(program("main", level, 12)))
+    assert 0 < len(sorted_sets) < 2**12

@@ -1,0 +1,80 @@
+"""A module that is first imported during a step behaves as if it had been imported before."""
+
+from __future__ import annotations
+
+import asyncio
+import importlib
+import sys
+
+import pytest
+
+from happysim import program, run_programs
+from tests.support.programs import assert_holds, outcomes_of, verdict_on
+
+FILES = {
+    "__init__": "plugins = []\n\ndef take():\n    from .late import take\n    return take()\n",
+    "late": (
+        "import itertools, time\nfrom . import plugins\n"
+        "plugins.append('late')\nloaded_at = time.time()\ntaken, numbers = [], itertools.count()\n"
+        "def take():\n    taken.append(next(numbers))\n    return (*taken, *plugins)\n"
+    ),
+    "broken": "raise ImportError('needs more')\n",
+}
+
+
+@pytest.fixture
+def shop(tmp_path, monkeypatch):
+    folder = tmp_path / "site-packages" / "late_shop"
+    folder.mkdir(parents=True)
+    for name, text in FILES.items():
+        (folder / f"{name}.py").write_text(text)
+    monkeypatch.syspath_prepend(folder.parent)
+    yield importlib.import_module("late_shop")
+    for name in [each for each in sys.modules if each.startswith("late_shop")]:
+        del sys.modules[name]
+
+
+async def takes_twice(take):
+    async def one():
+        await asyncio.sleep(1)
+        return take()
+
+    return max(await asyncio.gather(one(), one()), key=len)
+
+
+def by_computed_name(package="late_shop"):
+    return importlib.import_module(f"{package}.late").take()
+
+
+@pytest.mark.parametrize("is_loaded", [False, True])
+@pytest.mark.parametrize("is_computed", [False, True])
+def test_a_late_module_is_isolated_and_its_effects_stay(shop, is_loaded, is_computed) -> None:
+    if is_loaded:
+        importlib.import_module("late_shop.late")
+    take = by_computed_name if is_computed else shop.take
+    assert outcomes_of(takes_twice, take) == {(0, 1, "late")}
+    assert (shop.late.taken, shop.plugins) == ([], ["late"])
+
+
+def test_two_programs_share_one_import_and_nothing_else(shop) -> None:
+    async def main():
+        assert await takes_twice(shop.take) == (0, 1, "late")
+        assert shop.late.taken == [0, 1]
+
+    assert_holds(verdict_on(program("a", main), program("b", main)))
+
+
+def test_a_single_run_starts_again(shop) -> None:
+    found = run_programs(*(program(name, takes_twice, shop.take) for name in "ab"))
+    assert found == dict.fromkeys("ab", (0, 1, "late"))
+
+
+def test_an_import_that_fails_raises_in_every_run(shop) -> None:
+    async def main(name):
+        await asyncio.sleep(1)
+        try:
+            importlib.import_module(name)
+        except ImportError as error:
+            return str(error)
+
+    assert outcomes_of(main, "late_shop.broken") == {"needs more"}
