@@ -14,6 +14,7 @@ from collections import deque
 from collections.abc import Callable, Collection
 from contextvars import copy_context
 from typing import Any, NoReturn
+from weakref import ref
 
 from happysim.errors import HappysimError
 from happysim.model.raised import Stack
@@ -50,6 +51,9 @@ class Loop(TimedLoop):
         super().__init__(start)
         self.threads = Threads(self)
         self.tasks: list[Any] = []
+        # Tasks that have raised, and that nobody has asked yet.
+        self.failed: list[Any] = []
+        self._is_collecting = False
         self.made = self.hashed = 0
         # Whether the program may ask for `all_tasks`, which shows the order they were made in.
         self.lists_tasks = False
@@ -129,6 +133,10 @@ class Loop(TimedLoop):
             factory = eager_task
         super().set_task_factory(factory or Task)
 
+    def get_task_factory(self) -> Any:
+        factory: Any = super().get_task_factory()
+        return None if factory is Task else factory
+
     def run_in_executor(self, executor: Any, function: Any, *args: Any) -> asyncio.Future[Any]:  # type: ignore[override]
         if type(executor).__module__ == "concurrent.futures.process":
             self.note(f"jobs for a process pool of program {self.start.name} ran in its threads")
@@ -159,8 +167,23 @@ class Loop(TimedLoop):
 
     def call_exception_handler(self, context: dict[str, Any]) -> None:
         """`Running` reports tasks when they end, because the collector may get to them late."""
-        if self.is_entered and not self.is_over and type(context.get("future")) is not Task:
+        is_ours = self._is_collecting or type(context.get("future")) is not Task
+        if self.is_entered and not self.is_over and is_ours:
             self.report(context)
+
+    def collect(self, real: Callable[..., int], *args: Any, **how: Any) -> int:
+        """Emulate `gc.collect`: the checker's references keep no task alive that has ended."""
+        lists = self.tasks, self.failed
+        held = [[ref(each) if each.done() else each for each in tasks] for tasks in lists]
+        self._is_collecting = True
+        try:
+            for tasks in lists:
+                tasks.clear()
+            return real(*args, **how)
+        finally:
+            self._is_collecting = False
+            for tasks, old in zip(lists, held, strict=True):
+                tasks[:0] = filter(None, (each() if type(each) is ref else each for each in old))
 
     def report(self, context: dict[str, Any]) -> None:
         """Pass `context` to the loop's exception handler."""

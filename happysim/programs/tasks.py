@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-import sys
 from contextvars import copy_context
-from types import FrameType
 from typing import Any
 
 from happysim.programs.errors import is_assertion
+from happysim.programs.frames import callers
 from happysim.sandbox.ownership import Owner
 
 # What Python 3.13 calls a task of a factory that was given no name.
@@ -52,7 +51,7 @@ class Task(asyncio.Task[Any]):
     def __init__(self, loop: Any, coroutine: Any, **more: Any) -> None:
         self._happysim_number = loop.made = loop.made + 1
         if loop.start.cancels:
-            self.creator = _creator(sys._getframe(1), loop)
+            self.creator = _creator(loop)
         more["name"] = more.get("name") or _NO_NAME
         given = more.get("context")
         self.context = more["context"] = copy_context() if given is None else given
@@ -79,15 +78,19 @@ class Task(asyncio.Task[Any]):
         return f"<Task {getattr(self.get_coro(), '__qualname__', '')}>"
 
 
-def eager_task(loop: Any, coroutine: Any, **more: Any) -> Task:
-    """Stand in for `asyncio.eager_task_factory`."""
-    return Task(loop, coroutine, **{"eager_start": True, **more})
+def _task(coroutine: Any, *, loop: Any, **more: Any) -> Task:
+    return Task(loop, coroutine, **more)
 
 
-def _creator(frame: FrameType | None, loop: Any) -> str:
-    while frame is not None and frame.f_code not in _KEEPERS:
+# Stands in for `asyncio.eager_task_factory` of Python 3.12. anyio recognises it by its code.
+eager_task = getattr(asyncio, "create_eager_task_factory", lambda constructor: None)(_task)
+
+
+def _creator(loop: Any) -> str:
+    for frame in callers():
+        if frame.f_code in _KEEPERS:
+            return PRIVATELY
         owner = loop.start.ownership.of_frame(frame)
-        if owner is not Owner.PYTHON and frame.f_code is not eager_task.__code__:
+        if owner not in (Owner.PYTHON, Owner.ENGINE):
             return BY_USER if owner is Owner.USER else BY_LIBRARY
-        frame = frame.f_back
-    return BY_LIBRARY if frame is None else PRIVATELY
+    return BY_LIBRARY

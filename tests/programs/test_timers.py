@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import datetime
+import gc
 import time
+import weakref
 from unittest import mock
 
 import pytest
@@ -82,11 +84,25 @@ async def exception_handler():
     return tuple(heard)
 
 
+async def collected_tasks():
+    async def fail():
+        me = asyncio.current_task()  # a reference cycle, through the traceback
+        raise KeyError(me is None)
+
+    loop, heard = asyncio.get_running_loop(), []
+    loop.set_exception_handler(lambda _, context: heard.append(context["message"]))
+    tasks = [weakref.ref(asyncio.create_task(each)) for each in (fail(), asyncio.sleep(0))]
+    for _ in range(3):
+        await asyncio.sleep(0)
+    gc.collect()
+    return *heard, *(each() for each in tasks), loop.get_task_factory()
+
+
 @pytest.mark.parametrize(
     "function",
     [
         *(due_timer, one_deadline, nested_timeouts, elapsed, tiny_rests, polls_for_a_timer),
-        *(patched_clock, exception_handler),
+        *(patched_clock, exception_handler, collected_tasks),
     ],
 )
 def test_the_only_outcome_is_that_of_stock_asyncio(function) -> None:

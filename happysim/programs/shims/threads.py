@@ -221,6 +221,7 @@ STAND_INS: dict[str, Callable[..., Any]] = {
     "concurrent.futures:Future.set_exception": _set_exception,
     "concurrent.futures:Future.result": _retrieve,
     "concurrent.futures:Future.exception": _retrieve,
+    "gc:collect": lambda around, *args, **how: around.loop.collect(*args, **how),
     "asyncio:new_event_loop": _new_loop,
     "asyncio.events:new_event_loop": _new_loop,
     f"asyncio.events:{_POLICY}.new_event_loop": _new_loop,

@@ -96,8 +96,7 @@ class Running:
         # Whether any callback ran in the last step.
         self.has_turned = False
         self.was_cancelled = self.has_exited = False
-        # Tasks that have raised, and that nobody has asked yet.
-        self.failed: list[Any] = []
+        self.failed = self.loop.failed
         # One object in all steps: generators hold it, so it is part of their content.
         self._finalizer = self._finalize
         self._changed, self._origins = surrounded(None, isolation.fresh), 0
@@ -157,7 +156,7 @@ class Running:
         executor = vars(loop)["_default_executor"]
         if type(executor) is not TransientWorkers or executor._threads:
             found += [executor] * (executor is not None)
-        return [*found, factory] if factory is not Task or any(found) else []
+        return [*found, factory] if factory or any(found) else []
 
     def look(self, function: Callable[..., _T], *args: Any) -> _T:
         """What a function finds among the objects of this run."""
@@ -343,7 +342,8 @@ class Running:
         return None if error is None else self._placed(error, names.get(id(error), ""))
 
     def _hear_of(self, ended: list[Any]) -> None:
-        ended[:0], self.failed = self.failed, []
+        ended[:0] = self.failed
+        self.failed.clear()
         while ended:
             task = ended.pop(0)
             if task._log_traceback and task is not self.main:
