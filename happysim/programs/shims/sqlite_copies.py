@@ -28,7 +28,12 @@ _ATTRIBUTES = ("isolation_level", "row_factory", "text_factory")
 _FUNCTIONS = "select distinct name, narg, type, flags from pragma_function_list where not builtin"
 _COLLATIONS = "select name from pragma_collation_list"
 _DETERMINISTIC = 0x800
-_READS = (sqlite3.SQLITE_SELECT, sqlite3.SQLITE_READ, sqlite3.SQLITE_FUNCTION, sqlite3.SQLITE_RECURSIVE)
+_READS = (
+    sqlite3.SQLITE_SELECT,
+    sqlite3.SQLITE_READ,
+    sqlite3.SQLITE_FUNCTION,
+    sqlite3.SQLITE_RECURSIVE,
+)
 
 
 class Originals:

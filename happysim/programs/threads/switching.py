@@ -312,6 +312,8 @@ class Threads:
     def _pausable(self) -> ProgramThread:
         """Return the running thread, if it can pause."""
         loop, me = self.loop, self.current
+        if loop.refused and me is not None and not loop.is_over:
+            me.strand.pause()  # until the run is closed, when its unwinding has no effects
         if loop.is_over or loop.refused:
             raise Gone
         if loop.scheduler is UNSCHEDULED:

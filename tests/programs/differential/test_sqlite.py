@@ -54,7 +54,9 @@ def result_of(db, cursors, name, timeout):
 
 def perform(folder, place, levels, steps, timeout):
     name = f"file:{folder}/a.db" + "?mode=memory&cache=shared" * (place == "shared")
-    both = [sqlite3.connect(name, timeout=timeout, isolation_level=each, uri=True) for each in levels]
+    both = [
+        sqlite3.connect(name, timeout=timeout, isolation_level=each, uri=True) for each in levels
+    ]
     cursors, results = ([], []), []
     both[0].execute(f"pragma journal_mode = {'wal' if place == 'wal' else 'delete'}").fetchall()
     for db in both:

@@ -172,7 +172,9 @@ def test_each_run_gets_a_copy_of_a_connection_that_was_open(tmp_path, monkeypatc
 
 def test_a_copy_keeps_the_check_of_its_thread(tmp_path) -> None:
     with closing(made(tmp_path / "a.db")) as db:
-        assert "same thread" in str(verdict_on(program("main", uses_what_was_open, [db, db.cursor()])))
+        assert "same thread" in str(
+            verdict_on(program("main", uses_what_was_open, [db, db.cursor()]))
+        )
         db.execute("delete from t")
         with pytest.raises(ProgramError, match="commit it"):
             verdict_on(program("main", uses_what_was_open, [db, db.cursor()]))

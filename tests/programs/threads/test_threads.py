@@ -10,7 +10,7 @@ import sqlite3
 import threading
 import time
 from concurrent import futures
-from contextlib import closing
+from contextlib import closing, suppress
 
 import pytest
 
@@ -549,6 +549,16 @@ def test_a_thread_that_was_started_before_the_program_is_rejected() -> None:
     finally:
         jobs.put(None)
         worker.join()
+
+
+def test_a_rejection_is_reported_even_if_the_program_catches_it_and_then_blocks() -> None:
+    def main():
+        with suppress(Exception):
+            asyncio.run(asyncio.create_subprocess_exec("true"))
+        time.sleep(1)
+
+    with pytest.raises(ProgramError, match="starts a subprocess"):
+        verdict_on(program("main", main))
 
 
 def test_a_function_that_returns_a_coroutine_is_run_to_its_end() -> None:
