@@ -22,25 +22,42 @@ RESULTS = {0: HOLDS, 1: BROKEN, 3: UNKNOWN}
 
 
 class Bug(NamedTuple):
-    """`buggy` is "" if that release no longer runs, and `fixed` if no release has a fix."""
+    """`buggy` is "" if that release no longer runs, and `fixed` if no release has a fix.
+
+    `other_bug` is what still breaks the scenario on the fixed release, on stock asyncio too.
+    """
 
     file: str
     package: str
     buggy: str
     fixed: str
     beside: str = ""
+    other_bug: str = ""
 
 
 BUGS = [
     Bug("aiohttp_8680", "aiohttp", "3.10.3", "3.10.4"),
     Bug("aiohttp_9670", "aiohttp", "3.10.10", ""),
     Bug("aiosqlite_259", "aiosqlite", "0.20.0", "0.21.0"),
-    Bug("anyio_728", "anyio", "4.3.0", "4.4.0"),
+    Bug(
+        "anyio_728",
+        "anyio",
+        "4.3.0",
+        "4.4.0",
+        other_bug="Task.cancel() after the hand-over loses the item",
+    ),
     Bug("async_lru_503", "async-lru", "2.0.2", "2.0.4"),
     Bug("asyncpg_pool", "asyncpg", "", "0.32.0"),
     Bug("cachetools_294", "cachetools", "5.5.2", "8.0.5"),
     Bug("filelock_640", "filelock", "3.20.0", "4.7.0"),
-    Bug("httpcore_pool", "httpcore", "1.0.2", "1.0.3", "httpx==0.26.0 anyio==4.16.0"),
+    Bug(
+        "httpcore_pool",
+        "httpcore",
+        "1.0.2",
+        "1.0.3",
+        "httpx==0.26.0 anyio==4.16.0",
+        other_bug="two requests that are cancelled together leak a slot",
+    ),
     Bug("nats_624", "nats-py", "2.9.0", "2.17.0"),
     Bug(
         "psycopg_pool_509",
@@ -48,6 +65,7 @@ BUGS = [
         "3.1.6",
         "3.1.7",
         "psycopg==3.1.18 psycopg-binary==3.1.18",
+        other_bug="a cancellation at the hand-over is swallowed",
     ),
     Bug("redis_2624", "redis", "4.5.1", "4.5.5"),
     Bug("websockets_recv", "websockets", "", "13.0"),
@@ -116,16 +134,23 @@ def main() -> int:
     (work / "data").mkdir(exist_ok=True)
     bugs = [each for each in BUGS if each.file in options.names or not options.names]
     buggy = [(each.file, result_on(each, each.buggy, options)) for each in bugs if each.buggy]
-    fixed = [(each.file, result_on(each, each.fixed, options)) for each in bugs if each.fixed]
+    fixed = [(each, result_on(each, each.fixed, options)) for each in bugs if each.fixed]
     missed = [f"{name} ({result})" for name, result in buggy if result != BROKEN]
-    alarms = [f"{name} ({result})" for name, result in fixed if result in (BROKEN, ERROR)]
+    known = [each for each, result in fixed if result == BROKEN and each.other_bug]
+    alarms = [
+        f"{each.file} ({result})"
+        for each, result in fixed
+        if result in (BROKEN, ERROR) and each not in known
+    ]
     exhaustive = sum(result == HOLDS for _, result in fixed)
     print(
         f"releases: {len(buggy) - len(missed)} of {len(buggy)} bugs found; "
-        f"{len(fixed) - len(alarms)} of {len(fixed)} fixed releases clean, "
-        f"{exhaustive} exhaustively"
+        f"{len(fixed) - len(alarms)} of {len(fixed)} fixed releases without a false alarm, "
+        f"of which {exhaustive} hold exhaustively and {len(known)} have another bug"
     )
-    for title, names in ("missed", missed), ("not clean", alarms):
+    for each in known:
+        print(f"  {each.package} {each.fixed}: {each.other_bug}")
+    for title, names in ("missed", missed), ("false alarms and errors", alarms):
         if names:
             print(f"  {title}: {', '.join(names)}; the logs are in {options.scratch}")
     return bool(alarms)

@@ -18,6 +18,7 @@ from happysim.sim.policy import Simulated
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
+from happysim.spec.scenario import Turn
 
 _T = TypeVar("_T")
 
@@ -71,7 +72,7 @@ def in_turn(
     takes_turns = policy is None or isinstance(policy, Bfs | Dfs | RandomRuns | Simulated)
     if turn is None or not takes_turns or (whole is not None and whole <= turn):
         return search(own)
-    report = search(turn)
+    report = search(turn if whole else Turn(turn))
     return replace(report, stopped="turn") if report.stopped == "seconds" else report
 
 

@@ -172,7 +172,9 @@ class Node:
         for taken in sorted(_TAKEN.keys() & inspect.get_annotations(cls).keys()):
             raise ProtocolError(f"{cls.__name__}.{taken}: {_TAKEN[taken]}")
         _own_defaults(cls)
-        dataclass(eq=False)(cls)
+        # Each check makes a class for its programs, which mostly inherits all fields.
+        if not cls.happysim_is_program or inspect.get_annotations(cls):
+            dataclass(eq=False)(cls)
         declared = dataclasses.fields(cls)  # type: ignore[arg-type]
         cls.happysim_fields = tuple(each.name for each in declared if each.name != "name")
         cls.happysim_durable = tuple(

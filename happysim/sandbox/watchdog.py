@@ -169,6 +169,15 @@ def ended_by_the_watch(patience: float = 0.0, place: Callable[[], str] = str) ->
         watch._patience, watch._place = before
 
 
+def end_if_late() -> None:
+    """End a search whose time is up, at a point where no user code can swallow the exception."""
+    watch: Watch | None = getattr(_HERE, "watch", None)
+    if watch is None or watch.deadline is None or watch._patience == math.inf:
+        return
+    if time.perf_counter() >= watch.deadline:
+        end_with("seconds", watch._place())
+
+
 def end_with(ended: str, during: str) -> NoReturn:
     """End the search of this thread, for a process that works for it was ended so."""
     watch: Watch | None = getattr(_HERE, "watch", None)

@@ -16,11 +16,12 @@ from happysim.kernel.contract import Exploration
 from happysim.model.unexplored import Sampled
 from happysim.search.bfs import Bfs
 from happysim.search.judged_search import Progress
+from happysim.search.random_runs import RandomRuns
 from happysim.search.uniform import uniform
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
-from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.scenario import Bounds, Scenario, Turn
 from happysim.spec.stopped import INTERRUPTED
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
@@ -75,19 +76,24 @@ def with_samples(report: Report, bounds: Bounds, progress: Progress | None) -> R
     """Continue a search that has only left out values of draws, while its budget lasts."""
     if any(prop.sort.is_of_runs for prop in report.verdicts):
         return _without_holds(report)
-    undecided = [prop for prop, verdict in report.verdicts.items() if _is_sampled(verdict)]
-    if not undecided:
+    is_random = report.stopped == "runs" and isinstance(bounds.by, RandomRuns)
+    undecided = [
+        prop
+        for prop, verdict in report.verdicts.items()
+        if isinstance(verdict, Unknown) and (verdict.is_sampled or is_random)
+    ]
+    if not undecided or not isinstance(_gap_of(report), Sampled):
         return report
     began = time.perf_counter() - report.seconds
     samples = Samples(report.scenario, undecided, bounds)
+    samples.is_searched = not is_random
     try:
         stopped = _sample(samples, report, bounds, began, progress)
     except KeyboardInterrupt:
         stopped = "interrupt"
     # The watchdog ends a step that overruns the time as an interrupt does.
-    is_interrupted = stopped == "interrupt" and time.perf_counter() - began < (
-        bounds.seconds or math.inf
-    )
+    if stopped == "interrupt" and time.perf_counter() - began >= (bounds.seconds or math.inf):
+        stopped = "seconds"
     count = f"{samples.count:,} random sample{'s' * (samples.count != 1)}"
     reason = Sampled(
         f"draws were sampled: {samples.tables.gap}; nothing was found with the least, middle and "
@@ -95,7 +101,8 @@ def with_samples(report: Report, bounds: Bounds, progress: Progress | None) -> R
     )
     verdicts = dict(report.verdicts)
     for prop in undecided:
-        unknown = Unknown(prop, reason=INTERRUPTED if is_interrupted else reason)
+        said = f"{getattr(verdicts[prop], 'reason', '')}; {reason}" if is_random else reason
+        unknown = Unknown(prop, reason=INTERRUPTED if stopped == "interrupt" else said)
         verdicts[prop] = samples.found.get(prop, unknown)
     return replace(
         report,
@@ -104,7 +111,7 @@ def with_samples(report: Report, bounds: Bounds, progress: Progress | None) -> R
         steps=report.steps + samples.steps,
         seconds=time.perf_counter() - began,
         complete=False,
-        stopped="interrupt" if is_interrupted else report.stopped,
+        stopped=stopped or report.stopped,
     )
 
 
@@ -113,26 +120,30 @@ def _without_holds(report: Report) -> Report:
     verdicts = dict(report.verdicts)
     for prop, verdict in verdicts.items():
         if isinstance(verdict, Holds) and verdict.schedule is None:
-            gap = next(iter(report.scenario.worlds.values())).tables.gap
+            gap = _gap_of(report)
             verdicts[prop] = Unknown(prop, reason=gap) if gap else verdict
     return replace(report, verdicts=verdicts)
 
 
-def _is_sampled(verdict: Verdict) -> bool:
-    return isinstance(verdict, Unknown) and verdict.is_sampled
+def _gap_of(report: Report) -> str:
+    worlds = vars(report.scenario).get("worlds")
+    return next(iter(worlds.values())).tables.gap if worlds else ""
 
 
 def _sample(
     samples: Samples, first: Report, bounds: Bounds, began: float, progress: Progress | None
 ) -> str | None:
-    """Take samples until a budget is used up. Return "interrupt" if that came first."""
-    has_budget = bounds.seconds or bounds.max_worlds or bounds.samples is not None
+    """Take samples until a budget is used up. Return the cause if time or an interrupt ends it."""
+    has_time = bounds.seconds and type(bounds.seconds) is not Turn
+    has_budget = has_time or bounds.max_worlds or bounds.samples is not None
     most = bounds.samples if bounds.samples is not None else math.inf if has_budget else _SAMPLES
     steps = math.inf if has_budget else max(_STEPS, first.steps)
     while samples.count < most and samples.steps < steps and not samples.is_decided:
         seconds = bounds.seconds and bounds.seconds - (time.perf_counter() - began)
         worlds = (bounds.max_worlds or math.inf) - first.worlds - samples.worlds
-        if worlds <= 1 or (seconds is not None and seconds <= 0):
+        if seconds is not None and seconds <= 0:
+            return "seconds"
+        if worlds <= 1:
             break
         stopped = samples.take(int(min(worlds, 2 * first.worlds + _SPARE_WORLDS)), seconds)
         if stopped in ("seconds", "memory", "interrupt"):

@@ -20,6 +20,10 @@ from happysim.worlds.world import World
 _F = TypeVar("_F", bound=Callable[..., Any])
 
 
+class Turn(float):
+    """The seconds after which a search without a time budget is set aside, to start again later."""
+
+
 @dataclass(frozen=True)
 class Bounds:
     """How a scenario asks to be searched; see `bounded`. None is no bound.

@@ -288,7 +288,8 @@ class NodeProcess:
         picks: tuple[int, ...],
     ) -> tuple[Outcome, list[list[Frozen]], tuple[int, ...]]:
         made = self._run_once(state, event, name, picks)
-        if self._is_checked(name):
+        # A program's steps are cached, and have their own audit.
+        if self._is_checked(name) and not self.kind.happysim_is_program:
             again = run_shifted(partial(self._run_once, state, event, name, picks))
             if again[0] != made[0]:
                 raise DeterminismError(self._difference(name, made[0], again[0]))

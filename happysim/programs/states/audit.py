@@ -35,7 +35,7 @@ def confirm(states: States, taken: Sequence[Recorded]) -> None:
 
 
 def _lives(taken: Sequence[Recorded]) -> Iterator[list[Move]]:
-    """Split `taken` at restarts, and drop the repeats of a handler that was called twice."""
+    """Split `taken` at restarts, and drop the moves that do not continue the run."""
     way: list[Move] = []
     continues = True
     for move in taken:

@@ -39,6 +39,7 @@ from happysim.programs.states.replay import (
 )
 from happysim.programs.states.task_text import task_texts
 from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.watchdog import end_if_late
 
 # Runs kept alive; others are made again.
 _LIVE_MAX = 500
@@ -119,6 +120,7 @@ class States:
     ) -> Step:
         """Run a step that is not cached. Its further questions are added to `answers`."""
         while True:
+            end_if_late()
             try:
                 return self._attempt(local, happened, answers, live)
             except StartAgain:

@@ -5,7 +5,20 @@ import random
 
 import pytest
 
-from happysim import Node, World, always, bfs, check, program, replay, shrink
+from happysim import (
+    Node,
+    World,
+    always,
+    bfs,
+    check,
+    eventually,
+    explore,
+    program,
+    replay,
+    shrink,
+    uniform,
+)
+from happysim.front.turns import in_turn
 from happysim.spec.property import no_handler_raises
 from happysim.spec.scenario import scenario_of
 
@@ -53,6 +66,10 @@ def test_a_trace_holds_the_value():
     assert 200 <= int(last.choosing) < 300
 
 
+def test_random_runs_sample_values_too():
+    assert check(never_raises(fails_in_a_tenth), by=uniform(1, runs=3)).broken
+
+
 async def jitters():
     await asyncio.sleep(random.uniform(0.01, 0.02))
 
@@ -65,8 +82,16 @@ def test_the_verdict_says_that_draws_were_sampled():
 
 
 def test_sampling_goes_on_while_the_budget_lasts():
-    assert "0 random" not in str(check(never_raises(jitters), max_worlds=20))
+    prop = never_raises(jitters)
+    assert 58 <= explore(prop.scenario, prop, max_worlds=60).worlds <= 60
     assert check(never_raises(fails_in_a_tenth), samples=0).is_sampled
+
+
+def test_a_turn_is_not_a_budget_to_use_up(monkeypatch):
+    monkeypatch.setattr("happysim.search.sampling._SAMPLES", 3)
+    prop = never_raises(jitters)
+    report = in_turn(lambda seconds: explore(prop.scenario, prop, seconds=seconds), None, None, 30)
+    assert "3 random samples" in str(report[prop])
 
 
 async def retries_with_jitter():
@@ -117,3 +142,8 @@ async def rolls_two_dice():
 def test_small_draws_are_exhaustive():
     prop = always(lambda: World.of(program("p", rolls_two_dice)))(lambda world: True)
     assert str(check(prop, by=bfs())) == "Holds (exhaustive)"
+
+
+def test_liveness_does_not_hold_if_draws_were_sampled():
+    prop = eventually(lambda: World.of(program("p", jitters)))(lambda world: world["p"].is_done)
+    assert check(prop).unknown
