@@ -1,14 +1,17 @@
 """Counterexamples are replayed without caches, and wrong merges are noticed."""
 
 import asyncio
+import random
 import ssl
-import zlib
 
 import pytest
 
 from happysim import World, always, check, explore, program, simulated
 from happysim.errors import DeterminismError
+from happysim.programs.heap.fingerprint import Opaque
 from happysim.programs.heap.fingerprint_rules import tell_by
+from happysim.programs.states.instance import Running
+from happysim.sandbox import watchdog
 from happysim.search import program_rounds
 from happysim.search.mixed_runs import MixedRuns
 from happysim.spec.stopped import stop_in
@@ -90,15 +93,26 @@ def test_a_value_that_differs_without_effect_is_only_noted():
     assert any("keeps_a_token" in each and "input history" in each for each in verdict.notes)
 
 
-async def compresses_forever():
-    packer = zlib.compressobj()
-    while packer:
+class Sealed:
+    """Stands for an object that is written in C."""
+
+
+def _unreadable(value):
+    raise Opaque("a Sealed")
+
+
+tell_by({f"{__name__}.Sealed": _unreadable})
+
+
+async def holds_it_forever():
+    held = Sealed()
+    while held:
         await asyncio.sleep(1)
 
 
 def test_an_unknown_names_what_kept_states_apart():
-    verdict = check(fine(program("p", compresses_forever)), max_worlds=20)
-    assert "zlib" in str(verdict)
+    verdict = check(fine(program("p", holds_it_forever)), max_worlds=20)
+    assert "Sealed" in str(verdict)
     assert stop_in(verdict.reason).cause == "worlds"
 
 
@@ -149,3 +163,20 @@ def test_an_error_that_a_partial_search_finds_is_kept(monkeypatch):
     monkeypatch.setattr(program_rounds, "_PROOF_WORLDS", 1)
     verdict = check(fine(program("p", fails_late)))
     assert "ValueError" in str(verdict)
+
+
+def test_the_time_budget_ends_a_step_with_many_branches(monkeypatch):
+    begun = []
+
+    async def rolls():
+        return random.randrange(30), random.randrange(30)
+
+    def run_out_of_time(self, *arguments):
+        begun.append(self)
+        watchdog._HERE.watch.deadline = 0.0
+        real(self, *arguments)
+
+    real = Running._begin
+    monkeypatch.setattr(Running, "_begin", run_out_of_time)
+    assert stop_in(check(fine(program("p", rolls)), seconds=600).reason).cause == "seconds"
+    assert len(begun) < 5
