@@ -8,6 +8,7 @@ import weakref
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial, reduce
+from pathlib import Path
 from typing import Any
 
 from happysim.programs.frames import is_aside
@@ -53,6 +54,11 @@ def _in_python(path: str, around: Around, real: Any, *args: Any, **how: Any) -> 
     return getattr(found, name, real)(*args, **how)
 
 
+def _certificates(around: Around, real: Any) -> str:
+    """The real function registers an exit handler in each run, for a global that is then reset."""
+    return str(Path(sys.modules["certifi"].__path__[0], "cacert.pem"))
+
+
 class _FixedMask:
     """Replaces the generator of WebSocket masks, whose value does not matter to the peer."""
 
@@ -95,6 +101,7 @@ _STAND_INS: dict[str, dict[str, Callable[..., Any]]] = {
         "anyio._backends._asyncio:CancelScope.__hash__": lambda around, real, scope: 0,
     },
     "aiosqlite": {"aiosqlite.core:Connection.__init__": _aiosqlite},
+    "certifi": dict.fromkeys(("certifi:where", "certifi.core:where"), _certificates),
     "zlib": compression.STAND_INS,
     "aiohttp": {
         "aiohttp.web_protocol:HttpRequestParser": partial(
