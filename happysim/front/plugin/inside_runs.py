@@ -13,6 +13,7 @@ import inspect
 import sys
 import unittest
 from collections.abc import Callable, Generator
+from contextlib import suppress
 from contextvars import copy_context
 from functools import partial
 from types import SimpleNamespace
@@ -131,6 +132,7 @@ def _steps(calls: tuple[Call, ...]) -> Generator[Callable[[], Any] | None, Any, 
             ends.append((True, partial(anext, made, None)))
         elif inspect.isgeneratorfunction(function):
             made = function(**given)
+            _run().at_end.append(partial(_close, made))
             value = next(made)
             ends.append((False, partial(next, made, None)))
         elif inspect.iscoroutinefunction(function):
@@ -148,6 +150,12 @@ def _steps(calls: tuple[Call, ...]) -> Generator[Callable[[], Any] | None, Any, 
         else:
             end()
     yield None
+
+
+def _close(fixture: Generator[Any, None, None]) -> None:
+    """End the fixture of a discarded run inside that run. The collector would do it outside."""
+    with suppress(Exception):
+        fixture.close()
 
 
 def _run() -> Any:

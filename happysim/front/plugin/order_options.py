@@ -16,7 +16,8 @@ _NAMES = sorted({*OF_PROGRAM, *OF_WORLD, *(explore.__kwdefaults__ or ())})
 # Existing tests rely on what one machine nearly always does: a packet or a job takes much less than
 # their shortest sleep, and timers of one deadline fire in the order in which they were set. The
 # budget is counted in worlds, so results repeat; the time limit is only a backstop.
-_DEFAULTS = {"latency": (0, 0.0001), "reorder_timers": False, "max_worlds": 128, "seconds": 60}
+_DEFAULTS: dict[str, Any] = {"latency": (0, 0.0001), "reorder_timers": False}
+_DEFAULTS |= {"max_worlds": 128, "samples": 10, "seconds": 60}
 
 
 def of_mark(mark: pytest.Mark) -> dict[str, Any]:

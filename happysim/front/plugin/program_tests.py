@@ -21,13 +21,15 @@ from happysim.front.reporting.counterexamples import show, shrink_and_prove
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.model.unexplored import Unexplored
 from happysim.programs.errors import ProgramError
-from happysim.programs.program import program
+from happysim.programs.program import Program, program
 from happysim.programs.schedulers.nontermination import NeverEnds
+from happysim.programs.schedulers.single_run import run_programs
 from happysim.programs.states.instance import PytestOutcome
+from happysim.sandbox.watchdog import OutOfBudget, Watch
 from happysim.search.until_raised import until_raised
 from happysim.sim.policy import simulated
 from happysim.spec.report import Report
-from happysim.spec.verdict import Broken, Holds, Verdict
+from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.worlds.world import World
 
 _UNSUPPORTED = (ProgramError, DeterminismError, NotReproduced)
@@ -177,18 +179,47 @@ def _search(search: _Search, main: Callable[[], Any]) -> str:
     if isinstance(verdict, Holds):
         gaps = [each for each in verdict.notes if isinstance(each, Unexplored)]
         return "; ".join(gaps)
-    reason = str(getattr(verdict, "reason", verdict))
-    if report.stopped in (None, "done"):
-        return reason
+    assert isinstance(verdict, Unknown)
+    if verdict.is_sampled and ENDED.runs > ended:
+        return verdict.reason
     if search.is_marked:
         _fail(f"{item.name}: {verdict}")
-    if report.stopped == "worlds" or ENDED.runs == ended:
-        # A breadth-first search that is cut short may not have reached the end of a long test.
+    # A breadth-first search that is cut short may not have reached the end of a long test.
+    if world or own.get("cancels") or own.get("cuts"):  # Only a world has faults.
         runs = simulated(seed=1, runs=_RUNS, until=_UNTIL_S, workers=1)
         _raise_outcome(item, *until_raised(scenario, by=runs, seconds=options.get("seconds")))
+    else:
+        _run_at_random(made, options.get("seconds"))
     if ENDED.runs == ended:
-        raise ProgramError(f"no run of {item.name} reached its end within the budget ({reason})")
-    return reason
+        raise ProgramError(f"no run of {item.name} reached its end: {verdict.reason}")
+    return verdict.reason
+
+
+def _run_at_random(made: Program, seconds: float | None) -> None:
+    """Fail the test if a random run raises. These runs are fast, because they hash no states."""
+    with Watch(seconds, None) as watch:
+        try:
+            seed, error = next(
+                ((n, e) for n in range(_RUNS) if (e := _error_of(made, n))), (0, None)
+            )
+            if error is not None and type(_error_of(made, seed)) is not type(error):
+                raise DeterminismError(f"{error!r} was raised in only one of two equal runs")
+        except OutOfBudget:
+            if watch.ended is None:
+                raise
+            return
+    if error is not None:
+        _fail(f"a random run failed:\n{error_as_text(error)}")
+
+
+def _error_of(made: Program, seed: int) -> Exception | None:
+    try:
+        run_programs(made, seed=seed, seconds=_UNTIL_S)
+    except HappysimError:
+        raise
+    except Exception as error:
+        return error
+    return None
 
 
 def _raise_outcome(item: pytest.Function, verdict: Verdict, report: Report) -> None:
