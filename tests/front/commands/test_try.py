@@ -61,11 +61,11 @@ def tried(tmp_path, monkeypatch, capsys):
         ("{}['pear']", [], 1, ["alone:", "KeyError: 'pear' (tried_app.py, line 11, in add)"]),
         (WRITE, ["--folder", "data"], 1, ["it was answered, and has not lasted"]),
         (f"{WRITE}; os.fsync(file)", ["--folder", "data"], 0, ["4 hold"]),
-        (WRITE, [], 2, ["tried_app.py, line 11", "--folder"]),
+        ("os.system('true')", [], 2, ["tried_app.py, line 11", "os.system"]),
         ("pass", ["--request", "add"], 2, ["'add' is no request"]),
         ("pass", ["--seconds", "1e-9"], 3, ["the time ran out"]),
     ],
-    ids=["right", "race", "cancel", "error", "unsynced", "synced", "no folder", "usage", "time"],
+    ids=["right", "race", "cancel", "error", "unsynced", "synced", "rejected", "usage", "time"],
 )
 def test_it_says_what_went_wrong(tried, body, options, code, said) -> None:
     found, text = tried(body, "tried_app:app", *options)

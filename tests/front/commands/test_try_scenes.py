@@ -118,6 +118,33 @@ async def ship():
 async def pay():
     rows["paid"] = 5
 """
+FIELDS = """
+class Change(BaseModel):
+    title: str | None = None
+    colour: str | None = None
+
+@app.post("/notes", status_code=201)
+async def add(response: Response):
+    rows["n7"] = {}
+    response.headers["location"] = "/notes/n7"
+
+@app.get("/notes/{key}")
+async def get(key: str):
+    return row(key)
+
+@app.patch("/notes/{key}")
+async def change(key: str, body: Change):
+    changed = row(key) | body.model_dump(exclude_unset=True)
+    await asyncio.sleep(0.01)
+    rows[key] = changed
+"""
+UNSYNCED = """
+@app.post("/count")
+async def count():
+    with open("data/count", "ab", 0) as file:
+        file.write(b"1")
+        return file.tell()
+"""
 VOLATILE = """
 @app.post("/links")
 async def link():
@@ -139,9 +166,9 @@ async def secret():
 
 @pytest.fixture
 def tried(tmp_path, monkeypatch, capsys):
-    def run(routes):
+    def run(routes, *options):
         (tmp_path / "scene_app.py").write_text(HEAD + routes)
-        return main(["try", "scene_app:app", "--seconds", "600"]), capsys.readouterr().out
+        return main(["try", "scene_app:app", "--seconds", "600", *options]), capsys.readouterr().out
 
     # A few random runs only, so that the result does not depend on the time.
     monkeypatch.setattr(budget, "_RUNS", (1,))
@@ -159,8 +186,9 @@ def tried(tmp_path, monkeypatch, capsys):
         (LOGIN, r"POST /points, twice at once:\n  after POST /users .*\n  after POST /login"),
         (TABLE, r"PUT /birthday/77, twice at once:(.|\n)*,21\]\], and not 200 .*,22\]\]"),
         (STEPS, r"POST /ship, twice at once:\n  after POST /pay\n"),
+        (FIELDS, r'/notes/n7 {"title": "."} and PATCH /notes/n7 {"colour": "."}, at once'),
     ],
-    ids=["foreign key", "login", "listing", "earlier write"],
+    ids=["foreign key", "login", "listing", "earlier write", "different fields"],
 )
 def test_a_race_is_found_on_an_item_that_the_app_has_created(tried, tmp_path, routes, said) -> None:
     code, text = tried(routes)
@@ -174,6 +202,13 @@ def test_tokens_times_and_durations_are_no_failure(tried) -> None:
     code, text = tried(VOLATILE)
     assert code == 0, text
     assert re.search(r"were not compared: .*code", text), text
+
+
+def test_a_random_run_finds_an_answer_that_a_crash_takes_back(tried, monkeypatch) -> None:
+    monkeypatch.setattr(budget, "_RUNS", (3,))
+    code, text = tried(UNSYNCED, "--folder", "data")
+    assert code == 1, text
+    assert "it was answered, and has not lasted" in text
 
 
 def test_a_route_that_only_rejects_does_not_hold(tried) -> None:

@@ -58,8 +58,8 @@ class Budget:
     def _sample(self, trials: Sequence[Trial], runs: int) -> None:
         for trial in trials:
             is_racy = trial.kind is Kind.TWICE and trial.focus[0].method != "GET"
-            # A cancellation goes through the `await`s one by one, and a crash is only searched.
-            weights = {Kind.CRASH: 0, Kind.CANCEL: 2}
+            # An interruption is tried at each opportunity in turn. A crash needs a disk.
+            weights = {Kind.CRASH: 2 * (self.checker.folder is not None), Kind.CANCEL: 2}
             wanted = runs * (_TWICE_WEIGHT if is_racy else weights.get(trial.kind, 1))
             try:
                 while trial.is_open and not trial.is_sampled_out and trial.runs < wanted:

@@ -39,6 +39,7 @@ _OF_OURS: tuple[str, ...] = (
     "has `cancels`",
 )
 _OF_OURS += ("idle connections", "other programs did not see")
+_CRASH = Faults(crashes=1, crashable=(APP,), unsynced_loss=True)
 _Sequence = tuple[tuple[Request, ...], tuple[Request, ...]]
 
 
@@ -93,21 +94,26 @@ class Checker:
 
     @cached_property
     def _sampler(self) -> Sampler:
-        return Sampler(self._app(), self._clients(()))
+        return Sampler(self._app(), self._clients(()), Faults())
+
+    @cached_property
+    def _crash_sampler(self) -> Sampler:
+        return Sampler(self._app(), self._clients(()), _CRASH)
 
     def _run(self, main: Any, rounds: Rounds, draw: Draw, records: bool = False) -> Sample:
         if self.seconds_left <= 0:
             raise OutOfTime
         # The pause varies with the entropy, so that times show as volatile too.
         arguments = (*in_turn(self.before), *rounds), self.headers, 1 + draw.entropy / 2
+        sampler = self._crash_sampler if draw.crashes else self._sampler
         with Watch(self.seconds_left, None):
             try:
                 with ended_by_the_watch(_RUN_PATIENCE_SECONDS):
-                    sample = self._sampler.run(main, arguments, draw, records)
+                    sample = sampler.run(main, arguments, draw, records)
             except OutOfBudget:
                 self.notes.add("a random run was ended because the time had run out")
                 raise OutOfTime from None
-        self._hear(self._sampler.notes)
+        self._hear(sampler.notes)
         return sample
 
     def send(self, requests: tuple[Request, ...]) -> Answer | None:
@@ -152,10 +158,11 @@ class Checker:
 
     def sample(self, trial: Trial) -> None:
         """Make the next random run of `trial`. Raises `Failed` and `OutOfTime`."""
-        skipped, is_cancel = len(self.before) + len(trial.scene), trial.kind is Kind.CANCEL
-        draw = Draw(cancelled=skipped, at=trial.runs) if is_cancel else Draw(trial.runs)
+        skipped, draw = len(self.before) + len(trial.scene), Draw(trial.runs)
+        if trial.is_interrupted:
+            draw = Draw(interrupted=skipped, crashes=trial.kind is Kind.CRASH, at=trial.runs)
         sample = self._answers(trial.scene, trial.rounds, draw)
-        trial.is_sampled_out = is_cancel and not sample.was_cancelled
+        trial.is_sampled_out = trial.is_interrupted and not sample.was_interrupted
         why = "" if trial.is_sampled_out else self._mismatch(trial, sample.result[skipped:])
         if not why:
             trial.runs, trial.status = trial.runs + 1, Status.SAMPLED
@@ -187,7 +194,7 @@ class Checker:
                 self._searched[trial.scene, order] = found
         options: dict[str, Any] = {"overlaps": overlaps, "cancels": int(trial.kind is Kind.CANCEL)}
         if trial.kind is Kind.CRASH:
-            options["faults"] = Faults(crashes=1, crashable=(APP,), unsynced_loss=True)
+            options["faults"] = _CRASH
         # The search cannot run the app itself, so more sequential runs are made only afterwards.
         for runs in ((0, 0), _ALL_RUNS):
             oracle = self._oracle(trial, runs)

@@ -18,6 +18,8 @@ _PARAMETER = re.compile(r"\{(\w+)(:\w+)?\}")
 _FORM = "application/x-www-form-urlencoded"
 # The brackets of a reference survive in a URL.
 _KEPT = "<>"
+# The number of the item whose values an update writes.
+_UPDATED = 8
 
 
 @dataclass(frozen=True, eq=False)
@@ -41,6 +43,20 @@ class Route:
         content = self.operation.get("requestBody", {}).get("content", {})
         kind = next((each for each in (JSON, _FORM) if each in content), JSON)
         return kind, content[kind].get("schema", {}) if kind in content else None
+
+    @property
+    def is_update(self) -> bool:
+        return self.method in ("PUT", "PATCH")
+
+    def halves(self, request: Request) -> tuple[Request, ...]:
+        """Split the optional fields of `request` between two requests, if it has at least two."""
+        kind, schema = self.body
+        if kind != JSON or schema is None or not isinstance(body := json.loads(request.body), dict):
+            return ()
+        required = Examples(self.api, Style(), 0, lambda *_: None).resolved(schema).get("required")
+        optional = [name for name in body if name not in (required or ())]
+        parts = ({k: v for k, v in body.items() if k not in optional[at::2]} for at in (1, 0))
+        return tuple(request._replace(body=json.dumps(each)) for each in parts if optional[1:])
 
     def before(self, parameter: str) -> str:
         """Return the part of its path that leads up to `parameter`, as `shape` spells it."""
@@ -73,7 +89,15 @@ class Route:
         kind, schema = self.body
         body = "{}" * (self.api is None and self.method.startswith("P"))
         if schema is not None:
-            value = examples.of(schema)
+
+            def in_body(name: str, schema: Any) -> Any:
+                return given["path"].get(name) or refer(name, schema)
+
+            is_known = "<<" in path
+            # An update must not collide with the unique fields of the item that a POST creates.
+            value = Examples(
+                self.api, style, item or (self.is_update and is_known) * _UPDATED, in_body
+            ).of(schema)
             body = json.dumps(value) if kind == JSON else urlencode(value, doseq=True, safe=_KEPT)
         headers = tuple(f"{name}: {value}" for name, value in given["header"].items())
         return Request(self.method, f"{path}?{query}" if query else path, body, kind, headers)

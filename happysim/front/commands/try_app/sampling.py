@@ -9,15 +9,17 @@ from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
 from happysim.errors import HappysimError
+from happysim.model.choice import Faults
 from happysim.model.raised import Raised
 from happysim.programs.config import US_PER_S, in_one_world
 from happysim.programs.errors import StartAgain
 from happysim.programs.http_clients import APP
-from happysim.programs.packets import Packet
+from happysim.programs.packets import RESET, Packet
 from happysim.programs.schedulers.node import Program
 from happysim.programs.schedulers.single_run import _Run
+from happysim.programs.shims.disk_image import Disk, File
 from happysim.programs.states.cancellation import cancel_text
-from happysim.programs.states.instance import CANCEL, DUE, PACKET, TURNS_MAX, Running
+from happysim.programs.states.instance import BEGIN, CANCEL, DUE, PACKET, TURNS_MAX, Running
 from happysim.programs.states.isolation import Isolation
 from happysim.programs.states.task_text import globals_text, task_texts, thread_texts
 from happysim.sandbox.intercept import surrounded
@@ -32,12 +34,14 @@ _DAY_US = 86_400 * US_PER_S
 class Draw(NamedTuple):
     """What decides a random run. Runs with different `entropy` get different UUIDs and tokens.
 
-    The request with the index `cancelled` is cancelled at the `await` with the index `at`.
+    The request with the index `interrupted` is cancelled, or the app `crashes` while serving it.
+    `at` says at which opportunity.
     """
 
     seed: int = 0
     entropy: int = 0
-    cancelled: int | None = None
+    interrupted: int | None = None
+    crashes: bool = False
     at: int = 0
 
 
@@ -47,7 +51,7 @@ class Sample(NamedTuple):
     result: Any
     raised: Raised | None
     steps: list[tuple[str, tuple[str, ...]]]
-    was_cancelled: bool
+    was_interrupted: bool
 
 
 @dataclass
@@ -56,10 +60,12 @@ class Sampler:
 
     app: Program
     clients: Program
+    faults: Faults
     notes: set[str] = field(default_factory=set)
 
     def __post_init__(self) -> None:
-        starts = in_one_world([self.app.happysim_start, self.clients.happysim_start])
+        given = [self.app.happysim_start, self.clients.happysim_start]
+        starts = in_one_world(given, faults=self.faults)
         self._start, self._isolation = starts[1], Isolation(starts[0])
         self.notes = starts[0].remarks.fixed
 
@@ -81,7 +87,7 @@ class Sampler:
                 result, raised = None, raised_by(f"program {APP}", error)
             finally:
                 run.close()
-            return Sample(result, raised, run.steps, runs[0].was_cancelled)
+            return Sample(result, raised, run.steps, run.was_interrupted)
 
 
 class _Recorded(_Run):
@@ -89,11 +95,14 @@ class _Recorded(_Run):
         super().__init__(runs, draw.seed)
         self.app, self.draw, self.records = runs[0], draw, records
         self.steps: list[tuple[str, tuple[str, ...]]] = []
-        self.requests = self.awaits = 0
+        self.requests = self.opportunities = self.restarts = 0
+        self.was_interrupted = False
+        self.disk: Disk = ()
         self.texts = Counter[str]()
 
     def boots(self) -> int:
-        return self.draw.entropy  # The entropy of a program depends on it.
+        # The entropy of a program depends on it.
+        return 2 * self.draw.entropy + self.restarts
 
     def _when(self, least: int, most: int) -> tuple[int, float]:
         """Return when an event is due, and its rank among those that are due together.
@@ -136,11 +145,46 @@ class _Recorded(_Run):
         elif kind == DUE:
             event = run.loop.pending[what][0].text
         self._take(event, kind, what)
-        if self.draw.cancelled == self.requests - 1 and not run.was_cancelled:
-            for task in run.cancellable()[:1]:
-                self.awaits += 1
-                if self.awaits > self.draw.at:
-                    self._take(cancel_text(task), CANCEL, task._happysim_number)
+        if self.draw.interrupted == self.requests - 1 and not self.was_interrupted:
+            if self.draw.crashes:
+                self._perhaps_crash()
+            elif (tasks := run.cancellable()) and self._is_due():
+                self._take(cancel_text(tasks[0]), CANCEL, tasks[0]._happysim_number)
+
+    def _is_due(self) -> bool:
+        """Count an opportunity to interrupt the request, and return whether it is the one."""
+        self.was_interrupted = self.opportunities == self.draw.at
+        self.opportunities += 1
+        return self.was_interrupted
+
+    def _perhaps_crash(self) -> None:
+        """Crash after a write or an answer: first without a loss, then losing all unsynced data."""
+        folder = self.app.surroundings.folder
+        if folder is None or self.app.is_busy:
+            return
+        before, self.disk = self.disk, surrounded(None, folder.disk)
+        if self.disk == before and not self.app.loop.network.sent:
+            return
+        if self._is_due():
+            self._restart("crash", self.disk, loses=False)
+        elif any(len(each.contents) > 1 for each in self.disk) and self._is_due():
+            self._restart("crash, which loses what was not synced", self.disk, loses=True)
+
+    def _restart(self, event: str, disk: Disk, loses: bool) -> None:
+        old, self.restarts = self.app, 1
+        self.agenda[:] = sorted(each for each in self.agenda if each[3] is not old)
+        self.now += 1  # A reset that arrived together with an answer would discard it.
+        for end in old.loop.network.ends:
+            self._send(Packet(RESET, end.other))
+        self.now -= 1
+        old.close()
+        self._enter(None)
+        self.app = self.runs[APP] = Running(old.isolation, TURNS_MAX)
+        left = (
+            File(each.name, (each.contents[0 if loses else -1],)) if each.contents else each
+            for each in disk
+        )
+        self._take(f"{event}; restart", BEGIN, tuple(left))
 
     def _take(self, event: str, kind: str, what: Any) -> None:
         if self.records:

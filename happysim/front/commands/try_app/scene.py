@@ -30,12 +30,14 @@ class Plan:
     """A `request` and the `answer` that it got, which is None if the app raised.
 
     The request refers to the answers of its `needs`. The `scene` has these, and perhaps more.
+    The two `halves` of an update set different optional fields.
     """
 
     request: Request
     needs: tuple[Request, ...] = ()
     scene: tuple[Request, ...] = ()
     answer: Answer | None = None
+    halves: tuple[Request, ...] = ()
 
     @property
     def is_success(self) -> bool:
@@ -77,8 +79,9 @@ class Planner:
     def plan(self, route: Route) -> Plan:
         """Plan the request of `route` that the trials send."""
         # An update without optional fields may change nothing.
-        styles = _ITEM_STYLES if route.method in ("PUT", "PATCH") else _STYLES
-        plan = self._best(route, 0, styles)
+        plan = self._best(route, 0, _ITEM_STYLES if route.is_update else _STYLES)
+        if route.is_update and plan.is_success:
+            plan = replace(plan, halves=route.halves(plan.request))
         if plan.is_rejected and _PASSWORD in plan.request.body and self._login():
             plan = self._credentials.get(route, plan)
         self.plans[route] = plan

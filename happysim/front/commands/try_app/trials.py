@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import combinations_with_replacement
 
 from happysim.front.commands.try_app.answers import Answers, Volatile
@@ -22,6 +22,7 @@ class Kind(enum.Enum):
     """The value is the end of a trial's title."""
 
     ALONE = "alone"
+    FIELDS = "at once, with different fields"
     TWICE = "twice at once"
     PAIR = "at once"
     CANCEL = "cancelled"
@@ -64,7 +65,11 @@ class Trial:
 
     @property
     def is_concurrent(self) -> bool:
-        return self.kind in (Kind.TWICE, Kind.PAIR)
+        return self.kind in (Kind.TWICE, Kind.PAIR, Kind.FIELDS)
+
+    @property
+    def is_interrupted(self) -> bool:
+        return self.kind in (Kind.CANCEL, Kind.CRASH)
 
     @property
     def rounds(self) -> Rounds:
@@ -86,6 +91,8 @@ class Trial:
             why = "no order of the two, one after the other, is answered so"
             requests = (*self.focus, *self.later)
             allowed = oracle[0] | {(b, a, *rest) for a, b, *rest in oracle[-1]}
+            if self.kind is Kind.FIELDS:  # An update may answer with the other's field, or without.
+                answers, allowed = _statuses(answers), set(map(_statuses, allowed))
         elif self.kind is Kind.ALONE or NO_ANSWER in answers[1:]:
             return ""
         elif answers[0] == NO_ANSWER:
@@ -94,6 +101,10 @@ class Trial:
             why = "it was answered, and has not lasted"
         lines = volatile.difference(requests, allowed, answers[-len(requests) :])
         return "\n".join([f"{why}:", *lines]) if lines else ""
+
+
+def _statuses(answers: Answers) -> Answers:
+    return (answers[0][:3], answers[1][:3], *answers[2:])
 
 
 def in_turn(requests: Sequence[Request]) -> Rounds:
@@ -117,6 +128,8 @@ def trials_of(plans: Sequence[Plan], reads: Sequence[Plan]) -> Iterator[Trial]:
     for one, other in sorted(combinations_with_replacement(plans, 2), key=_urgency):
         if one is other:
             yield trial(Kind.TWICE, one, other)
+            if one.halves:
+                yield trial(Kind.FIELDS, *(replace(one, request=each) for each in one.halves))
         elif not _reads(one) or not _reads(other):
             yield trial(Kind.PAIR, one, other)
     yield from (trial(Kind.CANCEL, each) for each in plans)
