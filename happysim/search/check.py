@@ -23,6 +23,7 @@ from happysim.search.judged_search import Progress
 from happysim.search.liveness.policies import searches_runs, with_runs
 from happysim.search.portfolio import Portfolio
 from happysim.search.random_runs import RandomRuns
+from happysim.search.replay import Replay
 from happysim.search.sampling import with_samples
 from happysim.spec.branches import Arcs
 from happysim.spec.kept_outside import ownership_of
@@ -31,7 +32,8 @@ from happysim.spec.property import Property, PropertyError, Sort, check_property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario, scenario_of
 from happysim.spec.stopped import INTERRUPTED, stop_in
-from happysim.spec.verdict import Holds, Unknown, Verdict
+from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.worlds.program_forms import confirm
 from happysim.worlds.tables import Tables
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
@@ -174,6 +176,8 @@ def _search(
     while True:
         try:
             report: Report = bounds.by.explore(scenario, properties, bounds, progress)
+            if not isinstance(bounds.by, Bfs | Dfs | RandomRuns | Replay):
+                _confirm_all(scenario, report)
             return _audited(scenario, with_samples(report, bounds, progress))
         except WrongMerge as error:
             name, how = error.args
@@ -192,6 +196,15 @@ def _search(
                     "history=False, but a property or `within` reads the history; leave it out"
                 ) from None
             bounds = replace(bounds, history=True)
+
+
+def _confirm_all(scenario: Scenario, report: Report) -> None:
+    """Replay the programs of each counterexample, for a policy that may not have done so."""
+    for verdict in () if report.is_simulated else report.verdicts.values():
+        if isinstance(verdict, Broken) and verdict.schedule and not verdict.of.scenario.loose:
+            world = vars(scenario).get("worlds", {}).get(verdict.start)
+            if world is not None and verdict.reason not in (scenario.errors or ()):
+                confirm(world, verdict.schedule)
 
 
 def _audited(scenario: Scenario, report: Report) -> Report:
