@@ -9,6 +9,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
+from happysim.programs.frames import callers, is_aside, package_of
 from happysim.programs.shims.files import DESCRIPTORS, Folder, IsReal, OpenFile
 from happysim.programs.shims.overlay import NotEmulated, failure, system
 from happysim.programs.threads.thread import Wait
@@ -16,6 +17,8 @@ from happysim.programs.threads.thread import Wait
 # The values of `fcntl`, which Windows lacks. They are the same on Linux, macOS and the BSDs.
 _LOCK_SH, _LOCK_EX, _LOCK_NB, _LOCK_UN = 1, 2, 4, 8
 _F_GETFD, _F_SETFD, _F_GETFL, _F_SETFL = 1, 2, 3, 4
+# So much fits into a pipe on each of these systems.
+_PIPE_BYTES = 16 << 10
 
 
 def _plain(name: str, disk: Folder, fd: Any, *args: Any) -> Any:
@@ -24,6 +27,8 @@ def _plain(name: str, disk: Folder, fd: Any, *args: Any) -> Any:
 
 
 def _read(name: str, disk: Folder, fd: Any, *args: Any) -> Any:
+    if disk.file(fd).pipe is not None:
+        return _read_pipe(name, disk, fd, *args)
     if disk.loop.threads.all and _may_race(disk, disk.file(fd)):
         disk.switch()
     return _plain(name, disk, fd, *args)
@@ -37,7 +42,49 @@ def _may_race(disk: Folder, file: OpenFile) -> bool:
 
 
 def _write(name: str, disk: Folder, fd: Any, *args: Any) -> Any:
+    if disk.file(fd).pipe is not None and name in ("write", "writev"):
+        return _write_pipe(disk, fd, b"".join(args if name == "write" else args[0]))
     return _written(disk, fd, lambda real: getattr(system, name)(real, *args))
+
+
+def _pipe(disk: Folder, flags: int = 0) -> tuple[int, ...]:
+    # Other processes need real descriptors.
+    is_shared = "multiprocessing" in map(package_of, callers())
+    if is_shared or "processes" in disk.loop.start.allows or is_aside():
+        raise IsReal
+    unread = bytearray()
+    ends = zip(system.pipe(), (os.O_RDONLY, os.O_WRONLY), strict=True)
+    made = tuple(disk.add(OpenFile(*each, os.devnull, None, pipe=unread)) for each in ends)
+    for each in made:
+        _set_blocking(disk, each, not flags & os.O_NONBLOCK)
+    return made
+
+
+def _read_pipe(name: str, disk: Folder, fd: Any, *args: Any) -> Any:
+    disk.switch()
+    file = disk.file(fd)
+    if not file.flags & (os.O_NONBLOCK | os.O_WRONLY):
+        disk.loop.threads.wait(partial(_is_readable, disk, file))
+    found = _plain(name, disk, fd, *args)
+    assert file.pipe is not None
+    del file.pipe[: found if isinstance(found, int) else len(found)]
+    return found
+
+
+def _is_readable(disk: Folder, file: OpenFile) -> bool:
+    others = disk.open.values()
+    return bool(file.pipe) or not any(e.pipe is file.pipe and e.flags & os.O_WRONLY for e in others)
+
+
+def _write_pipe(disk: Folder, fd: Any, data: bytes) -> Any:
+    disk.switch()
+    file = disk.file(fd)
+    assert file.pipe is not None
+    if len(file.pipe) + len(data) > _PIPE_BYTES:
+        raise NotEmulated("has more than 16 KiB unread in a pipe", "use a queue or a socket pair")
+    count = system.write(file.real, data)
+    file.pipe += data[:count]
+    return count
 
 
 def _written(disk: Folder, fd: Any, write: Callable[[int], Any]) -> Any:
@@ -63,6 +110,8 @@ def _between(disk: Folder, source: int, target: int, copy: Callable[[int, int], 
     """Call `copy` with the real descriptors of `source` and `target`."""
     if source in DESCRIPTORS and target < DESCRIPTORS.start:
         raise NotEmulated("copies a file to a real descriptor", "open the target in the program")
+    if any(disk.open[each].pipe is not None for each in (source, target) if each in disk.open):
+        raise failure(errno.EINVAL)  # As on systems that cannot; callers then read and write.
     return _written(disk, target, lambda real: copy(_real(disk, source), real))
 
 
@@ -75,7 +124,7 @@ def _copy_file_range(disk: Folder, src: int, dst: int, *args: Any, **how: Any) -
 
 
 def _close(disk: Folder, fd: int) -> None:
-    if disk.file(fd).lock:
+    if disk.file(fd).lock or disk.file(fd).pipe is not None:
         disk.switch()
         disk.file(fd)
     disk.remove(fd)
@@ -212,6 +261,8 @@ OS_CALLS: dict[str, Callable[..., Any]] = {
     "splice": partial(_rejected, "splice"),
     "sendfile": _sendfile,
     "copy_file_range": _copy_file_range,
+    "pipe": _pipe,
+    "pipe2": _pipe,
     "close": _close,
     "closerange": _closerange,
     "dup": lambda disk, fd: disk.add(disk.file(fd)),

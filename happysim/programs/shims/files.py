@@ -83,6 +83,8 @@ class OpenFile:
     node: Node | None
     # `LOCK_SH` or `LOCK_EX`, if it holds a lock of `flock`.
     lock: int = 0
+    # Of a pipe: the unread bytes, which both ends share.
+    pipe: bytearray | None = None
 
 
 def disk_of(around: Any) -> Folder:
@@ -238,7 +240,7 @@ class Folder:
 
     def _times_of(self, real: os.stat_result) -> tuple[int, int, int]:
         """Other processes change the times of folders, and of access."""
-        time_ns = self._start_ns if stat.S_ISDIR(real.st_mode) else real.st_mtime_ns
+        time_ns = real.st_mtime_ns if stat.S_ISREG(real.st_mode) else self._start_ns
         return time_ns, time_ns, time_ns
 
     def _new_node(self, path: str, status: os.stat_result) -> Node:
@@ -295,6 +297,8 @@ class Folder:
         for kind, time_ns in zip("amc", times, strict=True):
             more |= {f"st_{kind}time": time_ns / _NS_PER_S, f"st_{kind}time_ns": time_ns}
         number = status.st_ino if node is None else node.number
+        if stat.S_ISFIFO(mode):
+            number = 0
         fields = mode, number, 1, links, status.st_uid, status.st_gid, size
         return os.stat_result((*fields, *(each // _NS_PER_S for each in times)), more)
 
@@ -419,6 +423,8 @@ class Folder:
         return (found, self.cwd, self.order) if found or self.cwd or self.order else None
 
     def _position(self, file: OpenFile) -> tuple[Any, ...]:
+        if file.pipe is not None:
+            return bytes(file.pipe), min(n for n, e in self.open.items() if e.pipe is file.pipe)
         status, node = system.fstat(file.real), file.node
         offset = system.lseek(file.real, 0, os.SEEK_CUR) if stat.S_ISREG(status.st_mode) else 0
         if node is None or status.st_nlink:

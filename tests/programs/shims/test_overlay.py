@@ -137,6 +137,21 @@ def test_a_lock_that_is_never_released_is_a_deadlock(tmp_path) -> None:
     assert "Stuck" in str(verdict_on(program("main", locks_twice, tmp_path / "a")))
 
 
+def pipes():
+    def send():
+        with open(writing, "wb", 0) as file:  # noqa: PTH123
+            file.write(b"a")
+            file.write(b"b")
+
+    reading, writing = os.pipe()
+    threading.Thread(target=send).start()
+    return tuple(iter(lambda: os.read(reading, 9), b""))
+
+
+def test_a_reader_of_a_pipe_waits_for_the_writer() -> None:
+    assert outcomes_of(pipes) == {(b"ab",), (b"a", b"b")}
+
+
 async def lists(folder, arrange):
     for name in "bac":
         Path(folder, name).touch()
