@@ -8,7 +8,9 @@ from hashlib import blake2b
 from typing import Any
 
 _DIGITS_MIN = 12
+_RUN = b"0" * _DIGITS_MIN
 _AS_ZEROS = bytes.maketrans(b"123456789abcdef", b"0" * 15)
+_RUNS = re.compile(_RUN + b"0*")
 # Decimal or hexadecimal, with the widths that addresses have on 64-bit systems.
 _ADDRESS = re.compile(rb"(?<![0-9])[0-9]{14,15}(?![0-9])|(?<![0-9a-f])[0-9a-f]{12}(?![0-9a-f])")
 
@@ -18,7 +20,8 @@ def without_addresses(encoding: bytes, objects: list[Any], known: dict[int, str]
 
     A replacement has the length of the address, so the encoding can still be parsed.
     """
-    if b"0" * _DIGITS_MIN not in encoding.translate(_AS_ZEROS):
+    digits = encoding.translate(_AS_ZEROS)
+    if _RUN not in digits:
         return encoding
     positions: dict[int, int] = {}
 
@@ -36,4 +39,8 @@ def without_addresses(encoding: bytes, objects: list[Any], known: dict[int, str]
             return b"\0" + name[: len(text) - 1]
         return text
 
-    return _ADDRESS.sub(replace, encoding)
+    found = bytearray(encoding)
+    # `_ADDRESS` is slow, so it sees only the long runs of digits.
+    for run in _RUNS.finditer(digits):
+        found[run.start() : run.end()] = _ADDRESS.sub(replace, encoding[run.start() : run.end()])
+    return bytes(found)

@@ -68,6 +68,8 @@ _PICKLING = frozenset(
     | {"__getattr__", "__getattribute__"}
 )
 _FUTURE = asyncio.Future
+# A tuple is a set that has waited.
+_UNORDERED = (set, frozenset, tuple)
 _SORTING_MAX = 2
 _T = TypeVar("_T")
 # By `module.Class`: what gives the parts that objects of it, and of its subclasses, are told by.
@@ -268,7 +270,9 @@ class Walk:
             self.attributes(value)
 
     def unordered(self, value: Any, may_wait: bool = True) -> None:
-        kind: Any = next(each for each in (set, frozenset, tuple) if issubclass(type(value), each))
+        kind: Any = type(value)
+        if kind not in _UNORDERED:
+            kind = next(each for each in _UNORDERED if issubclass(kind, each))
         held = list(kind.__iter__(value))
         if len(held) > 1:
             texts = self._sort_keys(held)

@@ -142,6 +142,7 @@ def tell_parts() -> None:
         "happysim.programs.threads.locks.Locks",
         "happysim.programs.threads.strand.Strand",
         "happysim.programs.threads.switching.Threads",
+        "happysim.programs.shims.repeatable.Serial",
         "_queue.SimpleQueue",
         "_thread._ThreadHandle",
         "functools._lru_list_elem",

@@ -55,11 +55,6 @@ def _of_key(key: Any) -> Any:
     return key.key, [(each.value, each.callable) for each in key.bindparams], key[2:]
 
 
-def _of_instance(state: Any) -> Any:
-    sessions = sys.modules["sqlalchemy.orm.session"]._sessions
-    return _without("session_id", "runid")(state), sessions.get(state.session_id)
-
-
 def _of_record(record: Any) -> Any:
     """The age of a pooled connection matters only if the pool recycles it."""
     pool = record._ConnectionRecord__pool
@@ -149,9 +144,7 @@ _STATE: dict[str, _Parts] = {
         ],
     ],
     "pool.base._ConnectionRecord": _of_record,
-    "orm.session.Session": _without("hash_key"),
-    "orm.state.InstanceState": _of_instance,
-    "orm.context.QueryContext": _without("runid"),
+    "orm.state.InstanceState": _without(),
 }
 # For `tell_by`.
 PARTS = {f"sqlalchemy.{name}": parts for name, parts in (_DESCRIPTIONS | _STATE).items()}

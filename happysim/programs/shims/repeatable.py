@@ -37,6 +37,14 @@ def _no_address(around: Around, real: Any, action: Any) -> int:
     return 0
 
 
+class Serial(int):
+    """A number that is unique in the process. A fingerprint shows only which objects share it."""
+
+
+def _serial(around: Around, real: Any) -> Serial:
+    return Serial(real())
+
+
 def _memoized(around: Around, real: Any, *args: Any, **how: Any) -> Any:
     """Hash each password once. That is slow on purpose, and every replay would do it again."""
     if ATOMS.issuperset(map(type, (*args, *how.values()))):
@@ -59,6 +67,8 @@ _SHIMS: dict[tuple[str, str], Callable[..., Any]] = {
     ("hashlib", "scrypt"): _memoized,
     ("sqlalchemy.sql.compiler", "perf_counter"): _no_time,
     ("sqlalchemy.engine.default", "perf_counter"): _no_time,
+    ("sqlalchemy.orm.loading", "_new_runid"): _serial,
+    ("sqlalchemy.orm.session", "_new_sessionid"): _serial,
     ("sqlalchemy.orm.unitofwork", "_PostSortRec.__hash__"): _no_address,
     ("sqlalchemy.orm.unitofwork", "PostSortRec.__hash__"): _no_address,
 }

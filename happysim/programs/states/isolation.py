@@ -55,9 +55,11 @@ class Isolation:
 
     def __init__(self, start: Start) -> None:
         self.start, self.context = start, copy_context()
+        # A list, so that a run can have its own copies of them.
+        self.arguments = list(start.arguments)
         roots = {
             getattr(start.target, "__name__", "app"): start.target,
-            "arguments": start.arguments,
+            "arguments": self.arguments,
         }
         repeatable.install()
         self.reachable = Reachable({} if "state" in start.allows else roots, start.ownership)
@@ -69,6 +71,9 @@ class Isolation:
         # What was in force before each run that is entered now.
         self._outer: list[Changed] = []
         self._has_stepped = False
+        # The ids of the containers that `swap` has refilled, and that paused runs loop over.
+        self._refilled: set[int] = set()
+        self._iterated: set[int] = set()
         self._marks: dict[int, tuple[Any, Any]] = {}
         self._survey()
         _ALIVE.add(self)
@@ -82,8 +87,7 @@ class Isolation:
         """Derive all that depends on the reachable objects, while no run's changes are in force."""
         found = self.reachable
         self._scanner = Scanner(found.places)
-        # The ids of the objects that `swap` may write to.
-        self.containers = {id(each.container()) for each in found.places}
+        self._containers = {id(each.container()) for each in found.places}
         stable_hashes.pin(found.objects)
         hiding = [
             each
@@ -154,11 +158,29 @@ class Isolation:
     def _put(self, wanted: dict[Place, Held]) -> dict[Place, Held]:
         found = self.changed()
         for place in found:
+            if (address := id(place.container())) not in self._refilled:
+                self._refilled.add(address)
+                for each in _ALIVE:
+                    each.version += address in each._iterated
             if place not in wanted:
                 place.write(place.first)
         for place, held in wanted.items():
             place.write(held)
         return found
+
+    def may_pause_in(self, iterated: list[Any]) -> bool:
+        """Return whether the entered run may pause in loops over the containers `iterated`.
+
+        To restore a container disturbs such a loop. If that happens later, the run is useless.
+        """
+        shared = self._containers.intersection(map(id, iterated))
+        if not shared:
+            return True
+        changed = {id(each.container()) for each in self.changed()}
+        if shared & changed or any(shared & each._refilled for each in _ALIVE):
+            return False
+        self._iterated |= shared
+        return True
 
     def lacks(self, module: ModuleType) -> bool:
         """Return whether the globals of `module` still have to be isolated."""
@@ -220,13 +242,14 @@ class Isolation:
         for place, held in now.items():
             place.write(held)
 
-    def check(self) -> None:
-        """Raise `ProgramError` if the run has changed what cannot be restored.
-
-        Raises `StartAgain` if it began before an import that it has to know about.
-        """
+    def check_version(self) -> None:
+        """Raise `StartAgain` if the entered run is useless, as after an import by another run."""
         if self._outer and self._outer[-1].version != self.version:
             raise StartAgain
+
+    def check(self) -> None:
+        """Raise `ProgramError` if the run has changed what cannot be restored, or `StartAgain`."""
+        self.check_version()
         self._has_stepped = True
         cannot = f"program {self.start.name} cannot be isolated"
         for value, mark in self._marks.values():

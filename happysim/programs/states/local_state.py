@@ -13,7 +13,7 @@ from weakref import ref
 from happysim.model.raised import Details
 from happysim.programs.errors import StartAgain, Stuck
 from happysim.programs.frames import logged_kinds, own_frame, place
-from happysim.programs.heap.fingerprint import Walk, digest, hashed, with_walk
+from happysim.programs.heap.fingerprint import Walk, hashed, with_walk
 from happysim.programs.heap.fingerprint_rules import cancel_messages, kept_for
 from happysim.programs.heap.stable_hashes import numbering_of, unstable_in_sets
 from happysim.programs.loop import Future, Pending, Task
@@ -245,11 +245,11 @@ class Content:
 
     def _holds_only_weakly(self) -> bool:
         weak = [each for each in self.held if issubclass(type(each), ref)]
-        doubtful = [each for each in map(ref.__call__, weak) if not isinstance(each, _NOT_MISSED)]
+        names, loop = self.running.isolation.reachable.names, self.running.loop
+        targets = (each for each in map(ref.__call__, weak) if id(each) not in names)
+        doubtful = [each for each in targets if not issubclass(type(each), _NOT_MISSED)]
         if not doubtful:
             return False
-        loop = self.running.loop
-        known = self.running.isolation.reachable.names | dict.fromkeys(map(id, weak), "weak")
         roots: Any = (
             loop.tasks,
             loop._ready,
@@ -259,8 +259,13 @@ class Content:
             loop.network.ends,
         )
         roots += stack_values(loop.threads), self.running.given_to_loop()
-        _, held = digest(*roots, self.changes, known=known)
-        return bool({*map(id, doubtful)}.difference(map(id, held), known))
+
+        def misses_any(walk: Walk) -> bool:
+            walk.all((*roots, self.changes))
+            walk.finish()
+            return not all(map(walk.has_met, doubtful))
+
+        return with_walk(misses_any, names | dict.fromkeys(map(id, weak), "weak"))
 
     @property
     def may_pause(self) -> bool:
@@ -271,10 +276,8 @@ class Content:
         """
         if self._has_lost_lock or self._holds_only_weakly():
             return False
-        if not self.changes:
-            return True
         iterated = gc.get_referents(*(each for each in self.held if type(each) in _FRAGILE))
-        return self.running.isolation.containers.isdisjoint(map(id, iterated))
+        return self.running.isolation.may_pause_in(iterated)
 
     def fill(self, local: Local, tasks: tuple[str, ...] | None) -> None:
         """Note in a new state what the world has to know. Its `tasks` may be known."""

@@ -47,7 +47,7 @@ class ProgramView:
     @property
     def arguments(self) -> Any:
         """What it was given beside that."""
-        return _seen(self._running(), lambda: self._states.start.arguments)
+        return _seen(self._running(), lambda: tuple(self._states.isolation.arguments))
 
     @property
     def globals(self) -> Any:
