@@ -81,6 +81,7 @@ class Scratch:
         plugins = ("happysim.front.pytest_plugin", "corpus_plugin", "pytest_timeout")
         command = [self.python, "-P", "-m", "pytest", "-q", "-o", "addopts=", "--timeout=0"]
         command += [f"-p{each}" for each in (*plugins, *package.plugins, "no:cacheprovider")]
+        command += [f"--basetemp={self.folder / 'tmp'}"]
         if ASYNCIO in package.plugins:  # Its warning about this setting is an error in some suites.
             command += ["-W", "ignore::pytest.PytestDeprecationWarning"]
         environment = os.environ | {

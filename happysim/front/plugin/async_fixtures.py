@@ -1,7 +1,8 @@
 """Defers the fixtures that belong to an event loop, so that each run of a test sets up its own.
 
 pytest gets a placeholder for such a fixture and for each one that depends on it. So it does for a
-fixture that asserts in its teardown, which would see no effects outside the runs.
+fixture that asserts in its teardown, which would see no effects outside the runs, and for one that
+turns out to open a socket or to start a thread.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import dis
 import inspect
+import threading
 from collections.abc import Callable, Generator, Iterable
 from dataclasses import dataclass, field
 from functools import partial
@@ -22,6 +24,7 @@ from happysim.front.plugin import other_loops
 from happysim.front.plugin.captured_output import capture_bytes, capture_text
 from happysim.front.plugin.inside_runs import Call, mentions
 from happysim.front.pytest_plugin import DECLARED
+from happysim.programs.threads.thread import is_pooled
 from happysim.sandbox.ownership import Owner, Ownership
 
 # Fixtures of pytest that would hear all runs, and what each run sets up instead.
@@ -61,8 +64,7 @@ def set_up(definition: Any, request: Any) -> Generator[None, object, object]:
     function, names = _declared(definition, request)
     given = {name: request.getfixturevalue(name) for name in names}
     key = getattr(function, "__module__", ""), definition.argname
-    ownership = Ownership.of(request._pyfuncitem.module.__name__)
-    is_own = inspect.isroutine(function) and ownership.of_module(key[0]) is not Owner.LIBRARY
+    is_own = _is_own(function, request._pyfuncitem)
     if instead := _OF_PYTEST.get(key):
         function, given = instead, {}
     placeholder = SetUpInEachRun(definition.argname, function, given)
@@ -79,6 +81,7 @@ def set_up(definition: Any, request: Any) -> Generator[None, object, object]:
         finally:
             definition.func = real
     else:
+        threads = set(threading.enumerate())
         try:
             value = yield
         except _NeedsRun:
@@ -86,8 +89,9 @@ def set_up(definition: Any, request: Any) -> Generator[None, object, object]:
         if issubclass(type(value), asyncio.AbstractEventLoop):
             instead = other_loops.in_place_of(value, f"the fixture `{definition.argname}`")
             value = SetUpInEachRun(definition.argname, instead, {}) if instead else placeholder
-        elif is_own and type(value) is not SetUpInEachRun and other_loops.is_held_by(value):
-            value = placeholder
+        elif is_own and not _is_deferred(value):
+            has_thread = not all(map(is_pooled, set(threading.enumerate()) - threads))
+            value = placeholder if has_thread or other_loops.is_tied_to_real_io(value) else value
     if type(value) is SetUpInEachRun:
         definition.cached_result = value, definition.cache_key(request), None
         if definition.scope != "function":
@@ -106,10 +110,11 @@ def evict_real_values(item: pytest.Function) -> None:
     """Before a checked test, tear down the fixtures that another test has left on a real loop."""
     for definitions in item._fixtureinfo.name2fixturedefs.values():
         for each in definitions:
-            if each.cached_result is None or type(value := each.cached_result[0]) is SetUpInEachRun:
+            if each.cached_result is None or _is_deferred(value := each.cached_result[0]):
                 continue
             function = _unwrapped(vars(each).get(DECLARED, each.func))
-            if _is_async(function) or issubclass(type(value), asyncio.AbstractEventLoop):
+            is_tied = _is_own(function, item) and other_loops.is_tied_to_real_io(value)
+            if _is_async(function) or is_tied or isinstance(value, asyncio.AbstractEventLoop):
                 each.finish(item._request)  # type: ignore[arg-type]
 
 
@@ -128,6 +133,11 @@ def _unwrapped(function: Any) -> Any:
     if module.startswith("pytest_asyncio.") and hasattr(function, "__wrapped__"):
         return function.__wrapped__
     return function
+
+
+def _is_own(function: Any, item: pytest.Function) -> bool:
+    owner = Ownership.of(item.module.__name__).of_module(getattr(function, "__module__", ""))
+    return inspect.isroutine(function) and owner is not Owner.LIBRARY
 
 
 def _is_async(function: Any) -> bool:

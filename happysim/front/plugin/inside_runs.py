@@ -126,6 +126,8 @@ def _steps(calls: tuple[Call, ...]) -> Generator[Callable[[], Any] | None, Any, 
         given = {key: values[number] for key, number in later}
         if isinstance(request := function.keywords.get("request"), pytest.FixtureRequest):
             given["request"] = _Request(request, named, ends)
+        for each in function.keywords.values():
+            _isolate_counters(each)
         if inspect.isasyncgenfunction(function):
             made = function(**given)
             value = yield partial(anext, made)
@@ -150,6 +152,13 @@ def _steps(calls: tuple[Call, ...]) -> Generator[Callable[[], Any] | None, Any, 
         else:
             end()
     yield None
+
+
+def _isolate_counters(value: Any) -> None:
+    """Give the run its own numbers for the folders of `tmp_path_factory`."""
+    is_counting = type(value) is pytest.TempPathFactory and hasattr(value, "_next_number")
+    if is_counting and _run().patches.follow(value, "_next_number"):
+        value._next_number = dict(value._next_number)
 
 
 def _close(fixture: Generator[Any, None, None]) -> None:

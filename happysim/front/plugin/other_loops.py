@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import socket
 from collections.abc import Callable
 from functools import partial
 from types import FrameType, FunctionType, ModuleType
@@ -14,8 +15,9 @@ import pytest
 from happysim.programs.errors import ProgramError
 
 _STOCK = (asyncio.SelectorEventLoop, getattr(asyncio, "ProactorEventLoop", None))
-# How far from the value of a fixture to look for a loop, in references and in objects.
-_DEPTH, _OBJECTS_MAX = 4, 2000
+# How far from the value of a fixture to look for real I/O, in references and in objects.
+_DEPTH, _OBJECTS_MAX = 5, 2000
+_REAL = (asyncio.AbstractEventLoop, socket.SocketType)
 _SHARED = (type, ModuleType, FunctionType, FrameType, pytest.Config, pytest.FixtureRequest)
 _ONLY_ASYNCIO = "only the event loop of asyncio is emulated"
 
@@ -49,14 +51,14 @@ def _reject(what: str) -> NoReturn:
     raise AssertionError("unreachable")
 
 
-def is_held_by(value: Any) -> bool:
-    """Return whether `value` refers to an event loop, as a future or a client does."""
+def is_tied_to_real_io(value: Any) -> bool:
+    """Return whether `value` is or refers to a real event loop or socket, which no run can use."""
     level = [value]
     for _ in range(_DEPTH):
+        if any(issubclass(type(each), _REAL) for each in level):
+            return True
         level = [each for each in level if not issubclass(type(each), _SHARED)]
         level = gc.get_referents(*level)[:_OBJECTS_MAX]
-        if any(issubclass(type(each), asyncio.AbstractEventLoop) for each in level):
-            return True
     return False
 
 

@@ -65,6 +65,8 @@ def _is_called_by_author() -> bool:
 
 def _log(around: Around, real: Any, logger: Any, record: Any) -> None:
     """A step that is made again has logged already, and to leave a run is no step."""
+    if around.loop.refused or around.loop.is_over:  # Its threads end by an exception of ours.
+        return
     error = record.exc_info and record.exc_info[1]
     if error and record.levelno >= logging.ERROR and logger.name != "asyncio":
         around.loop.logged.append(logged_stack(str(record.msg), error, around.loop))
@@ -72,7 +74,7 @@ def _log(around: Around, real: Any, logger: Any, record: Any) -> None:
         vars(record).update(_STAMP)
     elif logger.name == "asyncio":  # A counterexample shows these; see `Loop.logged`.
         return
-    if (around.listeners or not around.is_replayed) and not around.loop.is_over:
+    if around.listeners or not around.is_replayed:
         real(logger, record)
 
 
