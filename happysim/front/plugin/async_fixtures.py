@@ -22,7 +22,7 @@ import pytest
 
 from happysim.front.plugin import other_loops
 from happysim.front.plugin.captured_output import capture_bytes, capture_text
-from happysim.front.plugin.inside_runs import Call, mentions
+from happysim.front.plugin.inside_runs import Call, Subtests, mentions
 from happysim.front.pytest_plugin import DECLARED
 from happysim.programs.threads.thread import is_pooled
 from happysim.sandbox.ownership import Owner, Ownership
@@ -31,6 +31,8 @@ from happysim.sandbox.ownership import Owner, Ownership
 _OF_PYTEST: dict[tuple[str, str], Callable[..., Any] | None] = {
     ("_pytest.capture", "capsys"): capture_text,
     ("_pytest.capture", "capsysbinary"): capture_bytes,
+    ("_pytest.capture", "capteesys"): capture_text,
+    ("_pytest.subtests", "subtests"): Subtests,
     ("_pytest.recwarn", "recwarn"): None,
 }
 # The fixtures of a wider scope whose cached value is a placeholder.

@@ -196,6 +196,13 @@ class _Request:
         return self._named[name]
 
 
+class Subtests:
+    """pytest's `subtests` inside one run: the first subtest that fails ends the run."""
+
+    def test(self, msg: str | None = None, **parameters: Any) -> suppress:
+        return suppress(pytest.skip.Exception, pytest.xfail.Exception)
+
+
 def run_case(case: unittest.TestCase) -> None:
     """Run a test of unittest with its setup, subtests and cleanups. Raise its first error."""
     result = _Result()

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple, NoReturn
 from unittest import TestCase
@@ -175,6 +177,9 @@ def _search(search: _Search, main: Callable[[], Any]) -> str:
 
     ended = ENDED.runs
     verdict, report = until_raised(scenario, **options)
+    is_simple = not (world or own.get("cancels") or own.get("cuts"))  # Only a world has faults.
+    if isinstance(verdict, Broken) and ENDED.runs == ended and is_simple and not search.is_marked:
+        _reject_outside_server(made, options.get("seconds"))
     _raise_outcome(item, verdict, report)
     if isinstance(verdict, Holds):
         gaps = [each for each in verdict.notes if isinstance(each, Unexplored)]
@@ -185,7 +190,7 @@ def _search(search: _Search, main: Callable[[], Any]) -> str:
     if search.is_marked:
         _fail(f"{item.name}: {verdict}")
     # A breadth-first search that is cut short may not have reached the end of a long test.
-    if world or own.get("cancels") or own.get("cuts"):  # Only a world has faults.
+    if not is_simple:
         runs = simulated(seed=1, runs=_RUNS, until=_UNTIL_S, workers=1)
         _raise_outcome(item, *until_raised(scenario, by=runs, seconds=options.get("seconds")))
     else:
@@ -210,6 +215,23 @@ def _run_at_random(made: Program, seconds: float | None) -> None:
             return
     if error is not None:
         _fail(f"a random run failed:\n{error_as_text(error)}")
+
+
+def _reject_outside_server(made: Program, seconds: float | None) -> None:
+    """Raise `ProgramError` if every random run fails because it finds no server."""
+    with suppress(OutOfBudget), Watch(seconds, None):
+        if all(_finds_no_server(_error_of(made, seed)) for seed in range(_RUNS)):
+            raise ProgramError(
+                f"{made.name} connects to a server that it does not start, and a run has no real "
+                "network; start the server in a fixture"
+            )
+
+
+def _finds_no_server(error: BaseException | None) -> bool:
+    if error is None or isinstance(error, ConnectionRefusedError | socket.gaierror):
+        return error is not None
+    inner = error.exceptions if isinstance(error, BaseExceptionGroup) else ()
+    return any(map(_finds_no_server, (*inner, error.__cause__ or error.__context__)))
 
 
 def _error_of(made: Program, seed: int) -> Exception | None:

@@ -72,7 +72,10 @@ def _waiting() -> list[_Shim]:
             # `Folder.descriptors` has their state.
             "happysim.programs.shims.files.Folder": lambda folder: None,
             "happysim.programs.shims.files.OpenFile": lambda file: (
- file.node or file.path, file.flags, file.pipe),
+                file.node or file.path,
+                file.flags,
+                file.pipe,
+            ),
             "happysim.programs.shims.files.Node": lambda node: node.number,
             # `Connection.parts` has its state.
             "happysim.programs.shims.sqlite_session.Session": lambda session: None,

@@ -1,0 +1,283 @@
+"""`pytest --every-order` on suites that were written for stock asyncio."""
+
+from __future__ import annotations
+
+import pytest
+
+
+def outcomes(pytester: pytest.Pytester, *options: str) -> tuple[dict[str, str], str]:
+    """Run pytest, and return each test's outcome by name, and the output."""
+    result = pytester.runpytest("-p", "no:cacheprovider", "--every-order", "-v", *options)
+    lines = (line.partition("::")[2].split() for line in result.outlines if "%]" in line)
+    return {name: outcome.lower() for name, outcome, *_ in filter(None, lines)}, result.stdout.str()
+
+
+def assert_as_named(found: dict[str, str], count: int) -> None:
+    """Each test has its expected outcome in its name, unless it passes."""
+    words = ("failed", "skipped", "xfail")
+    assert found == {name: next((w for w in words if w in name), "passed") for name in found}
+    assert len(found) == count
+
+
+KINDS = """
+import asyncio, random, subprocess, sys
+import pytest
+
+async def test_relies_on_short_jobs_and_on_the_order_of_timers():
+    said, loop = [], asyncio.get_running_loop()
+    for name in "ab":
+        loop.call_later(0.01, said.append, name)
+    job = loop.run_in_executor(None, int)
+    await asyncio.sleep(0.02)
+    assert job.done() and said == ["a", "b"]
+
+async def test_failed_by_a_race():
+    said = []
+    await asyncio.gather(*(asyncio.to_thread(said.append, name) for name in "ab"))
+    assert said == ["a", "b"]
+
+async def test_jitter():
+    await asyncio.sleep(random.random())
+
+@pytest.mark.parametrize("end", ["well", "failed"])
+async def test_long(end):
+    for _ in range(40):
+        await asyncio.sleep(1)
+    assert end == "well"
+
+async def test_skipped_process():
+    subprocess.run([sys.executable, "-c", ""])
+
+async def test_skipped_server():
+    await asyncio.open_connection("127.0.0.1", 6379)
+
+def test_plain_is_left_alone():
+    subprocess.run([sys.executable, "-c", ""])
+"""
+SMALL = ("--every-order-option", "max_worlds=30", "--every-order-option", "samples=2")
+
+
+def test_tests_are_exhaustive_sampled_unsupported_or_fail(pytester) -> None:
+    pytester.makepyfile(KINDS)
+    found, shown = outcomes(pytester, *SMALL)
+    assert_as_named(found, 8)
+    assert "every order: 1 exhaustive, 2 sampled, 2 unsupported, 2 failed" in shown
+    assert "assumed latency=(0, 0.0001), reorder_timers=False, max_worlds=30" in shown
+    assert "test_skipped_server: unsupported: test_skipped_server connects to a server" in shown
+
+
+def test_a_strict_run_fails_sampled_and_unsupported_tests(pytester) -> None:
+    pytester.makepyfile(KINDS)
+    found, _ = outcomes(pytester, *SMALL, "--happysim-strict", "-k", "jitter or process or relies")
+    assert [*found.values()] == ["passed", "failed", "failed"]
+
+
+def test_a_setting_changes_what_is_assumed(pytester) -> None:
+    pytester.makepyfile(KINDS)
+    pytester.makeini("[pytest]\nevery_order_options =\n  latency = (0, 0.1)")
+    assert [*outcomes(pytester, "-k", "relies")[0].values()] == ["failed"]
+    result = pytester.runpytest("--every-order", "--every-order-option", "latancy=1")
+    result.stderr.fnmatch_lines(["*no option 'latancy'*latency=*"])
+
+
+MARKED = """
+import asyncio, random, threading, time
+import pytest
+
+pytestmark = pytest.mark.every_order
+
+@pytest.fixture
+def made_at():
+    return time.time()
+
+async def test_clock_goes_on_from_the_fixture(made_at):
+    assert 0 <= time.time() - made_at < 3600
+
+@pytest.mark.every_order(samples=2)
+async def test_jitter():
+    await asyncio.sleep(random.random())
+
+def test_failed_by_threads():
+    said = []
+    threads = [threading.Thread(target=said.append, args=[name]) for name in "ab"]
+    [each.start() for each in threads]
+    [each.join() for each in threads]
+    assert said == ["a", "b"]
+"""
+
+
+def test_under_the_mark_sampled_draws_pass_and_say_so(pytester) -> None:
+    pytester.makepyfile(MARKED)
+    result = pytester.runpytest("-p", "no:cacheprovider")
+    result.assert_outcomes(passed=2, failed=1)
+    result.stdout.fnmatch_lines(["*1 exhaustive, 1 sampled*", "*::test_jitter: sampled: *"])
+
+
+CASES = """
+import asyncio, unittest
+
+class Case(unittest.IsolatedAsyncioTestCase):
+    def setUp(self):
+        self.said = ["setUp"]
+        self.addCleanup(self.check)
+
+    async def asyncSetUp(self):
+        self.addAsyncCleanup(self.say, "cleanup")
+        await self.say("asyncSetUp")
+
+    async def asyncTearDown(self):
+        await self.say("asyncTearDown")
+
+    async def say(self, text):
+        await asyncio.sleep(1)
+        self.said.append(text)
+
+    def check(self):
+        self.assertEqual(self.said, ["setUp", "asyncSetUp", "asyncTearDown", "cleanup"])
+
+    async def test_order(self):
+        with self.subTest(1):
+            self.skipTest("only this subtest")
+
+    async def test_failed_in_a_cleanup(self):
+        await self.say("test")
+
+    async def test_failed_in_a_subtest(self):
+        with self.subTest(1):
+            self.fail()
+
+    async def test_skipped(self):
+        self.said.clear()
+        self._cleanups.clear()
+        self.skipTest("not today")
+
+    @unittest.expectedFailure
+    async def test_xfail(self):
+        self.fail()
+"""
+
+
+def test_a_class_of_unittest_has_its_whole_life_cycle_in_each_run(pytester) -> None:
+    pytester.makepyfile(CASES)
+    assert_as_named(outcomes(pytester)[0], 5)
+
+
+FIXTURES = """
+import asyncio, socket, sys, warnings
+import pytest
+from hypothesis import assume, given, settings, strategies
+
+@pytest.fixture
+def loop():
+    made = asyncio.new_event_loop()
+    yield made
+    made.close()
+
+@pytest.fixture
+def started(loop, request):
+    ends = []
+    request.addfinalizer(lambda: ends.remove("test"))
+    yield loop.run_until_complete(asyncio.sleep(1, ends))
+
+async def test_loop_of_the_suite(loop, started):
+    assert loop is asyncio.get_running_loop()
+    started.append("test")
+
+async def test_failed_in_a_finalizer(started):
+    pass
+
+@pytest.fixture
+def other_loop():
+    made = type("Other", (asyncio.SelectorEventLoop,), {})()
+    yield made
+    made.close()
+
+async def test_skipped_loop_class(other_loop):
+    pass
+
+@pytest.fixture
+async def ticks():
+    found = []
+    asyncio.get_running_loop().call_soon(found.append, 1)
+    return found
+
+async def test_fixture_by_name(request):
+    assert request.getfixturevalue("ticks") == [1]
+
+@pytest.fixture
+def address():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        yield listener
+
+async def test_socket_of_a_fixture(address):
+    _, writer = await asyncio.open_connection(*address.getsockname())
+    writer.close()
+
+async def test_captures(capsys, recwarn):
+    print("out")
+    warnings.warn("once")
+    await asyncio.gather(asyncio.to_thread(int), asyncio.to_thread(int))
+    assert capsys.readouterr() == ("out\\n", "") and len(recwarn) == 1
+
+@pytest.mark.parametrize("end", ["well", "failed"])
+@settings(max_examples=5, database=None, derandomize=True)
+@given(number=strategies.integers(0, 2))
+async def test_examples(ticks, end, number):
+    assume(number != 1)
+    await asyncio.sleep(number)
+    assert ticks == [1] and (end == "well" or number == 0)
+"""
+
+
+def test_fixtures_that_belong_to_a_loop_are_set_up_in_each_run(pytester) -> None:
+    pytester.makepyfile(FIXTURES)
+    assert_as_named(outcomes(pytester)[0], 8)
+
+
+ANYIO = """
+import asyncio
+import anyio, pytest
+
+pytestmark = pytest.mark.anyio
+
+@pytest.fixture(scope="module", params=["asyncio"])
+def anyio_backend(request):
+    return request.param
+
+@pytest.fixture(scope="module")
+async def group():
+    async with anyio.create_task_group() as made:
+        yield made
+
+async def test_first(group):
+    group.start_soon(asyncio.to_thread, int)
+    group.start_soon(anyio.sleep, 1)
+
+def test_plain_gets_a_real_value(anyio_backend, group):
+    assert isinstance(group, anyio.abc.TaskGroup)
+
+async def test_again(group):
+    assert group.cancel_scope._host_task is asyncio.current_task()
+
+async def test_failed_in_a_callback():
+    asyncio.get_running_loop().call_soon(int, "no number")
+    await anyio.sleep(1)
+
+@pytest.mark.parametrize("anyio_backend", ["trio"])
+async def test_skipped():
+    pass
+"""
+
+
+def test_tests_of_anyio_share_a_wider_fixture_with_plain_tests(pytester) -> None:
+    pytester.makepyfile(ANYIO)
+    found, shown = outcomes(pytester)
+    assert_as_named(found, 5)
+    assert "runs on trio" in shown
+
+
+@pytest.mark.slow
+def test_the_summary_counts_the_tests_of_all_workers(pytester) -> None:
+    pytester.makepyfile(KINDS)
+    result = pytester.runpytest_subprocess("--every-order", "-n", "2", *SMALL)
+    result.stdout.fnmatch_lines(["*every order: 1 exhaustive, 2 sampled, 2 unsupported, 2 failed*"])
