@@ -6,7 +6,8 @@ from typing import Any
 
 import pytest
 
-from happysim.front.plugin import shared_searches
+# pytester unloads what a test has imported, so the next one would get second copies of our classes.
+from happysim.front.plugin import program_tests, shared_searches  # noqa: F401
 from tests.support.project import Project, fresh_imports
 
 

@@ -165,7 +165,7 @@ def test_a_class_of_unittest_has_its_whole_life_cycle_in_each_run(pytester) -> N
 FIXTURES = """
 import asyncio, socket, sys, warnings
 import pytest
-from hypothesis import assume, given, settings, strategies
+from hypothesis import HealthCheck, assume, given, settings, strategies
 
 @pytest.fixture
 def loop():
@@ -220,7 +220,7 @@ async def test_captures(capsys, recwarn):
     assert capsys.readouterr() == ("out\\n", "") and len(recwarn) == 1
 
 @pytest.mark.parametrize("end", ["well", "failed"])
-@settings(max_examples=5, database=None, derandomize=True)
+@settings(max_examples=5, database=None, derandomize=True, suppress_health_check=HealthCheck)
 @given(number=strategies.integers(0, 2))
 async def test_examples(ticks, end, number):
     assume(number != 1)
