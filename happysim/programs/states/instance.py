@@ -233,9 +233,9 @@ class Running:
         body: Callable[[], None] = loop.serve
         if start.is_plain:
             self.main = loop.create_future()
-            body = partial(context.run, run_main, loop, self.main)
+            body = partial(context.run, run_main, loop, self.main, self.isolation.arguments)
         else:
-            coroutine = start.main(*start.arguments)
+            coroutine = start.main(*self.isolation.arguments)
             self.main = loop.create_task(coroutine, name=start.name, context=context)
         if start.is_plain or start.preemptions or self.isolation.needs_thread:
             loop.threads.start_main(body, self.isolation.thread_locals)

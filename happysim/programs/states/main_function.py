@@ -13,11 +13,10 @@ from happysim.programs.threads.switching import Threads
 from happysim.programs.threads.thread import Wait
 
 
-def run_main(loop: Loop, outcome: asyncio.Future[Any]) -> None:
+def run_main(loop: Loop, outcome: asyncio.Future[Any], arguments: list[Any]) -> None:
     """Call the program's function, join its threads, and put the result into `outcome`."""
-    start = loop.start
     try:
-        result = start.main(*start.arguments)
+        result = loop.start.main(*arguments)
         if inspect.iscoroutine(result):
             result = asyncio.run(result)
         elif callable(result) and inspect.iscoroutinefunction(type(result).__call__):
