@@ -23,6 +23,7 @@ from happysim.programs.shims.descriptor_calls import FCNTL_CALLS, OS_CALLS
 from happysim.programs.shims.files import DESCRIPTORS, Folder, IsReal, disk_of
 from happysim.programs.shims.overlay import NotEmulated, read_file, status_of
 from happysim.programs.shims.path_calls import PATH_CALLS
+from happysim.programs.shims.sqlite_cursor import Cursor
 from happysim.programs.shims.stand_in import stand_in
 from happysim.programs.shims.time_and_random import ProgramSurroundings
 from happysim.sandbox.early_bindings import gate_defaults
@@ -79,6 +80,8 @@ def _waiting() -> list[_Shim]:
             "happysim.programs.shims.files.Node": lambda node: node.number,
             # `Connection.parts` has its state.
             "happysim.programs.shims.sqlite_session.Session": lambda session: None,
+            "happysim.programs.shims.sqlite.Connection": sqlite.Connection.parts,
+            "happysim.programs.shims.sqlite_cursor.Cursor": Cursor.parts,
         }
     )
     LISTENERS.update({"open": _check_open, "mmap.__new__": _check_mmap})

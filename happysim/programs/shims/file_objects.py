@@ -61,7 +61,8 @@ def _like_real(name: str) -> type:
 
 
 _NAMES = ("FileIO", "BufferedReader", "BufferedWriter", "BufferedRandom", "TextIOWrapper")
-_CLASSES = {getattr(_pyio, name): _like_real(name) for name in _NAMES}
+LIKE_REAL: dict[type, Any] = {getattr(io, name): _like_real(name) for name in _NAMES}
+_CLASSES = {each.__base__: each for each in LIKE_REAL.values()}
 
 
 def _is_virtual(folder: Folder, file: Any) -> bool:

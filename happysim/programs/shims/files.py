@@ -14,7 +14,6 @@ import sys
 import tempfile
 import weakref
 from collections.abc import Iterator
-from dataclasses import dataclass, field
 from functools import cache
 from hashlib import blake2b
 from itertools import count
@@ -25,6 +24,7 @@ from happysim.programs.frames import callers, is_aside, package_of
 from happysim.programs.loop import Loop
 from happysim.programs.shims.database_file import BESIDE, committed
 from happysim.programs.shims.disk_image import Disk, File, after_crash, first_disk
+from happysim.programs.shims.inodes import Node, OpenFile, virtual_status
 from happysim.programs.shims.overlay import (
     NotEmulated,
     Overlay,
@@ -44,7 +44,6 @@ __all__ = ["Disk", "File", "Folder", "IsReal", "Node", "OpenFile", "after_crash"
 DESCRIPTORS = range(1 << 29, 1 << 30)
 # How a step says in which order the folders of a run are listed.
 ASCENDING, DESCENDING = "listings ascend", "listings descend"
-_BLOCK_BYTES, _NS_PER_S = 4096, 10**9
 # Only for code with one of these names do writes read the clock, which adds the time to the state.
 _TIME_WORDS = frozenset(
     {"filecmp", "ST_MTIME"}
@@ -54,37 +53,6 @@ _TIME_WORDS = frozenset(
 
 class IsReal(Exception):
     """The call is not about the virtual disk. It goes to the system, if the sandbox permits."""
-
-
-@dataclass(eq=False)
-class Node:
-    """An inode of the overlay. `times` are those of access, modification and change, in ns."""
-
-    number: int
-    times: tuple[int, int, int]
-    # Of a merged folder: the mode that the program sees, and the times and mode of the real one.
-    mode: int | None = None
-    first: Any = None
-    is_database: bool = False
-    # Its content and the hash of that, until it is written.
-    cached: tuple[bytes, str] | None = None
-    # Its contents since the last sync, except the latest; and the one that was synced before.
-    unsynced: list[bytes] = field(default_factory=list)
-    older: bytes | None = None
-
-
-@dataclass(eq=False)
-class OpenFile:
-    """An open file description. Without a `node` it reads the real file at `path`."""
-
-    real: int
-    flags: int
-    path: str
-    node: Node | None
-    # `LOCK_SH` or `LOCK_EX`, if it holds a lock of `flock`.
-    lock: int = 0
-    # Of a pipe: the unread bytes, which both ends share.
-    pipe: bytearray | None = None
 
 
 def disk_of(around: Any) -> Folder:
@@ -290,17 +258,7 @@ class Folder:
 
     def shown(self, status: os.stat_result, node: Node | None) -> os.stat_result:
         """Return the real `status` of `node`, or of a real file, as the program sees it."""
-        times = self._times_of(status) if node is None else node.times
-        mode = (node and node.mode) or status.st_mode
-        links, size = (2, _BLOCK_BYTES) if stat.S_ISDIR(mode) else (status.st_nlink, status.st_size)
-        more: dict[str, Any] = {"st_blksize": _BLOCK_BYTES, "st_blocks": -(-size // 512)}
-        for kind, time_ns in zip("amc", times, strict=True):
-            more |= {f"st_{kind}time": time_ns / _NS_PER_S, f"st_{kind}time_ns": time_ns}
-        number = status.st_ino if node is None else node.number
-        if stat.S_ISFIFO(mode):
-            number = 0
-        fields = mode, number, 1, links, status.st_uid, status.st_gid, size
-        return os.stat_result((*fields, *(each // _NS_PER_S for each in times)), more)
+        return virtual_status(status, node or Node(status.st_ino, self._times_of(status)))
 
     def status(self, path: str) -> os.stat_result:
         """Emulate `os.lstat` of a resolved path."""

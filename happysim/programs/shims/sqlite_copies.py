@@ -15,7 +15,8 @@ from typing import Any
 
 from happysim.programs.errors import ProgramError
 from happysim.programs.shims.files import IsReal
-from happysim.programs.shims.sqlite import Connection, Cursor, shimmed
+from happysim.programs.shims.sqlite import Connection, shimmed
+from happysim.programs.shims.sqlite_cursor import Cursor
 from happysim.programs.shims.sqlite_databases import image
 from happysim.programs.shims.sqlite_session import has_rows_left, threads_here
 from happysim.sandbox.intercept import surrounded

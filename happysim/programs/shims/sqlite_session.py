@@ -66,6 +66,20 @@ def threads_here() -> Any:
     return getattr(getattr(here.surroundings, "loop", None), "threads", None)
 
 
+def noted(made: Any) -> Any:
+    """Tell the running program of a connection or a cursor, because garbage may hold a lock."""
+    around: Any = here.surroundings
+    if hasattr(around, "of_sqlite"):
+        around.of_sqlite = around.of_sqlite or weakref.WeakSet()
+        around.of_sqlite.add(made)
+    return made
+
+
+def refuse(what: str, instead: str) -> None:
+    """Reject the running program."""
+    threads_here().loop.refuse(what, instead)
+
+
 def _hashed(*parts: Any) -> str:
     return blake2b(ascii(parts).encode(), digest_size=16).hexdigest()
 

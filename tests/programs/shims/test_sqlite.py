@@ -183,5 +183,5 @@ def test_a_copy_keeps_the_check_of_its_thread(tmp_path) -> None:
 def test_a_connection_that_is_not_replaced_never_writes_the_real_file(tmp_path) -> None:
     with closing(made(tmp_path / "a.db", check_same_thread=False)) as db:
         with pytest.raises(ProgramError, match="would change the real"):
-            verdict_on(program("main", partial(lambda run: run("delete from t"), db.execute)))
+            verdict_on(program("main", partial(lambda db: db.execute("delete from t"), db)))
         assert db.execute("update t set n = 1").rowcount == 1

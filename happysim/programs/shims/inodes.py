@@ -1,0 +1,54 @@
+"""The virtual metadata of files: inodes, open file descriptions, and the result of `stat`."""
+
+from __future__ import annotations
+
+import os
+import stat
+from dataclasses import dataclass, field
+from typing import Any
+
+_BLOCK_BYTES, _NS_PER_S = 4096, 10**9
+
+
+@dataclass(eq=False)
+class Node:
+    """An inode of the overlay. `times` are those of access, modification and change, in ns."""
+
+    number: int
+    times: tuple[int, int, int]
+    # Of a merged folder: the mode that the program sees, and the times and mode of the real one.
+    mode: int | None = None
+    first: Any = None
+    is_database: bool = False
+    # Its content and the hash of that, until it is written.
+    cached: tuple[bytes, str] | None = None
+    # Its contents since the last sync, except the latest; and the one that was synced before.
+    unsynced: list[bytes] = field(default_factory=list)
+    older: bytes | None = None
+
+
+@dataclass(eq=False)
+class OpenFile:
+    """An open file description. Without a `node` it reads the real file at `path`."""
+
+    real: int
+    flags: int
+    path: str
+    node: Node | None
+    # `LOCK_SH` or `LOCK_EX`, if it holds a lock of `flock`.
+    lock: int = 0
+    # Of a pipe: the unread bytes, which both ends share.
+    pipe: bytearray | None = None
+
+
+def virtual_status(status: os.stat_result, node: Node) -> os.stat_result:
+    """Return the real `status` of `node` without what differs between runs and file systems."""
+    mode = node.mode or status.st_mode
+    links, size = (2, _BLOCK_BYTES) if stat.S_ISDIR(mode) else (status.st_nlink, status.st_size)
+    more: dict[str, Any] = {"st_blksize": _BLOCK_BYTES, "st_blocks": -(-size // 512)}
+    for kind, time_ns in zip("amc", node.times, strict=True):
+        more |= {f"st_{kind}time": time_ns / _NS_PER_S, f"st_{kind}time_ns": time_ns}
+    number = 0 if stat.S_ISFIFO(mode) else node.number
+    fields = mode, number, 1, links, status.st_uid, status.st_gid, size
+    return os.stat_result((*fields, *(each // _NS_PER_S for each in node.times)), more)
+
