@@ -13,6 +13,7 @@ import stat
 import sys
 import tempfile
 from collections.abc import Callable
+from contextlib import suppress
 from functools import cache, partial
 from typing import Any
 
@@ -105,6 +106,9 @@ def _waiting() -> list[_Shim]:
         (sqlite3, "connect", sqlite.connect),
         (sqlite3.dbapi2, "connect", sqlite.connect),
     ]
+    for module in ("dbm.gnu", "dbm.ndbm"):
+        with suppress(ImportError):
+            shims.append((importlib.import_module(module), "open", _open_dbm))
     return [each for each in shims if hasattr(*each[:2])]
 
 
@@ -132,6 +136,12 @@ def _call(
         raise OSError(error.errno, error.strerror, *names[:1], *(names[1:] and (None, names[1])))
     if cwd := around.folder and around.folder.cwd:
         args = (*(_inside(cwd, each) for each in args[: len(paths)]), *args[len(paths) :])
+    return real(*args, **how)
+
+
+def _open_dbm(around: ProgramSurroundings, real: Any, *args: Any, **how: Any) -> Any:
+    if "files" not in around.loop.start.allows and not is_aside():
+        around.loop.refuse("opens a real file with a dbm library in C", "use dbm.dumb or sqlite3")
     return real(*args, **how)
 
 

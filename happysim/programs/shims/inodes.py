@@ -51,4 +51,3 @@ def virtual_status(status: os.stat_result, node: Node) -> os.stat_result:
     number = 0 if stat.S_ISFIFO(mode) else node.number
     fields = mode, number, 1, links, status.st_uid, status.st_gid, size
     return os.stat_result((*fields, *(each // _NS_PER_S for each in node.times)), more)
-

@@ -12,9 +12,9 @@ from contextlib import suppress
 from types import BuiltinMethodType, MethodType
 from typing import Any
 
+from happysim.programs.shims import sqlite_copies
 from happysim.programs.shims.file_objects import LIKE_REAL
 from happysim.programs.shims.overlay import read_file, system
-from happysim.programs.shims import sqlite_copies
 from happysim.sandbox.intercept import here, surrounded
 
 FILE_TYPES = tuple(LIKE_REAL)

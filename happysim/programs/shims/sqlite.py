@@ -9,6 +9,7 @@ from collections.abc import Callable
 from functools import lru_cache, partial
 from typing import Any, Literal
 
+from happysim.programs.frames import is_aside
 from happysim.programs.heap.fingerprint import Opaque
 from happysim.programs.shims.files import IsReal, disk_of
 from happysim.programs.shims.overlay import NotEmulated
@@ -23,7 +24,6 @@ from happysim.programs.shims.sqlite_session import (
     threads_here,
 )
 from happysim.sandbox.intercept import here, surrounded
-
 
 _REAL = sqlite3.Connection
 _OPTIONS = (
@@ -45,6 +45,8 @@ _CALLBACKS = {
 
 def connect(around: Any, real: Any, database: Any, *args: Any, **how: Any) -> Any:
     """Emulate `sqlite3.connect`."""
+    if database == ":memory:" and is_aside():  # What a module makes outlives the run.
+        return real(database, *args, **how)
     factory = (dict(zip(_OPTIONS, args, strict=False)) | how).get("factory", _REAL)
     try:
         made = shimmed(factory, Connection)(database, *args, **how)

@@ -8,7 +8,16 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any
 
-from happysim.programs.shims.sqlite_session import Session, first_word, has_rows_left, is_busy, is_write, noted, refuse, threads_here
+from happysim.programs.shims.sqlite_session import (
+    Session,
+    first_word,
+    has_rows_left,
+    is_busy,
+    is_write,
+    noted,
+    refuse,
+    threads_here,
+)
 
 
 def _statements(script: str) -> Iterator[str]:
@@ -152,5 +161,3 @@ class Cursor(sqlite3.Cursor):
         left = (self._inputs, self._fetched) if has_rows_left(self) else None
         results = self.description, self.rowcount, self.lastrowid, self.arraysize
         return self.connection, left, results, self.row_factory, self._is_closed, own
-
-
