@@ -213,8 +213,11 @@ class ClassPatches:
     def _swap(self) -> None:
         for kind, space, other in self._swapped:
             for name, value in other.items():
-                other[name] = space.pop(name, None)
-                if value is not None:
+                # Other threads use these classes meanwhile, so a method is never missing.
+                other[name] = space.get(name)
+                if value is None:
+                    del space[name]
+                else:
                     space[name] = value
             _forget_lookups(kind)
 
