@@ -94,12 +94,15 @@ class Connection(asyncio.Protocol):
 
     def _after_handshake(self, data: bytes) -> bytes:
         data, self.greeting = self.greeting + data, b""
-        if data.startswith(tls.CLIENT_HELLO):
+        size = len(tls.CLIENT_HELLO + tls.NO_TOKEN)
+        if not tls.CLIENT_HELLO.startswith(data[: len(tls.CLIENT_HELLO)]):
+            return data
+        if len(data) < size:
+            self.greeting = data
+        else:
             self.is_secure = True
             self.transport.write(tls.SERVER_HELLO)
-        elif tls.CLIENT_HELLO.startswith(data):
-            self.greeting, data = data, b""
-        return data.removeprefix(tls.CLIENT_HELLO)
+        return data[size:]
 
     def _read(self) -> None:
         h11, http = parser(), self.http

@@ -31,7 +31,7 @@ class Exchange(Endpoint):
         self.peer = f"198.51.100.{network.loop.start.others.index(sender) + 1}", 32768
         if listener := self._listener():
             if listener.expects_tls:
-                self.buffer, self.expects_tls = tls.CLIENT_HELLO + self.buffer, True
+                self.buffer, self.expects_tls = tls.CLIENT_HELLO + tls.NO_TOKEN + self.buffer, True
             listener.queue.append(self)
             listener.wake()
         else:

@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
+import sys
 from asyncio import selector_events, sslproto
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from happysim.programs.config import Start
 from happysim.programs.loop import Loop, settle
-from happysim.programs.net import names
+from happysim.programs.net import inherited, names
 from happysim.programs.net.mail import Mail
 from happysim.programs.net.socket_api import Socket
 from happysim.programs.net.sockets import Endpoint, Network, error_of
@@ -37,6 +39,7 @@ class ProgramLoop(Loop):
     def __init__(self, start: Start) -> None:
         super().__init__(start)
         self.network = Network(self)
+        self.network.on_unknown_port = inherited.copy_listener
         self.mail: Mail | None = None
 
     def open_mail(self) -> Mail:
@@ -89,14 +92,17 @@ class ProgramLoop(Loop):
             raise RuntimeError(f"File descriptor is used by transport {transport!r}")
 
     def _own(self, sock: Any) -> Socket:
-        if not isinstance(sock, Socket):
-            self.refuse("uses a real socket", "let it make its sockets while it runs")
-        return sock
+        if isinstance(sock, Socket):
+            return sock
+        made = Socket.copy_of(self.network, sock) if isinstance(sock, socket.socket) else None
+        if made is None:
+            self.refuse("uses a real socket, or a mock", "let it make its sockets while it runs")
+        return made
 
     # -- transports ------------------------------------------------------------------------------
 
     def _make_socket_transport(self, sock: Any, *args: Any, **how: Any) -> Wire:
-        self._ensure_fd_no_transport(self._own(sock))
+        self._ensure_fd_no_transport(sock := self._own(sock))
         return Wire(self, sock, *args, **how)
 
     def _make_datagram_transport(self, sock: Any, *args: Any, **how: Any) -> Datagrams:
@@ -124,15 +130,17 @@ class ProgramLoop(Loop):
             how["sock"] = _bound(family, (host or "", names.port_of(port)))
             host = port = None
         elif how.get("sock") is not None:
-            self._own(how["sock"])
+            how["sock"] = self._own(how["sock"])
         return await super().create_server(protocol_factory, host, port, **how)
 
     async def create_unix_server(self, protocol_factory: Any, path: Any = None, **how: Any) -> Any:
-        how.pop("cleanup_socket", None)
+        cleans_up = how.pop("cleanup_socket", sys.version_info >= (3, 13))
         if (path is None) == (how.get("sock") is None):
             raise ValueError("exactly one of path and sock must be specified")
         if path is not None:
             how["sock"] = _bound(socket.AF_UNIX, os.fspath(path))
+        how["sock"] = self._own(how["sock"])
+        how["sock"].removes_path = cleans_up
         return await self.create_server(protocol_factory, **how)
 
     def _start_serving(self, factory: Any, sock: Socket, tls: Any, server: Any, *more: Any) -> None:
@@ -153,6 +161,9 @@ class ProgramLoop(Loop):
 
     def _stop_serving(self, sock: Socket) -> None:
         self._remove_reader(sock)
+        if sock.removes_path and sock.endpoint.port:
+            with suppress(OSError, ValueError):
+                os.unlink(str(sock.endpoint.port))  # noqa: PTH108
         sock.close()
 
     # -- clients ---------------------------------------------------------------------------------
@@ -196,10 +207,12 @@ class ProgramLoop(Loop):
         settle(connected)
 
     async def getaddrinfo(self, host: Any, port: Any, **how: Any) -> Any:
-        return names.getaddrinfo(self.network, host, port, **how)
+        """Call the shim, or the program's mock of it, without a thread."""
+        more = (how.get(each, 0) for each in ("family", "type", "proto", "flags"))
+        return socket.getaddrinfo(host, port, *more)
 
     async def getnameinfo(self, sockaddr: Any, flags: int = 0) -> tuple[str, str]:
-        return names.getnameinfo(self.network, sockaddr, flags)
+        return socket.getnameinfo(sockaddr, flags)
 
     # -- what has no stand-in --------------------------------------------------------------------
 

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import errno
+import os
 import socket
 import struct
 import sys
 from asyncio import selector_events
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partialmethod
 from typing import Any, TypeVar
 
+from happysim.programs.net import inherited
 from happysim.programs.net.socket_files import open_file
 from happysim.programs.net.sockets import Endpoint, Network, error_of, in_family
 from happysim.programs.threads.thread import Wait
@@ -46,7 +49,9 @@ class Socket(socket.socket):
     limit, never_waits = 0.0, False
     descriptor = protocol_number = _io_refs = 0
     # `_closed` is set by `close`, and `is_gone` once its files are closed too.
-    _closed = is_gone = is_inheritable = False
+    _closed = is_gone = is_connecting = is_inheritable = False
+    # Whether the asyncio server that has it removes its file.
+    removes_path = False
     options: dict[tuple[int, int], Any] = {}  # noqa: RUF012 - replaced, and never changed
 
     def __new__(cls, *args: Any, **how: Any) -> Any:
@@ -72,6 +77,17 @@ class Socket(socket.socket):
             )
         self.network, self.endpoint, self.protocol_number = network, endpoint, max(int(proto), 0)
         self.settimeout(0 if type != -1 and type & _NONBLOCK else network.setting("timeout"))
+
+    @staticmethod
+    def copy_of(network: Network, real: socket.socket) -> Socket | None:
+        """Return what stands for the `real` socket in this run, if it can be copied."""
+        descriptor = socket.SocketType.fileno(real)
+        made: Socket | None = network.setting("copies", {}).get(descriptor)
+        if made is None and (endpoint := inherited.copy_of(network, descriptor)):
+            made = Socket.on(endpoint)
+            made.settimeout(real.timeout)
+            network.keep("copies", network.setting("copies", {}) | {descriptor: made})
+        return made
 
     @classmethod
     def on(cls, endpoint: Endpoint) -> Any:
@@ -120,9 +136,7 @@ class Socket(socket.socket):
             self.opened()
             return operation(*args)
         is_ready = endpoint.is_writable if writes else endpoint.is_readable
-        if writes and endpoint.end and endpoint.end.client == endpoint.end.server:
-            let_packets_arrive(self.network)  # A reset on the loopback comes at once.
-        elif is_ready():
+        if is_ready():
             self.network.loop.threads.switch_before_io()
         self.opened()
         endpoint.holders += 1  # As on Linux, closing it does not end a call that is blocked.
@@ -159,7 +173,17 @@ class Socket(socket.socket):
 
     def bind(self, address: Any) -> None:
         self._switch()
-        self.opened().bind(address)
+        endpoint = self.opened()
+        endpoint.bind(address)
+        path, start = endpoint.port, self.network.loop.start
+        # Programs wait for this file and remove it. One that may crash must declare its files.
+        if (
+            isinstance(path, str)
+            and path[0] != "\0"
+            and not (start.may_crash or start.faults.crashes)
+        ):
+            with suppress(OSError):
+                os.close(os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o755))
 
     def listen(self, backlog: int = 0) -> None:
         self._switch()
@@ -177,8 +201,12 @@ class Socket(socket.socket):
     def connect(self, address: Any) -> None:
         self._switch()
         endpoint = self.opened()
+        if self.is_connecting and endpoint.is_connected:  # A second call reports the success.
+            self.is_connecting = False
+            return
         endpoint.connect(address)
         if self.never_waits and not endpoint.is_datagram:
+            self.is_connecting = True
             raise error_of(errno.EINPROGRESS)
         self._wait(endpoint.is_writable)
         if not endpoint.is_connected and endpoint.error:

@@ -27,6 +27,8 @@ _FIRST_FREE_PORT, _PORTS_EACH = 32768, 512
 # Far beyond the descriptors that a process has.
 _FIRST_DESCRIPTOR = 1 << 30
 _DATAGRAM_MAX = 65_507
+# Linux may block a sender of Unix datagrams beyond so many, which is not emulated.
+_UNIX_QUEUE_MAX = 64
 # asyncio pauses a writer that has buffered more than this.
 HIGH_WATER = 64 * 1024
 _NOT_YET, _IS_RESET = "the reset is on its way", "the reset has arrived"
@@ -56,6 +58,8 @@ class Network:
         # See `connections`.
         self.gives_ports, self.late_ports = False, 0
         self.is_receiving = False
+        # Called with a port on the loopback that no program has bound; see `inherited`.
+        self.on_unknown_port: Callable[[Network, bool, Port], None] | None = None
 
     def setting(self, name: str, default: Any = None) -> Any:
         """Return a value that `keep` has stored."""
@@ -113,6 +117,8 @@ class Network:
         name = self.named(host)
         if name is None and (is_datagram, port) not in self.bound:
             name = self.loop.scheduler.port_owner(is_datagram, port)
+            if not name and self.on_unknown_port is not None:
+                self.on_unknown_port(self, is_datagram, port)
         return name or self.name
 
     def first_port(self, name: str) -> int:
@@ -209,6 +215,8 @@ class Endpoint:
     has_ended = has_heard_end = is_peer_gone = awaits_reset = resets_at_close = False
     # Whether its last write was partial, and whether its port was only allocated, and not used.
     was_cut = is_unused = False
+    # Whether its peer in the same program has sent a reset.
+    was_aborted = False
     # What the event loop calls while it is readable or writable, and the transport that owns it.
     reader: asyncio.Handle | None = None
     writer: asyncio.Handle | None = None
@@ -241,7 +249,8 @@ class Endpoint:
     def _reset(self) -> None:
         if self.is_reset or self.is_closed:
             return
-        self.is_reset, self.is_full, self.awaits_reset = True, False, False
+        self.is_reset = True
+        self.is_full = self.awaits_reset = self.was_aborted = False
         if self.is_connected:
             self.error = errno.EPIPE if self.has_heard_end else errno.ECONNRESET
         elif (path := self.far.port) in self.network.setting("paths", ()) or type(path) is int:
@@ -334,7 +343,11 @@ class Endpoint:
         host, port = parts_of(address)
         server = network.find(host, port, self.is_datagram)
         if self.is_datagram:
-            self._bind_to_send(port)
+            if isinstance(port, str):
+                self._unix_receiver(port)
+                self.peer = port
+                return
+            self._bind_to_send()
             self.peer = HERE if is_loopback(host) else network.address_of(server), port
             return
         if self.is_connected or self.is_listening or (self.end and not self.is_reset):
@@ -383,9 +396,11 @@ class Endpoint:
         """Send some of `data`, and return how much."""
         if self.is_datagram:
             return self.send_datagram(data, self.peer)
-        loop = self.network.loop
-        # On the loopback a reset comes at once.
-        may_be_reset = self.awaits_reset and not loop.start.latency[0] and not loop.is_over
+        loop, end = self.network.loop, self.end
+        if end and end.client == end.server and self.is_connected and not self.is_reset:
+            self._check_local_peer()
+        may_be_reset = self.is_peer_gone and self.awaits_reset and not loop.start.latency[0]
+        may_be_reset &= not loop.is_over
         if may_be_reset and loop.scheduler.choose((_NOT_YET, _IS_RESET)) == _IS_RESET:
             self._reset()
         is_broken = self.is_peer_gone and self.family not in (socket.AF_INET, socket.AF_INET6)
@@ -400,6 +415,17 @@ class Endpoint:
             else:
                 loop.arrive("a write to a closed connection fails", self._reset)
         return len(data) if self.is_peer_gone or not data else self._put(data)
+
+    def _check_local_peer(self) -> None:
+        """Fail a write as the loopback does, where the reset after a write comes at once.
+
+        The reading side hears of it in order, after the data that is in flight.
+        """
+        if self.far in self.network.ends:
+            return
+        if self.awaits_reset or self.family not in (socket.AF_INET, socket.AF_INET6):
+            raise error_of(errno.ECONNRESET if self.was_aborted else errno.EPIPE)
+        self.awaits_reset = not self.is_peer_gone
 
     def _put(self, data: bytes) -> int:
         """Send what the window takes. The rest goes whole, so that its size adds no states."""
@@ -422,11 +448,26 @@ class Endpoint:
             raise error_of(errno.EAGAIN)
         return size
 
-    def _bind_to_send(self, port: Port) -> None:
-        if not isinstance(self.port, int) or not isinstance(port, int):
-            self.network.loop.refuse(
-                "sends a datagram by a Unix socket", "let it use UDP, or a stream"
-            )
+    def _unix_receiver(self, path: str) -> Endpoint:
+        network = self.network
+        if network.find(None, path, is_datagram=True) != network.name:
+            network.loop.refuse("sends a Unix datagram to another program", "let it use UDP")
+        if (True, path) not in network.bound:
+            is_stale = path in network.setting("paths", ())
+            raise error_of(errno.ECONNREFUSED if is_stale else errno.ENOENT)
+        return network.bound[True, path]
+
+    def _hand_over(self, data: bytes, receiver: Endpoint) -> int:
+        """A Unix datagram arrives at once."""
+        if receiver.is_closed:
+            raise error_of(errno.ECONNREFUSED)
+        if len(receiver.queue) >= _UNIX_QUEUE_MAX:
+            self.network.loop.refuse("floods a Unix datagram socket", "let its peer read")
+        receiver.queue.append((data, self.port or None))
+        receiver.wake()
+        return len(data)
+
+    def _bind_to_send(self) -> None:
         if not self.port:
             self.bind((HERE, 0))
         self.is_unused = False
@@ -434,16 +475,14 @@ class Endpoint:
     def send_datagram(self, data: bytes, address: Any) -> int:
         network = self.network
         if self.twin is not None:
-            if self.twin.is_closed:
-                raise error_of(errno.ECONNREFUSED)
-            self.twin.queue.append((data, None))
-            self.twin.wake()
-            return len(data)
+            return self._hand_over(data, self.twin)
+        if address is not None and not isinstance(address, tuple | list):
+            return self._hand_over(data, self._unix_receiver(os.fsdecode(address)))
         if address is None or len(data) > _DATAGRAM_MAX or self.error:
             wrong = errno.EDESTADDRREQ if address is None else errno.EMSGSIZE
             raise error_of(self.take_error() or wrong)
         host, port = parts_of(address)
-        self._bind_to_send(port)
+        self._bind_to_send()
         owner = network.find(host, port, is_datagram=True)
         if self.peer and owner == network.name and (True, port) not in network.bound:
             network.send(Packet(packets.DATAGRAM, End(owner, owner, self.port, int(port), True)))
@@ -492,7 +531,10 @@ class Endpoint:
             network.ends.pop(self.end, None)  # In a run that is being left, two may have one end.
         if (self.end or self.twin) and not (self.is_reset or self.is_peer_gone or self.is_datagram):
             # RFC 2525, 2.17: closing with unread data resets the connection.
-            self._transmit(packets.RESET if self.buffer or self.resets_at_close else packets.CLOSE)
+            aborts = bool(self.buffer or self.resets_at_close)
+            self._transmit(packets.RESET if aborts else packets.CLOSE)
+            if aborts and self.end and (other := network.ends.get(self.far)):
+                other.awaits_reset = other.was_aborted = True
         self._drop_backlog()
         # What it was makes no difference any more.
         self.__dict__ = {name: vars(self)[name] for name in ("network", "family", "is_datagram")}

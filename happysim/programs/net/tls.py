@@ -1,6 +1,6 @@
 """A TLS stub: both ends exchange a greeting, and after it bytes pass unencrypted.
 
-So a handshake fails if the peer does not speak TLS, and never because of a certificate.
+So a handshake fails if the peer does not speak TLS. `tls_terms` checks certificates.
 """
 
 from __future__ import annotations
@@ -9,24 +9,31 @@ import ssl
 from typing import Any
 
 from happysim.programs.net.socket_api import Socket
+from happysim.programs.net.sockets import Network
+from happysim.programs.net.tls_terms import Terms, negotiate
 
 # The signatures are those of the real classes.
 # mypy: disable-error-code="override, misc"
 
-NOTE = "TLS passed bytes as they are after its handshake, and no certificate was checked"
+# A token of four digits follows the client's greeting; see `_Session._offer`.
 CLIENT_HELLO, SERVER_HELLO = b"\x16\x03\x01 client hello\r\n", b"\x16\x03\x03 server hello\r\n"
+NO_TOKEN = b"0000"
+_TOKENS_EACH = 100
+_SECOND_FLIGHT = b"\x15"
 
 
 class _Session:
     """The handshake, and what can be asked about it."""
 
+    network: Network
     context: Any = None
     server_side = session_reused = False
     server_hostname: Any = None
     session: Any = None
-    # What has arrived of the peer's greeting.
-    greeting = b""
-    has_greeted = is_agreed = False
+    # What has arrived of the peer's greeting, and the token of its own.
+    greeting = token = b""
+    is_agreed = False
+    terms = Terms()
 
     def _pull(self, most: int) -> bytes:
         raise NotImplementedError
@@ -37,21 +44,54 @@ class _Session:
     def do_handshake(self, block: bool = False) -> None:
         if self.is_agreed:
             return
-        if not self.server_side and not self.has_greeted:
-            self._push(CLIENT_HELLO)
-            self.has_greeted = True
+        if not self.server_side and not self.token:
+            self._offer()
         expected = CLIENT_HELLO if self.server_side else SERVER_HELLO
-        while self.greeting != expected:
-            if not (more := self._pull(len(expected) - len(self.greeting))):
+        size = len(expected) + len(NO_TOKEN) * self.server_side
+        while len(self.greeting) < size:
+            if not (more := self._pull(size - len(self.greeting))):
                 raise ssl.SSLEOFError(ssl.SSL_ERROR_EOF, "EOF occurred in violation of protocol")
             self.greeting += more
-            if not expected.startswith(self.greeting):
+            if not expected.startswith(self.greeting[: len(expected)]):
                 error = ssl.SSLError(1, "[SSL: WRONG_VERSION_NUMBER] wrong version number")
                 error.library, error.reason = "SSL", "WRONG_VERSION_NUMBER"
                 raise error
-        if self.server_side:
+        self._agree()
+
+    def _offer(self) -> None:
+        """Greet the server. By the token, one in the same program finds this client's context."""
+        network = self.network
+        offers = network.setting("tls offers", {})
+        first = 1 + _TOKENS_EACH * network.loop.start.names.index(network.name)
+        tokens = (b"%04d" % each for each in range(first, first + _TOKENS_EACH))
+        token = next((each for each in tokens if each not in offers), NO_TOKEN)
+        self._push(CLIENT_HELLO + token)
+        self.token = token
+        if token != NO_TOKEN:
+            network.keep("tls offers", offers | {token: (self.context, self.server_hostname)})
+
+    def _agree(self) -> None:
+        network = self.network
+        offers = dict(network.setting("tls offers", {}))
+        if self.server_side and not self.token:
+            token = self.token = self.greeting[len(CLIENT_HELLO) :]
+            if type(offer := offers.get(token)) is tuple:
+                offers[token], self.terms = negotiate(*offer, self.context)
             self._push(SERVER_HELLO)
-        self.is_agreed = True
+        elif not self.server_side and isinstance(terms := offers.pop(self.token, None), Terms):
+            self.terms = terms
+            if terms.server_fails_late:
+                self._push(_SECOND_FLIGHT)
+        network.keep("tls offers", offers or None)
+        network.loop.note(
+            "TLS passed bytes as they are, without a closing handshake"
+            + ", and no certificate was checked" * (not self.terms.is_real)
+        )
+        if self.server_side and self.terms.server_fails_late:
+            self._pull(len(_SECOND_FLIGHT))
+        if self.terms.error is not None:
+            raise self.terms.error
+        self.is_agreed, self.greeting, self.token = True, b"", b""
 
     def read(self, len: int = 1024, buffer: Any = None) -> Any:
         self.do_handshake()
@@ -70,19 +110,30 @@ class _Session:
         return 0
 
     def version(self) -> str | None:
-        return "TLSv1.3" if self.is_agreed else None
+        return self.terms.version if self.is_agreed else None
 
-    def cipher(self) -> tuple[str, str, int]:
-        return "TLS_AES_256_GCM_SHA384", "TLSv1.3", 256
+    def cipher(self) -> Any:
+        return self.terms.cipher
 
-    def compression(self, *args: Any, **how: Any) -> None:
-        """Nothing else was negotiated."""
+    def shared_ciphers(self) -> Any:
+        return self.terms.shared_ciphers
 
-    shared_ciphers = getpeercert = get_channel_binding = compression
-    selected_alpn_protocol = selected_npn_protocol = verify_client_post_handshake = compression
+    def selected_alpn_protocol(self) -> str | None:
+        return self.terms.protocol
+
+    def getpeercert(self, binary_form: bool = False) -> Any:
+        return self.terms.certificates[binary_form]
+
+    def get_channel_binding(self, cb_type: str = "tls-unique") -> bytes:
+        return bytes(12)
+
+    def compression(self) -> None:
+        """Nothing else is negotiated."""
+
+    selected_npn_protocol = verify_client_post_handshake = compression
 
     def get_verified_chain(self) -> list[bytes]:
-        return []
+        return [*filter(None, self.terms.certificates[1:])]
 
     get_unverified_chain = get_verified_chain
 
@@ -92,6 +143,7 @@ class PlainTls(_Session, ssl.SSLObject):
 
     def __init__(
         self,
+        network: Network,
         context: Any,
         incoming: Any,
         outgoing: Any,
@@ -99,7 +151,8 @@ class PlainTls(_Session, ssl.SSLObject):
         server_hostname: Any = None,
         session: Any = None,
     ) -> None:
-        self.context, self.incoming, self.outgoing = context, incoming, outgoing
+        self.network, self.context = network, context
+        self.incoming, self.outgoing = incoming, outgoing
         self.server_side, self.server_hostname = server_side, server_hostname
 
     def _pull(self, most: int) -> bytes:

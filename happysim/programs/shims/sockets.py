@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import select
 import selectors
+import socket
+import tempfile
 from asyncio import sslproto
 from collections.abc import Callable
 from functools import cache, partial
+from pathlib import Path
 from typing import Any
 
 from happysim.programs.frames import is_aside
@@ -15,8 +19,12 @@ from happysim.programs.heap.fingerprint import tell_by
 from happysim.programs.net import names, polling, tls
 from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.net.socket_api import Socket, socket_pair
+from happysim.programs.net.tls_terms import LACKS_FILES
 from happysim.programs.net.transports import Wire
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
+from happysim.sandbox.intercept import surrounded
+
+_PUBLIC_BUNDLE_BYTES = 50_000
 
 
 def _socket(around: Around, real: Any, kind: type, *args: Any, **how: Any) -> Any:
@@ -37,22 +45,54 @@ def _emulate(
     return real(*args, **how) if is_aside() else function(around.loop.network, *args, **how)
 
 
-def _no_certificates(around: Around, real: Any, *args: Any, **how: Any) -> None:
+def _of_real_socket(name: str, around: Around, real: Any, sock: Any, *args: Any, **how: Any) -> Any:
+    """Call the method `name` of the copy of `sock`. Without a copy, the sandbox has the say."""
+    network = around.loop.network
+    made = None if isinstance(sock, Socket) or is_aside() else Socket.copy_of(network, sock)
+    return real(sock, *args, **how) if made is None else getattr(made, name)(*args, **how)
+
+
+def _no_authorities(around: Around, real: Any, *args: Any, **how: Any) -> None:
     # What a module makes when it is imported may serve real connections later.
     if is_aside():
         real(*args, **how)
 
 
+def _load(
+    files: tuple[str, ...], around: Around, real: Any, context: Any, *args: Any, **how: Any
+) -> None:
+    """Load real copies of the certificate `files`, because OpenSSL does not see the virtual disk."""
+    if is_aside():
+        real(context, *args, **how)
+        return
+    given = dict(zip(files, args, strict=False)) | {
+        name: how.pop(name) for name in files if name in how
+    }
+    try:
+        data = {name: Path(os.fsdecode(path)).read_bytes() for name, path in given.items() if path}
+    except OSError:  # The files of a deployment are seldom there where it is checked.
+        vars(context)[LACKS_FILES] = True
+        return
+    # No emulated server has a certificate of the public authorities, which are slow to load.
+    if len(data.get("cafile", b"")) < _PUBLIC_BUNDLE_BYTES:
+        surrounded(None, _load_copies, partial(real, context), files, data, args[len(files) :], how)
+
+
+def _load_copies(load: Any, files: Any, data: dict[str, bytes], more: Any, how: Any) -> None:
+    with tempfile.TemporaryDirectory() as folder:
+        for name, content in data.items():
+            Path(folder, name).write_bytes(content)
+        load(*(Path(folder, name) if name in data else None for name in files), *more, **how)
+
+
 def _wrap_bio(around: Around, real: Any, *args: Any, **how: Any) -> Any:
-    around.loop.note(tls.NOTE)
-    return tls.PlainTls(*args, **how)
+    return tls.PlainTls(around.loop.network, *args, **how)
 
 
 def _wrap_socket(around: Around, real: Any, context: Any, sock: Any, *args: Any, **how: Any) -> Any:
-    if not isinstance(sock, Socket):
+    if not isinstance(sock, Socket) and is_aside():
         return real(context, sock, *args, **how)
-    around.loop.note(tls.NOTE)
-    return tls.wrap_socket(context, sock, *args, **how)
+    return tls.wrap_socket(context, around.loop._own(sock), *args, **how)
 
 
 def _no_kqueue(network: Any) -> None:
@@ -77,9 +117,14 @@ _EMULATED: dict[str, Callable[..., Any]] = {
 STAND_INS: dict[str, Callable[..., Any]] = {
     "socket:socket.__new__": _socket,
     **{path: partial(_emulate, function) for path, function in _EMULATED.items()},
-    "ssl:SSLContext.load_cert_chain": _no_certificates,
-    "ssl:SSLContext.load_verify_locations": _no_certificates,
-    "ssl:SSLContext.set_default_verify_paths": _no_certificates,
+    **{
+        f"socket:socket.{name}": partial(_of_real_socket, name)
+        for name in dir(socket.socket)
+        if name[0] != "_" and callable(getattr(socket.socket, name))
+    },
+    "ssl:SSLContext.load_cert_chain": partial(_load, ("certfile", "keyfile")),
+    "ssl:SSLContext.load_verify_locations": partial(_load, ("cafile",)),
+    "ssl:SSLContext.set_default_verify_paths": _no_authorities,
     "ssl:SSLContext.wrap_bio": _wrap_bio,
     "ssl:SSLContext.wrap_socket": _wrap_socket,
 }

@@ -17,9 +17,10 @@ import socketserver
 import ssl
 import struct
 import sys
+import tempfile
 import threading
 import time
-from functools import cache
+from pathlib import Path
 
 import pytest
 
@@ -69,19 +70,18 @@ def beside(function, *arguments):
         thread.join()
 
 
-@cache
 def authority():
     made = trustme.CA()
     server, client = (
         ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER),
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT),
     )
-    made.issue_cert(HERE).configure_cert(server)
+    (certificate := made.issue_cert(HERE)).configure_cert(server)
     made.configure_trust(client)
-    return server, client
+    return server, client, certificate
 
 
-SERVER_TLS, CLIENT_TLS = authority()
+SERVER_TLS, CLIENT_TLS, CERTIFICATE = authority()
 
 
 # -- blocking sockets ----------------------------------------------------------------------------
@@ -127,7 +127,6 @@ def write_after_the_peer_has_closed(pause):
 
 
 @probe
-@racy
 def burst_to_a_closed_peer(pause):
     with connected() as (client, served):
         served.close()
@@ -186,7 +185,12 @@ def connect_without_blocking(pause):
         client.setblocking(False)
         begun = client.connect_ex(unheard.getsockname())
         ready = select.select([], [client], [])[1] == [client]
-        return begun, ready, [client.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) for _ in "ab"]
+        errors = [client.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) for _ in "ab"]
+    with socket.create_server((HERE, 0)) as listener, socket.socket() as client:
+        client.setblocking(False)
+        client.connect_ex(listener.getsockname())
+        select.select([], [client], [])
+        return begun, ready, errors, [client.connect_ex(listener.getsockname()) for _ in "ab"]
 
 
 @probe
@@ -283,6 +287,17 @@ def datagram_limits(pause):
 
 
 @probe
+def unix_datagrams(pause):
+    with tempfile.TemporaryDirectory() as folder:
+        one, two = (socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) for _ in "ab")
+        with one, two:
+            missing = attempt(two.sendto, b"a", f"{folder}/one")
+            one.bind(f"{folder}/one")
+            two.connect(f"{folder}/one")
+            return missing, two.send(b"b"), one.recvfrom(9)
+
+
+@probe
 def connected_datagrams(pause):
     one, two, stranger = (socket.socket(type=socket.SOCK_DGRAM) for _ in range(3))
     with one, two, stranger:
@@ -327,7 +342,6 @@ async def answer_without_reading(pause):
 
 
 @probe
-@racy
 async def drains_to_a_closed_peer(pause):
     _, reader, writer = await streams_to(hangs_up)
     await reader.read()
@@ -383,10 +397,27 @@ async def turns_until_a_connection_is_served(pause):
 async def tls_on_both_sides(pause):
     _, reader, writer = await streams_to(shouts, CLIENT_TLS, ssl=SERVER_TLS)
     writer.write(b"a")
-    line = await reader.readline()
+    line, names = await reader.readline(), writer.get_extra_info("peercert")["subjectAltName"]
     writer.close()
     await writer.wait_closed()
-    return line, writer.can_write_eof()
+    return line, writer.can_write_eof(), names
+
+
+@probe
+async def tls_with_an_unknown_authority(pause):
+    await streams_to(shouts, ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), ssl=SERVER_TLS)
+
+
+@probe
+async def tls_with_files_and_without_a_client_certificate(pause):
+    server = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    server.verify_mode = ssl.CERT_REQUIRED
+    with CERTIFICATE.private_key_and_cert_chain_pem.tempfile() as path:
+        server.load_cert_chain(path)
+    _, reader, _ = await streams_to(shouts, CLIENT_TLS, ssl=server)
+    with contextlib.suppress(OSError):
+        return await reader.read()
+    return b""
 
 
 @probe
@@ -399,6 +430,20 @@ async def plain_to_a_tls_server(pause):
     _, reader, writer = await streams_to(shouts, ssl=SERVER_TLS)
     writer.write(b"GET / HTTP/1.1\r\n\r\n")
     return await reader.read()
+
+
+@probe
+async def unix_sockets_and_their_files(pause):
+    with tempfile.TemporaryDirectory() as folder:
+        path = Path(folder, "door")
+        with socket.socket(socket.AF_UNIX) as early:
+            missing = attempt(early.connect, str(path))
+        server = await asyncio.start_unix_server(hangs_up, path)
+        reader, writer = await asyncio.open_unix_connection(path)
+        seen = missing, await reader.read(), path.exists()
+        writer.close()
+        server.close()
+        return seen, path.exists()
 
 
 @probe

@@ -6,6 +6,8 @@ import asyncio
 import contextlib
 import select
 import socket
+import socketserver
+import threading
 
 import pytest
 
@@ -101,6 +103,30 @@ async def with_compressed_websockets():
 @pytest.mark.parametrize("main", [with_test_utilities, with_compressed_websockets])
 def test_a_library_serves_itself(main) -> None:
     assert_holds(verdict_on(program("main", main, **QUICK)))
+
+
+def test_each_run_gets_a_copy_of_a_listener_that_was_created_before() -> None:
+    def main():
+        with socket.create_connection(address) as client, real, real.accept()[0] as served:
+            client.sendall(b"a")
+            return served.recv(1)
+
+    with socket.create_server(("127.0.0.1", 0)) as real:
+        address = real.getsockname()
+        assert outcomes_of(main) == {b"a"}
+        assert not select.select([real], [], [], 0)[0]
+
+
+def test_a_real_server_on_a_thread_is_rejected() -> None:
+    with socketserver.TCPServer(("127.0.0.1", 0), socketserver.BaseRequestHandler) as server:
+        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
+        thread.start()
+        try:
+            with pytest.raises(HappysimError, match="a real socket of this process listens"):
+                verdict_on(program("main", asyncio.open_connection, *server.server_address))
+        finally:
+            server.shutdown()
+            thread.join()
 
 
 def test_a_subclass_of_socket_is_emulated() -> None:

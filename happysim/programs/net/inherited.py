@@ -1,0 +1,93 @@
+"""Real sockets that were created before a program, as by a fixture: each run gets an emulated copy.
+
+Only sockets without a connection are copied. The real one is never used.
+"""
+
+from __future__ import annotations
+
+import os
+import socket
+import threading
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+from happysim.programs.net.sockets import Endpoint, Network, parts_of
+from happysim.programs.packets import Port
+from happysim.sandbox.intercept import surrounded
+
+# Threads of these packages serve no socket of a test.
+_TOOLS = ("happysim", "execnet", "pytest_timeout", "_pytest", "concurrent", "debugpy", "pydevd")
+_FAMILIES = (socket.AF_INET, socket.AF_INET6, getattr(socket, "AF_UNIX", None))
+
+
+class _Facts(NamedTuple):
+    family: int
+    is_datagram: bool
+    address: Any
+    is_listening: bool
+
+
+def _facts_of(descriptor: int) -> _Facts | None:
+    """Return None unless `descriptor` is an unconnected socket of a kind that is emulated."""
+    try:
+        sock = socket.SocketType(fileno=descriptor)
+    except (OSError, ValueError):
+        return None
+    try:
+        with suppress(OSError):
+            sock.getpeername()
+            return None
+        if sock.family not in _FAMILIES or sock.type not in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
+            return None
+        listens = bool(sock.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN))
+        return _Facts(sock.family, sock.type == socket.SOCK_DGRAM, sock.getsockname(), listens)
+    finally:
+        sock.detach()
+
+
+def _bound_to(is_datagram: bool, port: Port) -> int | None:
+    with suppress(FileNotFoundError):
+        for descriptor in map(int, os.listdir("/dev/fd")):  # noqa: PTH208
+            facts = _facts_of(descriptor)
+            is_open = (
+                facts and facts.is_datagram == is_datagram and (is_datagram or facts.is_listening)
+            )
+            if facts and is_open and parts_of(facts.address)[1] == port:
+                return descriptor
+    return None
+
+
+def _other_thread() -> threading.Thread | None:
+    """Return a real thread that may be serving a socket."""
+    for each in threading.enumerate():
+        code = getattr(each, "_target", None) or type(each)
+        package = str(getattr(code, "__module__", "")).partition(".")[0]
+        if package not in (*_TOOLS, "threading") and "_happysim_hash" not in vars(each):
+            return each
+    return None
+
+
+def copy_of(network: Network, descriptor: int) -> Endpoint | None:
+    """Return this run's copy of the real socket `descriptor`, if it can have one."""
+    copies: dict[int, Endpoint] = network.setting("inherited", {})
+    if descriptor not in copies and (facts := surrounded(None, _facts_of, descriptor)):
+        made = Endpoint(network, facts.family, facts.is_datagram)
+        if parts_of(facts.address)[1]:
+            made.bind(facts.address)
+        made.is_listening = facts.is_listening
+        copies = copies | {descriptor: made}
+        network.keep("inherited", copies)
+    return copies.get(descriptor)
+
+
+def copy_listener(network: Network, is_datagram: bool, port: Port) -> None:
+    """Copy the real socket at `port`, if there is one. Rejects it if others may be serving it."""
+    descriptor = surrounded(None, _bound_to, is_datagram, port)
+    if descriptor is None or descriptor in network.setting("inherited", {}):
+        return
+    if network.loop.start.names[1:] or surrounded(None, _other_thread):
+        network.loop.refuse(
+            f"connects to {port}, where a real socket of this process listens",
+            "start that server inside the program, in an async fixture, or as a program()",
+        )
+    copy_of(network, descriptor)
