@@ -39,7 +39,7 @@ _OF_PYTEST: dict[tuple[str, str], Callable[..., Any] | None] = {
 _WIDER = pytest.StashKey[list[Any]]()
 
 
-class _NeedsRun(Exception):
+class _NeedsRun(AttributeError):
     """A fixture has used the placeholder that `request.getfixturevalue` gave it."""
 
 
@@ -53,8 +53,6 @@ class SetUpInEachRun:
     number: float = field(default_factory=count().__next__)
 
     def __getattr__(self, name: str) -> NoReturn:
-        if name.startswith("_"):
-            raise AttributeError(name)
         raise _NeedsRun(f"the fixture `{self.name}` has a value only inside a run of the test")
 
     def __call__(self, *args: Any, **how: Any) -> NoReturn:

@@ -76,7 +76,7 @@ async def _in_one_task(is_anyio: bool, *calls: Call) -> None:
     except BaseException as error:
         if not _ends_quietly(error):
             raise
-    ENDED.runs += 1
+    ENDED.runs += not _run().loop.is_over
 
 
 def _keep_error(errors: list[BaseException], loop: Any, context: dict[str, Any]) -> None:
@@ -99,7 +99,7 @@ def _on_a_thread(*calls: Call) -> None:
     except BaseException as error:
         if not _ends_quietly(error):
             raise
-    ENDED.runs += 1
+    ENDED.runs += not _run().loop.is_over
 
 
 async def _awaited(step: Callable[[], Any]) -> Any:
@@ -126,8 +126,6 @@ def _steps(calls: tuple[Call, ...]) -> Generator[Callable[[], Any] | None, Any, 
         given = {key: values[number] for key, number in later}
         if isinstance(request := function.keywords.get("request"), pytest.FixtureRequest):
             given["request"] = _Request(request, named, ends)
-        for each in function.keywords.values():
-            _isolate_counters(each)
         if inspect.isasyncgenfunction(function):
             made = function(**given)
             value = yield partial(anext, made)
@@ -154,11 +152,10 @@ def _steps(calls: tuple[Call, ...]) -> Generator[Callable[[], Any] | None, Any, 
     yield None
 
 
-def _isolate_counters(value: Any) -> None:
+def isolate_counters(factory: Any) -> None:
     """Give the run its own numbers for the folders of `tmp_path_factory`."""
-    is_counting = type(value) is pytest.TempPathFactory and hasattr(value, "_next_number")
-    if is_counting and _run().patches.follow(value, "_next_number"):
-        value._next_number = dict(value._next_number)
+    if hasattr(factory, "_next_number") and _run().patches.follow(factory, "_next_number"):
+        factory._next_number = dict(factory._next_number)
 
 
 def _close(fixture: Generator[Any, None, None]) -> None:

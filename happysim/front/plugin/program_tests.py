@@ -14,7 +14,13 @@ import pytest
 from happysim.errors import DeterminismError, HappysimError, NotReproduced
 from happysim.front.plugin import order_options, other_loops
 from happysim.front.plugin.async_fixtures import SetUpInEachRun, calls_of
-from happysim.front.plugin.inside_runs import ENDED, FixtureNeeded, main_of, run_case
+from happysim.front.plugin.inside_runs import (
+    ENDED,
+    FixtureNeeded,
+    isolate_counters,
+    main_of,
+    run_case,
+)
 from happysim.front.plugin.order_summary import EXHAUSTIVE, SAMPLED, UNSUPPORTED, record
 from happysim.front.plugin.settings import search_settings
 from happysim.front.policies import policy_text
@@ -145,6 +151,9 @@ def _check(search: _Search, test: Callable[..., Any], given: dict[str, Any]) -> 
     item, asked = search.item, list[SetUpInEachRun]()
     if own_loop := other_loops.of_plugins(item):
         asked.append(SetUpInEachRun("event loop", own_loop, {}, number=-1))
+    if factory := item.funcargs.get("tmp_path_factory"):
+        factory.getbasetemp()  # It is created on first use, which must not be in a run.
+        asked.append(SetUpInEachRun("counters", isolate_counters, {"factory": factory}, number=-1))
     while True:
         calls = calls_of(test, given, [*asked, *item.funcargs.values()])
         main = main_of(calls, is_anyio="anyio_backend" in item.funcargs)
