@@ -12,6 +12,7 @@ import inspect
 import sys
 import threading
 import types
+from builtins import id
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import lru_cache
@@ -80,6 +81,12 @@ def slot_values(value: Any) -> dict[str, Any]:
 def attributes_of(value: Any) -> dict[str, Any]:
     """Return the attributes that `value` stores in its `__dict__` and its slots."""
     return {**dict_of(value), **slot_values(value)}
+
+
+def behind_proxy(proxy: Any) -> Any:
+    """Return the object of a `weakref.proxy`, or None if it is dead."""
+    # The object is the first field of every weak reference, and None once it is dead.
+    return ctypes.py_object.from_address(id(proxy) + object.__basicsize__).value
 
 
 def nested_code(code: types.CodeType) -> Iterator[types.CodeType]:
@@ -222,5 +229,23 @@ class ClassPatches:
             _forget_lookups(kind)
 
 
+def set_hash(kind: type, function: Any) -> None:
+    """Set the `__hash__` of `kind` for good. A class in C keeps its own on an unknown layout."""
+    if not kind.__flags__ & _IMMUTABLE_TYPE:
+        type.__setattr__(kind, "__hash__", function)
+        return
+    model = type("Model", (), {"__hash__": function})
+    slots = [ctypes.c_void_p.from_address(id(each) + _HASH_AT) for each in (kind, model)]
+    if [each.value for each in slots] == [_slot_of(each, _HASH_SLOT) for each in (kind, model)]:
+        gc.get_referents(kind.__dict__)[0]["__hash__"] = function
+        _forget_lookups(ctypes.py_object(kind))
+        slots[0].value = slots[1].value
+
+
+# The offset of `tp_hash` in a type object, and its number for `PyType_GetSlot`.
+_HASH_AT, _HASH_SLOT = 15 * ctypes.sizeof(ctypes.c_void_p), 59
+_slot_of = ctypes.PYFUNCTYPE(ctypes.c_void_p, ctypes.py_object, ctypes.c_int)(
+    ("PyType_GetSlot", ctypes.pythonapi)
+)
 _forget_lookups = ctypes.pythonapi["PyType_Modified"]
 _forget_lookups.restype = None

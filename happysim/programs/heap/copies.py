@@ -6,15 +6,20 @@ import array
 import copy
 import functools
 import gc
+import inspect
 import io
 import itertools
 from ast import literal_eval
-from collections.abc import Callable
+from collections.abc import Callable, Container, Iterable
+from types import BuiltinMethodType, FunctionType, GeneratorType, MethodWrapperType
 from typing import Any
+
+from happysim.sandbox.cpython import locals_of
 
 CACHED = type(functools.cache(len))
 # As the `side_effect` of a mock.
 ITERATORS: tuple[type, ...] = (type(iter([])), type(iter(())), type(iter(range(0))))
+_BOUND = (BuiltinMethodType, MethodWrapperType)
 # Beyond this, the `hits` of a copied cache are too low.
 _HITS_MAX = 1000
 
@@ -73,8 +78,62 @@ def _copy_cache(cached: Any) -> Any:
     return made
 
 
+def call_behind(generator: Any) -> tuple[Any, ...]:
+    """Return the function and the arguments of a generator that has not started, or else ()."""
+    code = generator.gi_code
+    has_more = code.co_kwonlyargcount or code.co_flags & (
+        inspect.CO_VARARGS | inspect.CO_VARKEYWORDS
+    )
+    if has_more or inspect.getgeneratorstate(generator) != inspect.GEN_CREATED:
+        return ()
+    values = locals_of(generator.gi_frame)
+    function = next(each for each in gc.get_referents(generator) if type(each) is FunctionType)
+    return function, *(values[name] for name in code.co_varnames[: code.co_argcount])
+
+
+def _copy_generator(generator: Any) -> Any:
+    function, *arguments = call_behind(generator)
+    return function(*(copy.copy(each) if type(each) in ITERATORS else each for each in arguments))
+
+
+def can_copy(value: Any) -> bool:
+    """Return whether `COPIES` can copy `value`."""
+    return type(value) in COPIES and (type(value) is not GeneratorType or bool(call_behind(value)))
+
+
+def with_copies(value: Any, copies: dict[int, Any]) -> Any:
+    """Return the copy of `value`; for a tuple or a bound builtin, one that holds the `copies`.
+
+    `copies` maps the ids of the originals, and gets an entry for each object that is built here.
+    """
+    if id(value) in copies:
+        return copies[id(value)]
+    kind = type(value)
+    if kind in _BOUND and id(value.__self__) in copies:
+        made = getattr(copies[id(value.__self__)], value.__name__)
+    elif _is_bare_tuple(kind) and holds_any(value, copies):
+        made = tuple.__new__(kind, [with_copies(each, copies) for each in value])
+    else:
+        return value
+    return copies.setdefault(id(value), made)
+
+
+def holds_any(values: Iterable[Any], originals: Container[int]) -> bool:
+    """Return whether `with_copies` would replace any of `values`."""
+    return any(
+        id(each.__self__ if type(each) in _BOUND else each) in originals
+        or (_is_bare_tuple(type(each)) and holds_any(each, originals))
+        for each in values
+    )
+
+
+def _is_bare_tuple(kind: type) -> bool:
+    return kind is tuple or (kind.__base__ is tuple and "_fields" in vars(kind))
+
+
 COPIES: dict[type, Callable[[Any], Any]] = {
     itertools.count: lambda made: itertools.count(*literal_eval(f"[{repr(made)[6:-1]}]")),
     CACHED: _copy_cache,
+    GeneratorType: _copy_generator,
     **dict.fromkeys((array.array, io.StringIO, io.BytesIO, *ITERATORS), copy.copy),
 }

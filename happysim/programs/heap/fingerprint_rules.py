@@ -18,7 +18,7 @@ from typing import Any
 from happysim.programs.heap import orm
 from happysim.programs.heap.fingerprint import Opaque, tell_by
 from happysim.programs.heap.reachable import is_followed
-from happysim.sandbox.cpython import attributes_of, dict_of, is_in_c, local_values
+from happysim.sandbox.cpython import attributes_of, behind_proxy, dict_of, is_in_c, local_values
 from happysim.sandbox.stacks import Unreadable, stack_state
 
 _ADDRESS = re.compile(r"\b(0x)?[0-9a-f]{9,}\b")
@@ -102,6 +102,11 @@ def _of_greenlet(greenlet: Any) -> Any:
     return values, is_new and greenlet.run, attributes_of(greenlet), greenlet.parent
 
 
+def _of_proxy(proxy: Any) -> Any:
+    target = behind_proxy(proxy)
+    return None if target is None else weakref.ref(target)
+
+
 def _of_hash(made: Any) -> Any:
     return made.name, made.digest() if made.digest_size else made.digest(32)
 
@@ -143,6 +148,8 @@ def tell_parts() -> None:
         "happysim.programs.threads.strand.Strand",
         "happysim.programs.threads.switching.Threads",
         "happysim.programs.shims.repeatable.Serial",
+        "_json.Scanner",
+        "_pytest.capture.EncodedFile",
         "_queue.SimpleQueue",
         "_thread._ThreadHandle",
         "functools._lru_list_elem",
@@ -164,6 +171,9 @@ def tell_parts() -> None:
             "random.SystemRandom": _nothing,
             "unittest.mock.NonCallableMock": _of_mock,
             "builtins.type": _of_class,
+            "builtins.super": gc.get_referents,
+            "weakref.ProxyType": _of_proxy,
+            "weakref.CallableProxyType": _of_proxy,
             "builtins.memoryview": lambda view: (bytes(view), view.readonly or view.obj),
             "builtins.mappingproxy": dict,
             "builtins.staticmethod": lambda method: method.__func__,
@@ -177,14 +187,16 @@ def tell_parts() -> None:
             "_thread._local": _of_main_thread,
             "contextlib._RedirectStream": _of_redirection,
             "functools._lru_cache_wrapper": gc.get_referents,
+            "functools._HashedSeq": list,
+            "builtins.getset_descriptor": repr,
+            "builtins.member_descriptor": repr,
+            "types.UnionType": repr,
             "itertools.count": repr,
             "pathlib.PurePath": str,
             "pathlib._local.PurePath": str,
             "re.Pattern": lambda pattern: (pattern.pattern, pattern.flags),
             "re.Match": lambda match: (match.re, match.string, match.span()),
             "sqlite3.Row": lambda row: (row.keys(), tuple(row)),
-            "happysim.programs.shims.sqlite.Connection": lambda connection: connection.parts(),
-            "happysim.programs.shims.sqlite.Cursor": lambda cursor: cursor.parts(),
             "happysim.programs.heap.patches.Environment": lambda variables: variables.parts(),
             "happysim.programs.net.mail.Mail": lambda mail: mail.parts(),
             "asyncio.exceptions.CancelledError": lambda error: _ADDRESS.sub("", str(error)),

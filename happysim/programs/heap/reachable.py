@@ -27,7 +27,7 @@ from operator import is_
 from typing import Any
 
 from happysim.programs.heap import orm
-from happysim.programs.heap.copies import CACHED, ITERATORS, cache_entries
+from happysim.programs.heap.copies import CACHED, ITERATORS, cache_entries, call_behind
 from happysim.programs.heap.fingerprint import Opaque, digest
 from happysim.programs.heap.patches import assigned_in
 from happysim.programs.heap.places import (
@@ -43,6 +43,7 @@ from happysim.programs.heap.places import (
 )
 from happysim.sandbox.cpython import (
     ATOMS,
+    behind_proxy,
     dict_of,
     imports_in,
     is_in_c,
@@ -145,6 +146,8 @@ class Reachable:
             waiting += _numbered(name, value)
         elif issubclass(kind, weakref.ref):
             waiting.append((name, weakref.ref.__call__(value)))
+        elif kind in weakref.ProxyTypes:
+            waiting.append((name, behind_proxy(value)))
         elif kind is ContextVar:
             waiting += ((value.name, each) for each in (*gc.get_referents(value), value.get(None)))
         elif kind.__name__ in _CAPTURES and not is_followed(kind.__module__):
@@ -232,6 +235,8 @@ class Reachable:
             self.hiding.append(value)
             if kind in ITERATORS:
                 yield from _numbered(name, gc.get_referents(value))
+            elif kind is types.GeneratorType:
+                yield name, call_behind(value)
             elif kind is CACHED and is_followed(value.__module__):
                 yield f"{name}.cache", tuple(cache_entries(value))
         for place in (Attributes.of(name, value), Slots.of(name, value)):

@@ -8,14 +8,16 @@ from __future__ import annotations
 
 import builtins
 import gc
+import sys
 from builtins import id
 from collections import Counter
 from collections.abc import Container, Iterable, Iterator
+from types import FunctionType, MethodType
 from typing import Any
 from weakref import WeakKeyDictionary, ref
 
 from happysim.programs.heap.orm import kept_in_sets, leads_of
-from happysim.sandbox.cpython import is_in_c
+from happysim.sandbox.cpython import is_in_c, set_hash
 from happysim.sandbox.intercept import here
 
 # By the address of an object: its hash, and the reference that removes the entry.
@@ -26,6 +28,7 @@ _COUNTS: WeakKeyDictionary[Any, Counter[str]] = WeakKeyDictionary()
 _NAMES: set[tuple[str, str]] = set()
 # So many ORM rows share a hash. Then it does not show which of two sessions has loaded first.
 _ALIKE = 128
+_MOCK = "NonCallableMock"
 _build_class = builtins.__build_class__
 
 
@@ -39,6 +42,24 @@ def _stable_hash(value: Any) -> int:
     counts[kind.__qualname__] += 1
     number = counts[kind.__qualname__]
     return _assign(value, number // _ALIKE if kind in kept_in_sets() else number)
+
+
+def _hash_of_function(function: FunctionType) -> int:
+    return _stable_hash(function) if "<" in function.__qualname__ else object.__hash__(function)
+
+
+def _hash_of_method(method: MethodType) -> int:
+    """Python hashes a method by the address of its object, whatever `__hash__` that has."""
+    owner = method.__self__
+    if type(owner).__weakrefoffset__ and not issubclass(type(owner), type):
+        number = _stable_hash(owner)
+        if number != object.__hash__(owner):
+            return number
+    return _REAL_HASH_OF_METHOD(method)
+
+
+_REAL_HASH_OF_METHOD = MethodType.__hash__
+_IN_C: dict[type, Any] = {FunctionType: _hash_of_function, MethodType: _hash_of_method}
 
 
 def _assign(value: Any, number: int) -> int:
@@ -57,8 +78,24 @@ def is_unstable(kind: type) -> bool:
 def unstable_in_sets(objects: Iterable[Any], known: Container[int]) -> list[type]:
     """Return the classes whose addresses decide the order of a set among `objects`."""
     sets = (each for each in objects if type(each) in (set, frozenset) and len(each) > 1)
-    kinds = {type(each) for held in sets for each in _hashed_parts(held) if id(each) not in known}
-    return [each for each in kinds if is_unstable(each) and _name(each) not in _NAMES]
+    kinds = {type(each) for held in sets for each in _hashed_parts(held) if _is_new(each, known)}
+    mocks = {each for kind in kinds for each in kind.__mro__ if each.__name__ == _MOCK}
+    unstable = {
+        each for each in kinds if each in _IN_C or (is_unstable(each) and not is_mock(each))
+    }
+    return [each for each in unstable | mocks if _name(each) not in _NAMES]
+
+
+def is_mock(kind: type) -> bool:
+    """Return whether `kind` is the class of a mock."""
+    return any(each.__name__ == _MOCK for each in kind.__mro__)
+
+
+def _is_new(value: Any, known: Container[int]) -> bool:
+    if type(value) is MethodType:
+        value = value.__self__
+    is_global = type(value) is FunctionType and "<" not in value.__qualname__
+    return not is_global and not issubclass(type(value), type) and id(value) not in known
 
 
 def _hashed_parts(values: Iterable[Any]) -> Iterator[Any]:
@@ -72,20 +109,36 @@ def _hashed_parts(values: Iterable[Any]) -> Iterator[Any]:
 def stabilize(kinds: list[type]) -> None:
     """Give stable hashes to `kinds`, for the rest of the process. Call it outside of any run."""
     for kind in kinds:
-        type.__setattr__(kind, "__hash__", _stable_hash)
+        set_hash(kind, _IN_C.get(kind, _stable_hash))
         _NAMES.add(_name(kind))
+        if kind.__name__ == _MOCK:  # A `MagicMock` takes its hash from this table.
+            sys.modules[kind.__module__]._calculate_return_value["__hash__"] = _stable_hash
         if "<locals>" in kind.__qualname__:  # Each run may define it again.
             vars(builtins)["__build_class__"] = _build_stable_class
     objects = gc.get_objects()
-    affected = {each for each in set(map(type, objects)) if each.__hash__ is _stable_hash}
-    pin(each for each in objects if type(each) in affected)
+    for each in _affected(objects):
+        _stable_hash(each)
+    for each in objects if MethodType in kinds else ():
+        if type(each) is MethodType:
+            _hash_of_method(each)
 
 
-def pin(objects: Iterable[Any]) -> None:
+def _affected(objects: list[Any]) -> Iterator[Any]:
+    functions = (_stable_hash, _hash_of_function)
+    kinds = {
+        each for each in set(map(type, objects)) if any(each.__hash__ is one for one in functions)
+    }
+    return (each for each in objects if type(each) in kinds)
+
+
+def pin(objects: list[Any]) -> None:
     """Fix the hashes of `objects`, which all runs share, so that no run spends a number on them."""
+    if _name(MethodType) in _NAMES:  # Each may be the object of a method.
+        objects = [each for each in objects if type(each).__weakrefoffset__]
+    elif _NAMES:
+        objects = list(_affected(objects))
     for each in objects if _NAMES else ():
-        if type(each).__hash__ is _stable_hash:
-            _stable_hash(each)
+        _stable_hash(each)
 
 
 def numbering_of(surroundings: Any, objects: Iterable[Any]) -> Any:

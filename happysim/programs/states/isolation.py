@@ -7,6 +7,7 @@ otherwise must not change.
 
 from __future__ import annotations
 
+import inspect
 import sqlite3
 import sys
 import threading
@@ -16,7 +17,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from contextvars import copy_context
 from functools import partial
-from types import ModuleType
+from types import GeneratorType, ModuleType
 from typing import Any
 from weakref import WeakSet
 
@@ -24,8 +25,16 @@ from happysim.programs.config import Start
 from happysim.programs.errors import ProgramError, StartAgain
 from happysim.programs.heap import orm, stable_hashes
 from happysim.programs.heap.changes import Scanner, differ
-from happysim.programs.heap.copies import CACHED, COPIES, ITERATORS
+from happysim.programs.heap.copies import (
+    CACHED,
+    COPIES,
+    ITERATORS,
+    can_copy,
+    holds_any,
+    with_copies,
+)
 from happysim.programs.heap.fingerprint import digest
+from happysim.programs.heap.fixture_patches import patched_in
 from happysim.programs.heap.places import Held, Place
 from happysim.programs.heap.reachable import Reachable, is_followed
 from happysim.programs.shims import repeatable
@@ -60,6 +69,7 @@ class Isolation:
         roots = {
             getattr(start.target, "__name__", "app"): start.target,
             "arguments": self.arguments,
+            "patches": tuple(patched_in()),
         }
         repeatable.install()
         self.reachable = Reachable({} if "state" in start.allows else roots, start.ownership)
@@ -96,10 +106,10 @@ class Isolation:
         ]
         databases = [each for each in hiding if issubclass(type(each), _OF_SQLITE)]
         self._databases = Originals(databases, self.start.name)
-        self._copied = {id(each): each for each in hiding if type(each) in COPIES}
+        self._copied = {id(each): each for each in hiding if can_copy(each)}
         copied = {*self._copied, *map(id, databases)}
         holders = found.places if copied else ()
-        self._holders = [each for each in holders if not copied.isdisjoint(map(id, each.first))]
+        self._holders = [each for each in holders if holds_any(each.first, copied)]
         self._modules_with_id = [each for each in found.places if id(each.owner) in found.call_id]
         self._marks = {
             id(each): (each, mark) for each in hiding if (mark := self._first_mark(each))
@@ -131,7 +141,7 @@ class Isolation:
         found = Changed()
         found.version = self.version
         for place in self._holders:
-            found[place] = tuple(copies.get(id(each), each) for each in place.first)
+            found[place] = tuple(with_copies(each, copies) for each in place.first)
         for place in self._modules_with_id:
             space = {"id": program_id, **dict(place.pairs(found.get(place, place.first)))}
             found[place] = (*space, *space.values())
@@ -267,6 +277,8 @@ def _mark(value: Any) -> Any:
         with suppress(AttributeError, sqlite3.ProgrammingError):  # a cursor, or closed
             return [value.total_changes]
         return None
+    if type(value) is GeneratorType and can_copy(value):
+        return inspect.GEN_CREATED
     if type(value) is CACHED:
         return value.cache_info()
     if type(value) in ITERATORS:  # How far it is: what it goes over has places of its own.

@@ -1,0 +1,51 @@
+"""The mocks and fakes that fixtures have put into libraries before a program begins.
+
+The program may use them without naming them, so they are found through their patchers.
+"""
+
+from __future__ import annotations
+
+import gc
+import sys
+from collections.abc import Iterator
+from functools import wraps
+from typing import Any
+from weakref import WeakKeyDictionary
+
+from happysim.sandbox.cpython import dict_of
+from happysim.sandbox.intercept import here
+
+# By module: its class of patchers, and the method after which one may be in force.
+_UNWATCHED = {
+    "unittest.mock": ("_patch", "__enter__"),
+    "_pytest.monkeypatch": ("MonkeyPatch", "__init__"),
+}
+# An ordered set.
+_PATCHERS: WeakKeyDictionary[Any, None] = WeakKeyDictionary()
+
+
+def patched_in() -> Iterator[Any]:
+    """Yield the value of each attribute that a patcher has replaced."""
+    for module in [each for each in _UNWATCHED if each in sys.modules]:
+        kind, method = _UNWATCHED.pop(module)
+        _watch(getattr(sys.modules[module], kind), method)
+    for patcher in list(_PATCHERS):
+        held = dict_of(patcher)
+        for owner, name, *_ in held.get("_setattr") or [
+            (held.get("target"), held.get("attribute"))
+        ]:
+            if name in dict_of(owner):
+                yield dict_of(owner)[name]
+
+
+def _watch(kind: type, method: str) -> None:
+    real = getattr(kind, method)
+
+    @wraps(real)
+    def record(patcher: Any, *args: Any, **how: Any) -> Any:
+        if here.surroundings is None:
+            _PATCHERS[patcher] = None
+        return real(patcher, *args, **how)
+
+    setattr(kind, method, record)
+    _PATCHERS.update((each, None) for each in gc.get_referrers(kind) if type(each) is kind)
