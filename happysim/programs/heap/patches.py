@@ -11,6 +11,7 @@ import dis
 import os
 import sys
 from collections.abc import Callable, Iterator
+from functools import lru_cache
 from logging import Logger
 from pkgutil import resolve_name
 from types import CodeType, ModuleType
@@ -149,19 +150,35 @@ def assigned_in(
     code: CodeType, space: dict[str, Any], is_own: Callable[[object], bool]
 ) -> Iterator[tuple[Any, str]]:
     """The attributes of modules and classes of others that code assigns to, by a global name."""
-    if dis.opmap["STORE_ATTR"] not in code.co_code[::2]:
-        return
-    owner, is_augmented = None, False
+    for first, *path, name in _assigned_paths(code):
+        owner = space.get(first)
+        for each in path:
+            owner = vars(owner).get(each) if isinstance(owner, ModuleType | type) else None
+        if isinstance(owner, ModuleType | type):
+            module = owner.__module__ if isinstance(owner, type) else owner.__name__
+            if not is_own(module):
+                yield owner, name
+
+
+@lru_cache(maxsize=1 << 14)
+def _assigned_paths(code: CodeType) -> list[tuple[str, ...]]:
+    """Return the dotted names that start at a global and that `code` assigns to."""
+    found: list[tuple[str, ...]] = []
+    opcodes = code.co_code[::2]
+    if dis.opmap["STORE_ATTR"] not in opcodes or dis.opmap["LOAD_GLOBAL"] not in opcodes:
+        return found
+    path: tuple[str, ...] = ()
+    is_augmented = False
     for step in dis.get_instructions(code):
         if step.opname == "LOAD_GLOBAL":
-            owner, is_augmented = space.get(step.argval), False
+            path, is_augmented = (step.argval,), False
         elif step.opname in ("COPY", "EXTENDED_ARG"):
             is_augmented |= step.opname == "COPY"
-        elif not isinstance(owner, ModuleType | type) or not step.opname.endswith("_ATTR"):
-            owner = None
+        elif not path or not step.opname.endswith("_ATTR"):
+            path = ()
         elif step.opname == "LOAD_ATTR" and not is_augmented:
-            owner = vars(owner).get(step.argval)
+            path += (step.argval,)
         else:
-            if not is_own(owner.__module__ if isinstance(owner, type) else owner.__name__):
-                yield owner, step.argval
-            owner = None
+            found.append((*path, step.argval))
+            path = ()
+    return found
