@@ -97,9 +97,10 @@ def nested_code(code: types.CodeType) -> Iterator[types.CodeType]:
             yield from nested_code(each)
 
 
-def names_in(code: types.CodeType) -> set[str]:
+@lru_cache(maxsize=8192)
+def names_in(code: types.CodeType) -> frozenset[str]:
     """Return the global and attribute names that `code` or its nested code uses."""
-    return {name for each in nested_code(code) for name in each.co_names}
+    return frozenset(name for each in nested_code(code) for name in each.co_names)
 
 
 @lru_cache(maxsize=4096)

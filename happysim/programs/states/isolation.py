@@ -38,7 +38,7 @@ from happysim.programs.heap.fixture_patches import patched_in
 from happysim.programs.heap.places import Held, Place
 from happysim.programs.heap.reachable import Reachable, is_followed
 from happysim.programs.shims import repeatable
-from happysim.programs.shims.sqlite_copies import Originals
+from happysim.programs.shims.originals import FILE_TYPES, Originals
 from happysim.programs.shims.time_and_random import program_id
 from happysim.programs.states import late_imports
 from happysim.programs.threads.thread import is_pooled
@@ -104,13 +104,15 @@ class Isolation:
             for each in found.hiding
             if type(each) is not CACHED or is_followed(each.__module__)
         ]
-        databases = [each for each in hiding if issubclass(type(each), _OF_SQLITE)]
-        self._databases = Originals(databases, self.start.name)
+        self._originals = Originals(found.objects, self.start.name)
         self._copied = {id(each): each for each in hiding if can_copy(each)}
-        copied = {*self._copied, *map(id, databases)}
+        copied = {*self._copied, *self._originals.ids}
         holders = found.places if copied else ()
         self._holders = [each for each in holders if holds_any(each.first, copied)]
         self._modules_with_id = [each for each in found.places if id(each.owner) in found.call_id]
+        # An open file has no mark, and each run has a copy of it.
+        files = {id(each) for each in hiding if issubclass(type(each), FILE_TYPES)} & copied
+        hiding = [each for each in hiding if id(each) not in files]
         self._marks = {
             id(each): (each, mark) for each in hiding if (mark := self._first_mark(each))
         }
@@ -137,7 +139,7 @@ class Isolation:
     def fresh(self) -> Changed:
         """What a run has for itself from its beginning."""
         copies = {key: COPIES[type(each)](each) for key, each in self._copied.items()}
-        copies |= self._databases.copies()
+        copies |= self._originals.copies()
         found = Changed()
         found.version = self.version
         for place in self._holders:

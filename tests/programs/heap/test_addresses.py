@@ -7,6 +7,7 @@ import builtins
 import random
 import sys
 import types
+from unittest import mock
 
 import pytest
 
@@ -17,7 +18,8 @@ from tests.support.programs import assert_holds, outcomes_of, verdict_on
 
 
 class Client:
-    pass
+    def send(self):
+        pass
 
 
 async def race():
@@ -61,16 +63,28 @@ def local_client():
     return Local
 
 
-@pytest.mark.parametrize("kind", [lambda: asyncio.Queue, local_client], ids=["library", "local"])
+KINDS = {
+    "library": lambda: asyncio.Queue,
+    "local": local_client,
+    "closure": lambda: lambda: lambda: None,
+    "method": lambda: lambda: Client().send,
+    "mock": lambda: mock.MagicMock,
+}
+
+
+@pytest.mark.parametrize("kind", KINDS.values(), ids=KINDS)
 def test_a_set_of_objects_has_one_order(kind) -> None:
     async def main():
         make = kind()
         made = [make() for _ in range(9)]
         held = set(made)
         await race()
-        return tuple(map(made.index, held))
+        return table[old], *map(made.index, held)
 
+    old = kind()()
+    table = {old: "found"}
     assert_one_outcome(main)
+    assert table[old] == "found"
 
 
 def test_a_set_that_lasts_less_than_a_step_has_one_order_and_old_keys_stay() -> None:

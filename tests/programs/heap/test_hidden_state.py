@@ -6,6 +6,7 @@ import asyncio
 import contextvars
 import functools
 import hashlib
+import json
 import random
 import sys
 import weakref
@@ -38,13 +39,15 @@ class Switch(Plugin):
     pass
 
 
-KEPT, BY_NAME = Box(), Box()
+KEPT = Box()
+PROXY = weakref.proxy(KEPT)
 WEAK = weakref.WeakSet([KEPT])
 DEFAULT = contextvars.ContextVar("default", default=Box())  # noqa: B039
 BY_LOOP = weakref.WeakKeyDictionary()
 BOXES = {
     "weak set": lambda: next(iter(WEAK)),
     "default of a variable": lambda: DEFAULT.get(),  # noqa: PLW0108
+    "proxy": lambda: PROXY,
     "subclass": lambda: Plugin.__subclasses__()[0],
     "by loop": lambda: BY_LOOP.setdefault(asyncio.get_running_loop(), Box()),
 }
@@ -103,6 +106,17 @@ def test_magic_methods_of_a_mock_are_isolated(make) -> None:
         return found
 
     assert outcomes_of(main, make()) == {(0, 1), (0, 2)}
+
+
+def test_a_patch_that_the_program_does_not_name_is_isolated(monkeypatch) -> None:
+    answers = iter(range(9))
+    monkeypatch.setattr("json.decoder.JSONDecoder.decode", lambda self, text: next(answers))
+    assert outcomes_of(last_write, str, lambda: json.loads("5")) == {(0, 1)}
+
+
+def test_each_run_reads_a_mocked_file_from_its_start() -> None:
+    opener = mock.mock_open(read_data="a\nb")
+    assert outcomes_of(last_write, str, lambda: opener().readline()) == {("a\n", "a\n")}
 
 
 def test_a_property_of_a_new_mock_is_part_of_the_state() -> None:

@@ -7,6 +7,7 @@ import fcntl
 import io
 import mmap
 import os
+import random
 import shutil
 import tarfile
 import tempfile
@@ -73,6 +74,31 @@ def test_a_link_does_not_lead_out_of_the_overlay(tmp_path) -> None:
     target.write_text("real")
     assert outcomes_of(writes_through_a_link, folder, target, folder=folder) == {"virtual"}
     assert [each.read_text() for each in tmp_path.iterdir()] == ["real"]
+
+
+async def continues(kept):
+    file, write = kept
+    write("b" if "b" not in file.mode else b"b")
+    await asyncio.sleep(random.randrange(1, 3))
+    with file:
+        file.seek(0)
+        return file.read()
+
+
+@pytest.mark.parametrize(
+    ("opened", "first", "outcome"),
+    [
+        (lambda folder: Path(folder, "a").open("a+"), "a", "ab"),  # noqa: SIM115
+        (lambda folder: tempfile.NamedTemporaryFile("w+"), "a", "ab"),  # noqa: SIM115
+        (lambda folder: tempfile.TemporaryFile(buffering=0), b"a", b"ab"),  # noqa: SIM115
+    ],
+)
+def test_each_run_gets_a_copy_of_a_file_that_was_open(tmp_path, opened, first, outcome) -> None:
+    with opened(tmp_path) as file:
+        file.write(first)
+        assert outcomes_of(continues, [file, file.write], folder=tmp_path) == {outcome}
+        file.seek(0)
+        assert file.read() == first
 
 
 async def only_reads(path):

@@ -80,6 +80,8 @@ COUNTERS = {
     "closure": in_a_closure(),
     "cache": lambda: longer(singleton()),
     "count": lambda: next(NUMBERS),
+    "generator": functools.partial(lambda held: next(held[0]), held=((n for n in range(1, 9)),)),
+    "bound": functools.partial(lambda take: take(), take=itertools.count(1).__next__),
     "tally": lambda: TALLY.update("a") or TALLY["a"],
     "random": by_chance,
     "sqlite": lambda: DATABASE.execute("insert into t values (0)").lastrowid,
@@ -124,6 +126,7 @@ def test_a_property_sees_the_globals_of_each_program_and_nobody_else_does() -> N
 
 def test_what_cannot_be_put_back_is_refused_by_its_name() -> None:
     tickets = (number for number in range(9))
+    next(tickets)
 
     async def draws():
         next(tickets)
