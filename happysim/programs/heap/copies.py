@@ -19,6 +19,7 @@ from happysim.sandbox.cpython import locals_of
 CACHED = type(functools.cache(len))
 # As the `side_effect` of a mock.
 ITERATORS: tuple[type, ...] = (type(iter([])), type(iter(())), type(iter(range(0))))
+_VARIADIC = inspect.CO_VARARGS | inspect.CO_VARKEYWORDS
 _BOUND = (BuiltinMethodType, MethodWrapperType)
 # Beyond this, the `hits` of a copied cache are too low.
 _HITS_MAX = 1000
@@ -79,21 +80,22 @@ def _copy_cache(cached: Any) -> Any:
 
 
 def call_behind(generator: Any) -> tuple[Any, ...]:
-    """Return the function and the arguments of a generator that has not started, or else ()."""
-    code = generator.gi_code
-    has_more = code.co_kwonlyargcount or code.co_flags & (
-        inspect.CO_VARARGS | inspect.CO_VARKEYWORDS
-    )
-    if has_more or inspect.getgeneratorstate(generator) != inspect.GEN_CREATED:
+    """Return the function and the parameters of a generator that has not started, or else ()."""
+    if inspect.getgeneratorstate(generator) != inspect.GEN_CREATED:
         return ()
-    values = locals_of(generator.gi_frame)
+    code, values = generator.gi_code, locals_of(generator.gi_frame)
+    count = code.co_argcount + code.co_kwonlyargcount + (code.co_flags & _VARIADIC).bit_count()
     function = next(each for each in gc.get_referents(generator) if type(each) is FunctionType)
-    return function, *(values[name] for name in code.co_varnames[: code.co_argcount])
+    return function, *(values[name] for name in code.co_varnames[:count])
 
 
 def _copy_generator(generator: Any) -> Any:
-    function, *arguments = call_behind(generator)
-    return function(*(copy.copy(each) if type(each) in ITERATORS else each for each in arguments))
+    function, *values = call_behind(generator)
+    # With all parameters positional, `*args` and `**kwargs` can be passed as they are.
+    flags = generator.gi_code.co_flags & ~_VARIADIC
+    code = generator.gi_code.replace(co_argcount=len(values), co_kwonlyargcount=0, co_flags=flags)
+    call = FunctionType(code, function.__globals__, closure=function.__closure__)
+    return call(*(copy.copy(each) if type(each) in ITERATORS else each for each in values))
 
 
 def can_copy(value: Any) -> bool:

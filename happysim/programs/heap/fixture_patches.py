@@ -20,6 +20,7 @@ _UNWATCHED = {
     "unittest.mock": ("_patch", "__enter__"),
     "_pytest.monkeypatch": ("MonkeyPatch", "__init__"),
 }
+_TOOLS = ("_pytest", "happysim")
 # An ordered set.
 _PATCHERS: WeakKeyDictionary[Any, None] = WeakKeyDictionary()
 
@@ -34,8 +35,15 @@ def patched_in() -> Iterator[Any]:
         for owner, name, *_ in held.get("_setattr") or [
             (held.get("target"), held.get("attribute"))
         ]:
-            if name in dict_of(owner):
+            if name in dict_of(owner) and _package_of(owner) not in _TOOLS:
                 yield dict_of(owner)[name]
+
+
+def _package_of(owner: Any) -> str:
+    space = dict_of(owner)
+    return str(space.get("__module__") or space.get("__name__") or type(owner).__module__).split(
+        "."
+    )[0]
 
 
 def _watch(kind: type, method: str) -> None:
