@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import inspect
 
+import pytest
+
 
 def _failure(error: BaseException) -> str:
     return f"raises {type(error).__name__}"
@@ -39,6 +41,18 @@ def racy(probe):
     """Mark a probe that has more than one outcome."""
     probe.is_racy = True
     return probe
+
+
+def slow(probe):
+    """Mark a probe that is left to the slow tests."""
+    probe.marks = [pytest.mark.slow]
+    return probe
+
+
+def as_parameters(probes) -> list:
+    return [
+        pytest.param(each, id=each.__name__, marks=getattr(each, "marks", ())) for each in probes
+    ]
 
 
 def assert_agrees(probe, stock, found: set) -> None:

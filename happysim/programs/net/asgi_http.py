@@ -11,7 +11,7 @@ from urllib.parse import unquote
 from happysim.programs.errors import ProgramError
 from happysim.programs.net import tls
 from happysim.programs.net.asgi_websocket import ASGI, Message, WebSocket
-from happysim.programs.net.sockets import HIGH_WATER
+from happysim.programs.net.endpoint import HIGH_WATER
 
 _BAD_REQUEST = b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 0\r\n\r\n"
 _WHOLE, _IN_PARTS = "a large body comes whole", "a large body comes in parts"

@@ -11,7 +11,9 @@ import threading
 from contextlib import suppress
 from typing import Any, NamedTuple
 
-from happysim.programs.net.sockets import Endpoint, Network, parts_of
+from happysim.programs.net.addresses import parts_of
+from happysim.programs.net.endpoint import Endpoint
+from happysim.programs.net.sockets import Network
 from happysim.programs.packets import Port
 from happysim.sandbox.intercept import surrounded
 
@@ -85,7 +87,8 @@ def copy_listener(network: Network, is_datagram: bool, port: Port) -> None:
     descriptor = surrounded(None, _bound_to, is_datagram, port)
     if descriptor is None or descriptor in network.setting("inherited", {}):
         return
-    if network.loop.start.names[1:] or surrounded(None, _other_thread):
+    thread = surrounded(None, _other_thread)
+    if network.loop.start.names[1:] or thread is not None:
         network.loop.refuse(
             f"connects to {port}, where a real socket of this process listens",
             "start that server inside the program, in an async fixture, or as a program()",

@@ -6,7 +6,8 @@ import ipaddress
 import socket
 from typing import Any
 
-from happysim.programs.net.sockets import HERE, Network, in_family
+from happysim.programs.net.addresses import HERE, in_family
+from happysim.programs.net.sockets import Network
 
 
 def port_of(service: Any) -> int:

@@ -13,9 +13,11 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from happysim.programs.config import Start
 from happysim.programs.loop import Loop, settle
 from happysim.programs.net import inherited, names
+from happysim.programs.net.addresses import error_of
+from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.net.mail import Mail
 from happysim.programs.net.socket_api import Socket
-from happysim.programs.net.sockets import Endpoint, Network, error_of
+from happysim.programs.net.sockets import Network
 from happysim.programs.net.transports import Clients, Datagrams, Wire
 
 # The signatures are asyncio's, without the many options that make no difference here.

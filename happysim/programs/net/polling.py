@@ -7,8 +7,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
+from happysim.programs.net.addresses import error_of
+from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.net.socket_api import let_packets_arrive
-from happysim.programs.net.sockets import Endpoint, Network, error_of
+from happysim.programs.net.sockets import Network
 from happysim.programs.threads.thread import Wait
 
 # As on Linux, for `poll` and `epoll` alike.

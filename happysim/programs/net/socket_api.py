@@ -14,8 +14,10 @@ from functools import partialmethod
 from typing import Any, TypeVar
 
 from happysim.programs.net import inherited
+from happysim.programs.net.addresses import error_of, in_family
+from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.net.socket_files import open_file
-from happysim.programs.net.sockets import Endpoint, Network, error_of, in_family
+from happysim.programs.net.sockets import Network
 from happysim.programs.threads.thread import Wait
 from happysim.sandbox.intercept import here
 

@@ -26,7 +26,7 @@ class _RawFile(socket.SocketIO):
         """As that of `RawIOBase`, which would block in C with an uninitialized buffer."""
         if size is None or size < 0:
             return self.readall()
-        self._checkClosed()  # type: ignore[attr-defined]
+        self._checkClosed()
         if vars(self)["_timeout_occurred"]:
             raise OSError("cannot read from timed out object")
         try:

@@ -76,7 +76,7 @@ class _Session:
         if self.server_side and not self.token:
             token = self.token = self.greeting[len(CLIENT_HELLO) :]
             if type(offer := offers.get(token)) is tuple:
-                offers[token], self.terms = negotiate(*offer, self.context)
+                offers[token], self.terms = negotiate(offer[0], offer[1], self.context)
             self._push(SERVER_HELLO)
         elif not self.server_side and isinstance(terms := offers.pop(self.token, None), Terms):
             self.terms = terms

@@ -6,8 +6,10 @@ from asyncio import constants, selector_events
 from collections.abc import Iterator
 from typing import Any
 
+from happysim.programs.net.addresses import in_family
+from happysim.programs.net.endpoint import HIGH_WATER
 from happysim.programs.net.socket_api import Socket
-from happysim.programs.net.sockets import HIGH_WATER, Network, in_family
+from happysim.programs.net.sockets import Network
 
 _ASYNCIO: Any = selector_events
 _NAMES = ("sockname", "peername")

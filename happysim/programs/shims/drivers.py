@@ -15,16 +15,16 @@ import errno
 import importlib
 import socket
 import sys
+import threading
 from collections.abc import Callable
 from contextlib import suppress
-from functools import cache, partial
+from functools import cache, partial, update_wrapper
 from typing import Any
 
-from happysim.programs.errors import ProgramError
-from happysim.programs.shims.stand_in import stand_in
+from happysim.programs.errors import ProgramError, StartAgain
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
 from happysim.sandbox.elf_imports import Library, imports_of, loaded_libraries, writable_slot
-from happysim.sandbox.intercept import here, surrounded
+from happysim.sandbox.intercept import REPLACED, here, surrounded
 
 _INSTEAD = (
     "compiled code would reach a real server, so nothing was sent. Use SQLite, a fake, or a driver "
@@ -64,6 +64,28 @@ _CTYPES: Any = ctypes
 _IMPORTS: Any = importlib._bootstrap
 
 
+class _Importing(threading.local):
+    """A module that a program imports late is loaded outside its surroundings, which are here."""
+
+    around: Any = None
+
+
+_importing = _Importing()
+
+
+def _guarded_loop() -> Any:
+    """Return the loop of the program that this thread runs, unless it may use the network."""
+    around = here.surroundings or _importing.around
+    is_guarded = type(around) is Around and "network" not in around.loop.start.allows
+    return around.loop if is_guarded else None
+
+
+def _reject(loop: Any, call: str) -> None:
+    if isinstance(loop.refused, StartAgain):  # The next run would not repeat an import.
+        loop.refused = None
+    loop.refuse(f"uses the real network by {call}", _INSTEAD)
+
+
 # -- calls to the C library ----------------------------------------------------------------------
 
 
@@ -75,13 +97,12 @@ def _interceptor(name: str, library: str) -> Any:
     real = kind((name, ctypes.CDLL(None)))
 
     def call(*args: int) -> int:
-        around = here.surroundings
-        if type(around) is not Around or "network" in around.loop.start.allows:
+        if (loop := _guarded_loop()) is None:
             return int(real(*args))
         if name in _SENDS and not surrounded(None, _cut_off, ctypes.c_int(args[0]).value):
             return int(real(*args))
         with suppress(ProgramError):  # It cannot pass through C. The step ends with it.
-            around.loop.refuse(f"uses the real network by {name}() in {library}", _INSTEAD)
+            _reject(loop, f"{name}() in {library}")
         ctypes.set_errno(errno.EACCES)
         return failure
 
@@ -112,10 +133,13 @@ def _cut_off(descriptor: int) -> bool:
 # -- entry points of known drivers ---------------------------------------------------------------
 
 
-def _rejected(name: str, around: Around, real: Any, *args: Any, **how: Any) -> Any:
-    if "network" not in around.loop.start.allows:
-        around.loop.refuse(f"uses the real network by {name}()", _INSTEAD)
-    return real(*args, **how)
+def _guarded(real: Any, title: str) -> Any:
+    def call(*args: Any, **how: Any) -> Any:
+        if (loop := _guarded_loop()) is not None:
+            _reject(loop, f"{title}()")
+        return real(*args, **how)
+
+    return update_wrapper(call, real, updated=())
 
 
 def _reject_entry(module: Any, path: str) -> None:
@@ -127,7 +151,8 @@ def _reject_entry(module: Any, path: str) -> None:
         for each in [method] if method else [*own, *public]:
             _reject_method(found, each)
     elif found is not None:  # Another version may not have it.
-        stand_in(module, name, partial(_rejected, f"{module.__name__}.{name}"))
+        made = REPLACED[id(found)] = _guarded(found, f"{module.__name__}.{name}")
+        setattr(module, name, made)
 
 
 def _reject_method(kind: type, name: str) -> None:
@@ -137,10 +162,8 @@ def _reject_method(kind: type, name: str) -> None:
         return
     if not hasattr(method, "__get__"):
         return
-    holder = type("Holder", (), {name: getattr(method, "__func__", method)})
     title = f"{kind.__module__.partition('.')[0]}.{kind.__name__}.{name}"
-    stand_in(holder, name, partial(_rejected, title.removesuffix(".__init__")))
-    made = vars(holder)[name]
+    made = _guarded(getattr(method, "__func__", method), title.removesuffix(".__init__"))
     # Unlike a write to its namespace, `setattr` also redirects the constructor of a class in C.
     flags = ctypes.c_ulong.from_address(id(kind) + _FLAGS_OFFSET)
     immutable = kind.__flags__ & _IMMUTABLE_TYPE if flags.value == kind.__flags__ else 0
@@ -185,9 +208,13 @@ class _Guard:
                 slot.value = real
 
     def _load(self, load: Callable[..., Any], name: Any, *args: Any) -> Any:
-        is_known = name in sys.modules
-        loaded = load(name, *args)
-        if not is_known and here.surroundings is not None:
+        is_known, outer = name in sys.modules, _importing.around
+        around = _importing.around = here.surroundings or outer
+        try:
+            loaded = load(name, *args)
+        finally:
+            _importing.around = outer
+        if not is_known and around is not None:
             surrounded(None, self._scan)
         return loaded
 

@@ -61,7 +61,7 @@ def _no_authorities(around: Around, real: Any, *args: Any, **how: Any) -> None:
 def _load(
     files: tuple[str, ...], around: Around, real: Any, context: Any, *args: Any, **how: Any
 ) -> None:
-    """Load real copies of the certificate `files`, because OpenSSL does not see the virtual disk."""
+    """Load real copies of the certificate `files`: OpenSSL does not see the virtual disk."""
     if is_aside():
         real(context, *args, **how)
         return

@@ -12,7 +12,7 @@ import socket
 import pytest
 
 from happysim import World, always, bfs, check, program
-from tests.support.probes import assert_agrees, awaited, racy
+from tests.support.probes import as_parameters, assert_agrees, awaited, racy, slow
 
 uvicorn, wsproto = map(pytest.importorskip, ("uvicorn", "wsproto"))
 client_of_websockets = pytest.importorskip("websockets.asyncio.client")
@@ -170,6 +170,7 @@ def websocket(address, path="/", **how):
 
 
 @probe
+@slow
 async def websocket_that_the_client_closes(address, pause):
     async with websocket(address, subprotocols=["chat"]) as talker:
         await talker.send([b"a", b"b"])
@@ -193,6 +194,7 @@ async def websocket_that_is_broken_off(address, pause):
 
 
 @probe
+@slow
 async def websockets_that_are_rejected(address, pause):
     answers = []
     for path in "/forbidden", "/teapot":
@@ -238,7 +240,7 @@ def searched(function):
 
 
 @pytest.mark.filterwarnings("ignore::ResourceWarning")
-@pytest.mark.parametrize("function", PROBES, ids=lambda each: each.__name__)
+@pytest.mark.parametrize("function", as_parameters(PROBES))
 def test_a_probe_has_the_outcomes_of_uvicorn(function) -> None:
     def stock(patience):
         return asyncio.run(under_uvicorn(function, PAUSE * patience))

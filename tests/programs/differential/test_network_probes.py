@@ -24,7 +24,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.probes import assert_agrees, on_stock, racy, runner_of
+from tests.support.probes import as_parameters, assert_agrees, on_stock, racy, runner_of, slow
 from tests.support.programs import outcomes_of
 
 trustme = pytest.importorskip("trustme")
@@ -246,6 +246,7 @@ def shutdown_wakes_a_blocked_thread(pause):
 
 
 @probe
+@slow
 def more_than_the_buffers_hold(pause):
     with connected() as (client, served), beside(client.sendall, bytes(600_000)):
         return len(served.recv(600_000, socket.MSG_WAITALL))
@@ -265,6 +266,7 @@ def blocking_tls(pause):
 
 
 @probe
+@slow
 def http_client_and_socketserver(pause):
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
@@ -482,7 +484,7 @@ async def sockets_of_anyio(pause):
             return await served.receive()
 
 
-@pytest.mark.parametrize("function", PROBES, ids=lambda each: each.__name__)
+@pytest.mark.parametrize("function", as_parameters(PROBES))
 def test_a_probe_has_the_outcomes_of_stock_python(function) -> None:
     found = outcomes_of(runner_of(function), function, PAUSE, latency=LATENCY)
     assert_agrees(function, lambda patience: on_stock(function, PAUSE * patience), found)

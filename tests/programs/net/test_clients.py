@@ -65,11 +65,42 @@ def test_a_client_talks_to_an_app(client) -> None:
     assert_holds(verdict_on(program("app", app, **QUICK), program("ann", client, **QUICK)))
 
 
+@contextlib.asynccontextmanager
+async def lifespan(stopping):
+    stopping.state.open = 0
+    yield
+    assert not stopping.state.open, "a request is running"
+    assert not stopping.state.is_faulty, "it fails to close"
+
+
+@pytest.mark.parametrize("is_faulty", [False, True])
+def test_an_app_is_shut_down_after_its_requests(is_faulty) -> None:
+    stopping = fastapi.FastAPI(lifespan=lifespan)
+    stopping.state.is_faulty = is_faulty
+
+    @stopping.get("/")
+    async def wait():
+        stopping.state.open += 1
+        await asyncio.sleep(1)
+        stopping.state.open -= 1
+
+    async def client():
+        reader, writer = await asyncio.open_connection("app", 80)
+        writer.write(b"GET / HTTP/1.1\r\nhost: app\r\n\r\n")
+        assert b"connection: close" in (await reader.read()).lower()
+        writer.close()
+
+    served = program("app", stopping, shutdown_after=0.5, **QUICK)
+    verdict = verdict_on(served, program("ann", client, **QUICK))
+    assert "it fails to close" in str(verdict) if is_faulty else verdict.holds, verdict
+
+
 def adds_in_redis(is_atomic):
     with redis.Redis(host="redis", protocol=2) as client:
         return client.incr("n") if is_atomic else client.set("n", client.get("n") + 1)
 
 
+@pytest.mark.slow
 def test_blocking_redis_py_loses_an_update_between_get_and_set() -> None:
     def adding(is_atomic):
         clients = [program(name, adds_in_redis, is_atomic, **QUICK) for name in ("ann", "bob")]

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
+import importlib
 import shutil
 import socket
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -61,6 +63,20 @@ def test_a_library_that_is_loaded_late_cannot_connect(decoy, driver) -> None:
             ctypes.CDLL(driver).dial(port)
 
     assert "connect() in libdriver.so" in rejection(main, decoy.getsockname()[1])
+    with pytest.raises(BlockingIOError):
+        decoy.accept()
+
+
+def test_a_module_that_is_imported_late_cannot_connect(decoy, driver, monkeypatch) -> None:
+    source = f"import ctypes; ctypes.CDLL({driver!r}).dial({decoy.getsockname()[1]})"
+    Path(driver).with_name("eager_client.py").write_text(source)
+    monkeypatch.syspath_prepend(Path(driver).parent)
+
+    def main():
+        importlib.import_module("eager_client")
+
+    assert "connect() in libdriver.so" in rejection(main)
+    del sys.modules["eager_client"]
     with pytest.raises(BlockingIOError):
         decoy.accept()
 
