@@ -14,10 +14,12 @@ APP = "app"
 NO_ANSWER = "no answer"
 JSON = "application/json"
 _PATIENCE_SECONDS = 60
+# Server-sent events may never end, so the client leaves once they begin.
+_STREAM = "(a stream of events)"
 # In a request, `<<0>>` stands for the first of its references.
 _REFERENCE = re.compile(r'"<<(\d+)>>"|<<(\d+)>>')
 # UUIDs, times, hex tokens, JWTs and password hashes differ between orders without meaning anything.
-VOLATILE = re.compile(
+_VOLATILE = re.compile(
     r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|\b[0-9a-f]{24,}\b"
     r"|\d{4}-\d\d-\d\d[T ][\d:.]+|\b1704\d{6,}(\.\d+)?"
     r"|\beyJ[\w-]+\.[\w-]+\.[\w-]*|\$(2[aby]|argon2|pbkdf2|scrypt)[\w$./+=,-]+"
@@ -96,9 +98,14 @@ class Answer(NamedTuple):
 async def clients(
     rounds: tuple[tuple[Request, ...], ...], headers: tuple[str, ...], pause: float = 1
 ) -> tuple[str, ...]:
-    """Send `rounds` as `send_rounds` does, and return the answers without their volatile values."""
+    """Send `rounds` as `send_rounds` does. Volatile values in the answers are numbered: `…1…`."""
+    numbers: dict[str, int] = {}
+
+    def numbered(match: re.Match[str]) -> str:
+        return f"…{numbers.setdefault(match[0], len(numbers))}…"
+
     answers = await send_rounds(rounds, headers, pause)
-    return tuple(VOLATILE.sub("…", each.text) for each in answers)
+    return tuple(_VOLATILE.sub(numbered, each.text) for each in answers)
 
 
 async def send_rounds(
@@ -146,6 +153,8 @@ async def _ask(
             while more := await reader.read(1 << 16):
                 data += more
                 if answer := _answer(data):
+                    if answer.text.endswith(_STREAM):
+                        writer.close()
                     return answer
     except TimeoutError:
         raise TimeoutError(f"{request} is not answered in {_PATIENCE_SECONDS} s") from None
@@ -160,6 +169,10 @@ def _answer(data: bytes) -> Answer | None:
     http = h11.Connection(h11.CLIENT)
     http.receive_data(data)
     events = list(iter(http.next_event, h11.NEED_DATA))
+    if events and dict(events[0].headers).get(b"content-type", b"").startswith(
+        b"text/event-stream"
+    ):
+        return Answer(f"{events[0].status_code} {_STREAM}")
     if not events or not isinstance(events[-1], h11.EndOfMessage):
         return None
     body = b"".join(each.data for each in events[1:-1]).decode(errors="replace")

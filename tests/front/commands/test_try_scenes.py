@@ -138,6 +138,32 @@ async def change(key: str, body: Change):
     await asyncio.sleep(0.01)
     rows[key] = changed
 """
+SESSION = """
+@app.post("/session")
+async def session():
+    if not (token := rows.get("token")):
+        await asyncio.sleep(0.01)
+        token = rows["token"] = {}
+    return token
+"""
+LINES = """
+@app.post("/count")
+def count():
+    seen = rows.get("count", 0)
+    rows["count"] = seen + 1
+    return seen
+"""
+EVENTS = """
+from fastapi.responses import StreamingResponse
+
+@app.get("/events")
+async def events():
+    async def ticks():
+        while True:
+            yield "data: tick\\n\\n"
+            await asyncio.sleep(5)
+    return StreamingResponse(ticks(), media_type="text/event-stream")
+"""
 UNSYNCED = """
 @app.post("/count")
 async def count():
@@ -209,6 +235,24 @@ def test_a_random_run_finds_an_answer_that_a_crash_takes_back(tried, monkeypatch
     code, text = tried(UNSYNCED, "--folder", "data")
     assert code == 1, text
     assert "it was answered, and has not lasted" in text
+
+
+@pytest.mark.parametrize("token", ["uuid.uuid4()", "secrets.token_urlsafe()"])
+def test_two_tokens_instead_of_one_are_a_failure(tried, token) -> None:
+    code, text = tried(SESSION.format(token))
+    assert code == 1, text
+    assert "the two answers have different ids" in text
+
+
+def test_preemptions_find_a_race_between_two_lines(tried, monkeypatch) -> None:
+    monkeypatch.setattr(budget, "_RUNS", (1, 6))
+    code, text = tried(LINES, "--preemptions", "1")
+    assert code == 1, text
+
+
+def test_an_endless_stream_of_events_is_an_answer(tried) -> None:
+    code, text = tried(EVENTS)
+    assert code == 0, text
 
 
 def test_a_route_that_only_rejects_does_not_hold(tried) -> None:

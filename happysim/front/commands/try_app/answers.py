@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
@@ -14,6 +15,9 @@ Answers = tuple[str, ...]
 # A field with so many values in runs of the same requests in the same order is volatile.
 _VOLATILE_VALUES = 3
 _MASK = "…"
+# How the clients spell a value that they know to be volatile.
+_NUMBERED = re.compile(r"…\d+…")
+_BARE_MASK = re.compile(r'("(?:\\.|[^"\\])*")|…')
 _SHOWN_MAX, _SHOWN_BEFORE = 70, 25
 _Path = tuple[str, ...]
 # In a path: any element of a list, or any value of an object with volatile keys; and those keys.
@@ -72,6 +76,17 @@ class Volatile:
             if got != expected
         ]
 
+    def shared(self, requests: Sequence[Request], answers: Answers) -> int:
+        """Return how many volatile values the first two `answers` have in common."""
+        values = []
+        for request, text in zip(requests[:2], answers, strict=False):
+            found: dict[_Path, list[str]] = defaultdict(list)
+            _canonical(_parsed(text), (), self.paths[request], found)
+            leaves = (each for path in self.paths[request] for each in found[path])
+            # Two numbers, such as durations, may be equal by chance.
+            values.append({*_NUMBERED.findall(text), *(e for e in leaves if e.startswith('"'))})
+        return len(values[0] & values[1])
+
     def note(self) -> str:
         """Name the fields that were found to be volatile."""
         paths = (path for each in self.paths.values() for path in each)
@@ -81,12 +96,14 @@ class Volatile:
 
 
 def _parsed(answer: str) -> Any:
+    body = _NUMBERED.sub(_MASK, answer[4:])
     try:
-        # The client has masked some numbers, which are no longer JSON.
-        body = answer[4:].replace(f":{_MASK}", f':"{_MASK}"').replace(f": {_MASK},", f':"{_MASK}",')
-        return json.loads(body, object_pairs_hook=_Object)
+        # The clients have masked some numbers, which are no longer JSON.
+        return json.loads(
+            _BARE_MASK.sub(lambda each: each[1] or f'"{_MASK}"', body), object_pairs_hook=_Object
+        )
     except ValueError:
-        return answer[4:]
+        return body
 
 
 def _canonical(value: Any, path: _Path, masks: set[_Path], found: dict[_Path, list[str]]) -> str:

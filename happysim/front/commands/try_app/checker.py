@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections import defaultdict
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 
@@ -14,6 +14,7 @@ from happysim.front.commands.try_app.sampling import Draw, Sample, Sampler
 from happysim.front.commands.try_app.story import steps_of, story
 from happysim.front.commands.try_app.trials import Kind, Rounds, Status, Trial, in_turn
 from happysim.model.choice import Faults
+from happysim.programs.config import RealClocks
 from happysim.programs.errors import ProgramError
 from happysim.programs.http_clients import APP, NO_ANSWER, Answer, Request, clients, send_rounds
 from happysim.programs.program import Program, program
@@ -68,6 +69,7 @@ class Checker:
     folder: str | None
     slow: float
     overlaps: int
+    preemptions: int
     deadline: float
     notes: set[str] = field(default_factory=set)
     volatile: Volatile = field(default_factory=Volatile)
@@ -79,10 +81,23 @@ class Checker:
     def seconds_left(self) -> float:
         return self.deadline - time.perf_counter()
 
+    @cached_property
+    def _clocks(self) -> RealClocks | None:
+        """When all runs start. A token in a header is not valid before it was really issued."""
+        return program(APP, self.app, real_clocks=bool(self.headers)).happysim_start.real_clocks
+
     def _app(self, **options: Any) -> Program:
-        # A token in a header was issued at the real time, and is not valid before it.
-        options |= {"folder": self.folder, "slow": self.slow, "real_clocks": bool(self.headers)}
-        return program(APP, self.app, daemon=True, **options)
+        made = program(
+            APP,
+            self.app,
+            daemon=True,
+            folder=self.folder,
+            slow=self.slow,
+            preemptions=self.preemptions,
+            **options,
+        )
+        vars(made)["happysim_start"] = replace(made.happysim_start, real_clocks=self._clocks)
+        return made
 
     def _clients(self, rounds: Rounds) -> Program:
         return program("clients", clients, rounds, self.headers, latency=0, overlaps=0)
@@ -169,6 +184,7 @@ class Checker:
         elif any(self._vary(trial.scene, order) for order in trial.orders):
             # Answers that vary at random may have more values than the runs have shown.
             trial.status, trial.is_sampled_out = Status.UNKNOWN, True
+            self.notes.add(f"only a search can decide {trial.title}, because its answers vary")
         else:
             raise self._failure(trial.scene, trial.rounds, draw, sample, why)
 

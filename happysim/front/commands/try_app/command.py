@@ -136,7 +136,8 @@ def _notes(options: Any, checker: Checker, trials: Sequence[Trial]) -> Iterator[
         yield "what lasts through a crash was not checked: --folder names the app's files"
     if checker.seconds_left <= 0:
         yield "the time ran out: give more --seconds, --overlaps 0, or a few --request"
-    yield from filter(None, [checker.volatile.note(), *sorted(checker.notes)])
+    notes = (each.replace("preemptions=1", "--preemptions 1") for each in sorted(checker.notes))
+    yield from filter(None, [checker.volatile.note(), *notes])
 
 
 def _checker(options: Any) -> tuple[Checker, list[Route]]:
@@ -152,7 +153,9 @@ def _checker(options: Any) -> tuple[Checker, list[Route]]:
         sys.path.insert(0, str(Path.cwd()))
     module, _, name = options.app.partition(":")
     target = f"{module.removesuffix('.py').replace('/', '.')}:{name or 'app'}"
-    start = program(APP, target, slow=options.slow, overlaps=options.overlaps).happysim_start
+    start = program(
+        APP, target, slow=options.slow, overlaps=options.overlaps, preemptions=options.preemptions
+    ).happysim_start
     if not start.is_app:
         raise UsageError(f"{target} is no ASGI app; a coroutine function is checked by program()")
     routes = [Route(each.method, each.path, given=each) for each in dict.fromkeys(given)]
@@ -162,7 +165,14 @@ def _checker(options: Any) -> tuple[Checker, list[Route]]:
     deadline = time.perf_counter() + options.seconds
     headers = tuple(options.header)
     checker = Checker(
-        start.target, before, headers, options.folder, options.slow, options.overlaps, deadline
+        start.target,
+        before,
+        headers,
+        options.folder,
+        options.slow,
+        options.overlaps,
+        options.preemptions,
+        deadline,
     )
     return checker, routes
 

@@ -26,6 +26,13 @@ def add_try(commands: Any) -> None:
         help="sleeps take up to so much longer (0.1)",
     )
     add("--overlaps", type=int, default=1, metavar="N", help="as of program(); 0 is faster (1)")
+    add(
+        "--preemptions",
+        type=int,
+        default=0,
+        metavar="N",
+        help="thread switches between two lines (0)",
+    )
     add("--seconds", type=float, default=60, help="of all trials together (60)")
     parser.set_defaults(
         run=lambda *given: importlib.import_module("happysim.front.commands.try_app.command").run(

@@ -75,7 +75,9 @@ class Route:
         given: dict[str, dict[str, Any]] = {"path": {}, "query": {}, "header": {}}
         for each in self.operation.get("parameters", ()):
             if each.get("required") and each["in"] in given:
-                schema = {key: each[key] for key in ("example",) if key in each} | each["schema"]
+                schema = {key: each[key] for key in ("example",) if key in each} | each.get(
+                    "schema", {}
+                )
                 # Only a field of a body is an id that the client chooses.
                 value = refer(each["name"], examples.resolved(schema))
                 name = "" if each["name"] == "id" else each["name"]

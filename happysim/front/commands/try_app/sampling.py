@@ -6,7 +6,7 @@ import re
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 from happysim.errors import HappysimError
 from happysim.model.choice import Faults
@@ -22,12 +22,17 @@ from happysim.programs.states.cancellation import cancel_text
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, PACKET, TURNS_MAX, Running
 from happysim.programs.states.isolation import Isolation
 from happysim.programs.states.task_text import globals_text, task_texts, thread_texts
+from happysim.programs.tasks import Task
+from happysim.programs.threads.switching import NEXT_LINE
+from happysim.programs.threads.thread import ProgramThread
 from happysim.sandbox.intercept import surrounded
 from happysim.step.local_step import raised_by
 
 REQUEST_LINE = re.compile(r"(GET|POST|PUT|PATCH|DELETE) /")
 # One run in so many has random delays. In the others, each delay is as short as it can be.
 _RUNS_PER_DELAYED = 3
+_PREEMPTION_CHANCE = 0.3
+_T = TypeVar("_T")
 _DAY_US = 86_400 * US_PER_S
 
 
@@ -97,12 +102,33 @@ class _Recorded(_Run):
         self.steps: list[tuple[str, tuple[str, ...]]] = []
         self.requests = self.opportunities = self.restarts = 0
         self.was_interrupted = False
+        self.preempted: ProgramThread | None = None
         self.disk: Disk = ()
         self.texts = Counter[str]()
 
     def boots(self) -> int:
         # The entropy of a program depends on it.
         return 2 * self.draw.entropy + self.restarts
+
+    def choose(self, options: Sequence[_T]) -> _T:
+        """Save the preemptions for the time in which several requests are being served."""
+        if options[0] != NEXT_LINE:
+            return super().choose(options)
+        is_shared = sum(each.given_name == "request" for each in self._tasks()) > 1
+        if not is_shared or self.random() >= _PREEMPTION_CHANCE:
+            return options[0]
+        self.preempted = self.app.loop.threads.current
+        return options[1]
+
+    def _postpone(self, key: int) -> None:
+        """Let the app's pending event `key` come after all else that is due with it."""
+        self.agenda[:] = sorted(
+            (at + (run is self.app and what == key), rank, number, run, what)
+            for at, rank, number, run, what in self.agenda
+        )
+
+    def _tasks(self) -> list[Task]:
+        return [each for each in self.app.loop.tasks if type(each) is Task and not each.done()]
 
     def _when(self, least: int, most: int) -> tuple[int, float]:
         """Return when an event is due, and its rank among those that are due together.
@@ -190,6 +216,9 @@ class _Recorded(_Run):
         if self.records:
             self.steps.append((event, ()))
         super()._step(self.app, kind, what)
+        if self.preempted is not None:
+            self._postpone(self.preempted.wake)
+            self.preempted = None
         if self.records:
             before, self.texts = self.texts, Counter(surrounded(None, self._texts))
             self.steps[-1] = event, tuple((self.texts - before).elements())

@@ -130,6 +130,8 @@ class Planner:
             if not is_secured and _status(plan) in ("401", "403"):
                 plan, is_secured = self._guess(route, item, style, True), True
             yield plan
+            if _status(plan) == "401" and _PASSWORD not in plan.request.body:
+                return
             # The field was perhaps a name for a new item, and not that of an old one.
             if plan.needs:
                 yield self._guess(route, item, style, is_secured, refers=False)

@@ -16,6 +16,7 @@ from happysim.front.commands.try_app.scene import Plan, joined
 from happysim.programs.http_clients import NO_ANSWER, Request
 
 Rounds = tuple[tuple[Request, ...], ...]
+_DIFFERENT_IDS = "the two answers have different ids, tokens or times, and not the same ones"
 
 
 class Kind(enum.Enum):
@@ -100,6 +101,9 @@ class Trial:
         else:
             why = "it was answered, and has not lasted"
         lines = volatile.difference(requests, allowed, answers[-len(requests) :])
+        if self.kind is Kind.TWICE and not lines:
+            least = min(volatile.shared(requests, each) for each in allowed)
+            lines = [_DIFFERENT_IDS] * (volatile.shared(requests, answers) < least)
         return "\n".join([f"{why}:", *lines]) if lines else ""
 
 
