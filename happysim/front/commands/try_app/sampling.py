@@ -29,8 +29,9 @@ from happysim.sandbox.intercept import surrounded
 from happysim.step.local_step import raised_by
 
 REQUEST_LINE = re.compile(r"(GET|POST|PUT|PATCH|DELETE) /")
-# One run in so many has random delays. In the others, each delay is as short as it can be.
-_RUNS_PER_DELAYED = 3
+# Runs take these in turn: each delay is as short as it can be, and an event may be overtaken by
+# about so many later ones; or, with None, delays are random.
+_DISORDERS = (8, 30, None, 1000)
 _PREEMPTION_CHANCE = 0.3
 _T = TypeVar("_T")
 _DAY_US = 86_400 * US_PER_S
@@ -136,11 +137,13 @@ class _Recorded(_Run):
         A switch of threads takes no time, so threads interleave only if events are due together.
         In the first run they take turns, which makes two equal requests read before either writes.
         """
-        if not self.draw.seed:
+        seed = self.draw.seed
+        if not seed:
             return self.now + least, 0
-        if self.draw.seed % _RUNS_PER_DELAYED:
-            return self.now + least, self.random()
-        return super()._when(least, most)
+        disorder = _DISORDERS[(seed - 1) % len(_DISORDERS)]
+        if disorder is None:
+            return super()._when(least, most)
+        return self.now + least, next(self.numbers) + disorder * self.random()
 
     def _enter(self, run: Running | None) -> None:
         """Run the clients inside the app, because swapping the app's globals takes long."""
