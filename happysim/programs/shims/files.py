@@ -84,16 +84,17 @@ class Folder:
         self._keeps_times = not _TIME_WORDS.isdisjoint(loop.words)
         # By the inode of the copy.
         self._nodes: dict[int, Node] = {}
-        self._is_mounted = not self.declared
+        # The declared folder, until the first file operation copies it.
+        self._unmounted = disk if self.declared else None
         # The declared folder and all the rest, until something changes; the rest at first.
-        self._scanned: tuple[Disk, list[Any]] | None = disk, []
+        self._scanned: tuple[Disk, list[Any]] | None = None
         self._first_rest: list[Any] = []
 
     # -- paths -----------------------------------------------------------------------------------
 
-    def _mount(self) -> None:
+    def _mount(self, disk: Disk) -> None:
         """Copy the declared folder into the overlay."""
-        disk, self._is_mounted = self.disk(), True
+        self._unmounted = None
         for suffix in ("", *BESIDE):
             self.overlay.claim(self.declared + suffix)
         for name, contents, _, link in disk:
@@ -114,8 +115,8 @@ class Folder:
 
     def resolve(self, path: Any, dir_fd: int | None = None, follows: bool = True) -> str:
         """Return the absolute path that the program means. Raises `IsReal` or `OSError`."""
-        if not self._is_mounted:
-            self._mount()
+        if self._unmounted is not None:
+            self._mount(self._unmounted)
         text = os.fsdecode(path)
         if not text:
             raise failure(errno.ENOENT)
@@ -345,6 +346,8 @@ class Folder:
                 yield path, status, self._node(path, status)
 
     def _scan(self) -> tuple[Disk, list[Any]]:
+        if self._unmounted is not None:
+            return self._unmounted, []
         if self._scanned is not None:
             return self._scanned
         disk, rest, overlay = [], list[Any](), self.overlay

@@ -12,6 +12,7 @@ import errno
 import os
 import stat
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from typing import Any
 
 from happysim.programs.shims.files import Folder, IsReal, Node, OpenFile
@@ -26,6 +27,11 @@ def _slash(path: Any) -> str:
     """Return the end of `path` if that asks for a folder."""
     text = os.fsdecode(path)
     return "/." if text.endswith("/.") else "/" * text.endswith("/")
+
+
+def _entry(path: Any) -> Any:
+    """Return `path` without slashes at its end, so that a link there is not followed."""
+    return os.fsdecode(path).rstrip("/") or path
 
 
 def _spelt(like: Any, text: str) -> Any:
@@ -66,11 +72,14 @@ def _open(disk: Folder, path: Any, flags: int, mode: int = 0o777, *, dir_fd: _Fd
         return disk.add(OpenFile(system.open(path, flags), flags, os.devnull, None))
     is_exclusive = flags & os.O_CREAT and flags & os.O_EXCL
     follows = not is_exclusive and not flags & os.O_NOFOLLOW
+    if flags & os.O_CREAT and _slash(path) == "/":
+        disk.resolve(_entry(path), dir_fd, False)
+        raise failure(errno.EISDIR)
     found = disk.reach(path, dir_fd, follows, bool(flags & _CHANGES))
     status, slash = disk.overlay.status(found), _slash(path)
     if status is None:
         if not flags & os.O_CREAT or slash:
-            raise failure(errno.EISDIR if flags & os.O_CREAT and slash == "/" else errno.ENOENT)
+            raise failure(errno.ENOENT)
         real = system.open(disk.writable(found, is_entry=True), flags, mode)
         return disk.add(OpenFile(real, flags, found, disk.created(found)))
     if is_exclusive and not slash:
@@ -133,13 +142,13 @@ def _scandir(disk: Folder, path: Any = None) -> Entries:
 
 
 def _mkdir(disk: Folder, path: Any, mode: int = 0o777, *, dir_fd: _Fd = None) -> None:
-    found = disk.reach(os.fsdecode(path).rstrip("/") or path, dir_fd, False, True)
+    found = disk.reach(_entry(path), dir_fd, False, True)
     system.mkdir(_vacant(disk, found), mode)
     disk.created(found)
 
 
 def _rmdir(disk: Folder, path: Any, *, dir_fd: _Fd = None) -> None:
-    found = _existing(disk, os.fsdecode(path).rstrip("/") or path, dir_fd, False, True)
+    found = _existing(disk, _entry(path), dir_fd, False, True)
     if not stat.S_ISDIR(disk.status(found).st_mode):
         raise failure(errno.ENOTDIR)
     if os.path.basename(os.fsdecode(path)) == ".":
@@ -174,15 +183,21 @@ def _both(disk: Folder, src: Any, dst: Any, how: dict[str, Any], follows: bool) 
 
 
 def _rename(disk: Folder, src: Any, dst: Any, **how: Any) -> None:
-    old, new = _both(disk, src, dst, how, False)
-    real = disk.writable(old, is_entry=True)
+    if any(os.path.basename(_entry(each)) in (".", "..") for each in (src, dst)):
+        _both(disk, src, dst, how, False)
+        raise failure(errno.EBUSY)
+    old, new = _both(disk, _entry(src), _entry(dst), how, False)
+    real = disk.writable(old, is_entry=True) + _slash(src)
     system.rename(real, disk.writable(new, is_entry=True) + _slash(dst))
 
 
 def _link(disk: Folder, src: Any, dst: Any, **how: Any) -> None:
     # Without a `dir_fd`, Python before 3.13 calls link(2), which on Linux follows no link.
     has_fd = how.get("src_dir_fd") is not None or how.get("dst_dir_fd") is not None
-    old, new = _both(disk, src, dst, how, how.get("follow_symlinks", has_fd))
+    follows = how.get("follow_symlinks", has_fd)
+    with suppress(IsReal):  # An error of `src` goes before one of `dst`.
+        system.lstat(disk.overlay.locate(disk.resolve(src, how.get("src_dir_fd"), follows)))
+    old, new = _both(disk, src, dst, how, follows)
     real = _vacant(disk, new)
     system.link(disk.writable(old), real + _slash(dst), follow_symlinks=False)
 
@@ -190,7 +205,7 @@ def _link(disk: Folder, src: Any, dst: Any, **how: Any) -> None:
 def _symlink(
     disk: Folder, src: Any, dst: Any, target_is_directory: bool = False, *, dir_fd: _Fd = None
 ) -> None:
-    found = disk.reach(dst, dir_fd, False, True)
+    found = disk.reach(_entry(dst), dir_fd, False, True)
     system.symlink(src, _vacant(disk, found) + _slash(dst))
     disk.created(found)
 

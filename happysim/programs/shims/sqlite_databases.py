@@ -6,13 +6,14 @@ import os
 import sqlite3
 from collections.abc import Callable
 from contextlib import closing
-from functools import cache
+from functools import cache, partial
 from hashlib import blake2b
 from urllib.parse import parse_qsl, quote, unquote, urlsplit
 
 from happysim.programs.shims.database_file import BESIDE, without_counters
 from happysim.programs.shims.files import Folder
 from happysim.programs.shims.overlay import NotEmulated
+from happysim.sandbox.intercept import surrounded
 
 # No file can be there, so SQLite raises its own error.
 _NOWHERE = f"{os.devnull}/database"
@@ -25,7 +26,7 @@ def image(connection: sqlite3.Connection) -> bytes:
 
 
 class Database:
-    """A database in memory. Connections with the same non-empty `place` share it."""
+    """A private database in memory. Those that connections share have a `place`."""
 
     descriptors = 0
 
@@ -51,6 +52,22 @@ class Database:
                 return self._version
             self._version, self.is_stale = blake2b(data, digest_size=16).hexdigest(), False
         return self._version
+
+
+class SharedDatabase(Database):
+    """A database in memory that all connections to the URI `real` share."""
+
+    def __init__(self, place: str, real: str) -> None:
+        super().__init__(place)
+        self._real = real
+
+    def version(self, read: Callable[[], bytes]) -> str:
+        """Read by another connection, because an open transaction would keep the lock."""
+        return super().version(partial(surrounded, None, self._read))
+
+    def _read(self) -> bytes:
+        with closing(sqlite3.Connection(self._real, timeout=0, uri=True)) as reader:
+            return image(reader)
 
 
 class FileDatabase(Database):
@@ -105,7 +122,8 @@ def locate(folder: Folder, name: str, is_uri: bool) -> tuple[Database, str]:
     place = f"memory:{path}"
     shared = (each.happysim_database for each in folder.connections if each.is_open_at({place}))
     mode = "" if is_memdb else "&mode=memory"
-    return next(shared, Database(place)), f"file:/{id(folder)}{quote(path)}?{parts.query}{mode}"
+    real = f"file:/{id(folder)}{quote(path)}?{parts.query}{mode}"
+    return next(shared, SharedDatabase(place, real)), real
 
 
 def _on_disk(folder: Folder, name: str, only_reads: bool) -> tuple[Database, str]:

@@ -157,6 +157,7 @@ class Session:
 
     def ask(self, connection: Any, sql: str) -> Any:
         """Return the rows of a statement of our own."""
+        sql += " -- happysim"  # The program must not find it in the cache of statements.
         return self._unseen(connection, lambda: sqlite3.Cursor(connection).execute(sql).fetchall())
 
     def may_lock(self, connection: Any) -> bool:
@@ -221,7 +222,12 @@ class Session:
 
     def count_changes(self, connection: Any) -> None:
         asked = "select last_insert_rowid(), changes(), total_changes()"
-        (self.counters,) = self.ask(connection, asked)
+        try:
+            (self.counters,) = self.ask(connection, asked)
+        except sqlite3.OperationalError as error:
+            # A shared cache whose schema is locked has rejected the program's statement too.
+            if error.sqlite_errorcode & 0xFF != sqlite3.SQLITE_LOCKED:
+                raise
 
     def may_have_committed(self, inputs: str) -> None:
         for each in self.databases:
@@ -232,37 +238,36 @@ class Session:
     ) -> str:
         """Run a statement that was locked out. SQLite does not wait if that could deadlock."""
         again = partial(self._recorded, connection, word, sql, parameters, attempt)
-        if is_write(word, sql) and not connection.in_transaction:
-            return self._autocommitted(connection, again)
+        is_exclusive = is_write(word, sql) or (word == "begin" and "exclusive" in sql.lower())
+        if is_exclusive and not connection.in_transaction:
+            return self._exclusively(connection, again)
         if word not in _COMMITS and self._holds_lock(connection):
             return again()
         return self._patiently(connection, again)
 
-    def _autocommitted(self, connection: Any, statement: Callable[[], str]) -> str:
-        """Run a write in its own transaction, which keeps its lock while it waits for readers."""
+    def _exclusively(self, connection: Any, statement: Callable[[], str]) -> str:
+        """Run a statement that waits first for writers and then, keeping its lock, for readers.
+
+        SQLite gives that lock up with the error, so a write that changes nothing waits for it.
+        """
 
         def control(sql: str) -> str:
             return self._recorded(connection, sql, sql, (), partial(self.ask, connection, sql))
 
         begin = partial(control, "begin immediate")
         _ = begin() if self._holds_lock(connection) else self._patiently(connection, begin)
-        # A statement with RETURNING cannot be committed until it is fetched, so try it alone.
-        control("rollback")
         try:
-            return statement()
-        except sqlite3.OperationalError as error:
-            if not is_busy(error):
-                raise
-        begin()
-        try:
-            return statement()
-        finally:
-            try:
-                if connection.in_transaction:
-                    self._patiently(connection, partial(control, "commit"))
-            finally:
-                if connection.in_transaction:
-                    control("rollback")
+            ((version,),) = self.ask(connection, "pragma user_version")
+            self.ask(connection, f"pragma user_version = {int(version)}")
+            self._patiently(connection, partial(control, "commit"))
+        except sqlite3.OperationalError:
+            has_timed_out = True
+        else:
+            has_timed_out = False
+        if connection.in_transaction:
+            control("rollback")
+        # An attached database may still be locked.
+        return statement() if has_timed_out else self._patiently(connection, statement)
 
     def _holds_lock(self, connection: Any) -> bool:
         """Ask SQLite, which rejects a checkpoint exactly if the connection has read or written."""

@@ -130,7 +130,22 @@ ON_FILE = {
     "lockf": lambda file: fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB),
 }
 NAMES = st.sampled_from(
-    "old old new new dir dir/in dir/new dir/sub link way way/in way/../old new/in old/in".split()  # noqa: SIM905
+    [
+        *(
+            "old",
+            "old",
+            "new",
+            "new",
+            "dir",
+            "dir/in",
+            "dir/new",
+            "dir/sub",
+            "link",
+            "way",
+            "way/in",
+        ),
+        *("way/../old", "new/in", "old/in", "dir/", "new/", "dir/.", "link/"),
+    ]
 )
 MODES = [("r", -1), ("w", -1), ("a", -1), ("x", -1), ("rb", -1), ("r+b", 0), ("ab", 0), ("w+b", -1)]
 SLOTS = st.integers(0, 1)

@@ -10,16 +10,17 @@ import sqlite3
 import tempfile
 import time
 
-from hypothesis import HealthCheck, Phase, given, settings
+from hypothesis import HealthCheck, Phase, example, given, settings
 from hypothesis import strategies as st
 
 from properties.sizes import sized
 from tests.support.programs import outcomes_of
 
 PROGRAMS = int(os.environ.get("HAPPYSIM_PROGRAMS") or sized(10, 400))
+COUNTERS = "select last_insert_rowid(), changes(), total_changes()"
 STATEMENTS = (
     *("begin", "begin", "begin immediate", "begin exclusive", "savepoint s", "release s", "commit"),
-    *("select * from t", "select 1", "select last_insert_rowid(), changes(), total_changes()"),
+    *("select * from t", "select 1", COUNTERS),
     *("insert into t (n) values (7)", "insert into t values (1, 0)", "update t set n = n + 1"),
     *("delete from t where id = 2", "create table u (n)", "drop table u", "pragma busy_timeout"),
 )
@@ -67,9 +68,10 @@ def perform(folder, place, levels, steps, timeout):
     for at, step in steps:
         results.append((step, result_of(both[at], cursors[at], step, timeout)))
         results.append(both[at].in_transaction)
-    for db, held in zip(both, cursors, strict=True):
-        held.clear()
-        db.rollback()
+    # In a shared cache, the writer keeps the other connection even from rolling back.
+    for at in 0, 1, 0:
+        cursors[at].clear()
+        results.append(result_of(both[at], [], "rollback", timeout))
     results.append(both[1].execute("select * from t").fetchall())
     for db in both:
         db.close()
@@ -88,9 +90,14 @@ def on_both(place, levels, steps, timeout):
     deadline=None,
     derandomize=True,
     database=None,
-    phases=[Phase.generate],
+    phases=[Phase.explicit, Phase.generate],
     suppress_health_check=list(HealthCheck),
 )
+@example(
+    "shared", [None, ""], [(1, "begin"), (0, "many"), (1, "select 1"), (0, "create table u (n)")]
+)
+@example("delete", ["", ""], [(0, "start reading"), (1, "start reading"), (0, "begin exclusive")])
+@example("delete", [None, ""], [(1, "start reading"), (0, "many"), (0, COUNTERS)])
 @given(PLACES, LEVELS, STEPS)
 def test_statements_succeed_wait_and_fail_as_real_ones_do(place, levels, steps) -> None:
     # On a busy machine, an error that comes at once may look as if it had waited.

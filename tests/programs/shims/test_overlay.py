@@ -101,6 +101,10 @@ def test_each_run_gets_a_copy_of_a_file_that_was_open(tmp_path, opened, first, o
         assert file.read() == first
 
 
+def test_the_first_call_of_a_run_may_be_one_that_fails(tmp_path) -> None:
+    assert outcomes_of(Path.touch, tmp_path / "a", folder=tmp_path) == {None}
+
+
 async def only_reads(path):
     return Path(path).read_text()
 
