@@ -94,7 +94,7 @@ def open_file(around: ProgramSurroundings, real: Any, file: Any, *args: Any, **h
 
 def temporary_names(around: ProgramSurroundings, real: Any) -> Iterator[str]:
     """Emulate `tempfile._get_candidate_names`."""
-    return real() if is_aside() else _Names()  # type: ignore[no-any-return]
+    return real() if is_aside() else _Names()
 
 
 class _Names(Iterator[str]):

@@ -121,7 +121,7 @@ def _unopened(like_real: type) -> type:
         return getattr(self, name)
 
     space = {"__getattribute__": opening, "__slots__": (), "happysim_untold": ("original",)}
-    return type(like_real)("Unopened", (like_real,), space)  # type: ignore[no-any-return]
+    return type(like_real)("Unopened", (like_real,), space)
 
 
 _UNOPENED = {real: _unopened(each) for real, each in LIKE_REAL.items()}

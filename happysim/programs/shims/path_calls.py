@@ -13,6 +13,7 @@ import os
 import stat
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 from happysim.programs.shims.files import Folder, IsReal, Node, OpenFile
@@ -169,8 +170,8 @@ def _both(disk: Folder, src: Any, dst: Any, how: dict[str, Any], follows: bool) 
     """Resolve the two paths of `rename` or `link`."""
     found: list[str] = []
     for resolve in (
-        lambda: disk.reach(src, how.get("src_dir_fd"), follows, True),
-        lambda: disk.resolve(dst, how.get("dst_dir_fd"), False),
+        partial(disk.reach, src, how.get("src_dir_fd"), follows, True),
+        partial(disk.resolve, dst, how.get("dst_dir_fd"), False),
     ):
         try:
             found.append(resolve())

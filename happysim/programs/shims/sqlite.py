@@ -268,7 +268,9 @@ class Connection(sqlite3.Connection):
         session = self._session
         if session.is_closed:
             return None
-        if session.user is not None and any(each.is_stale for each in session.databases):
+        # A thread that is paused inside SQLite holds its mutex, so SQLite cannot be asked.
+        is_stale = any(each.is_stale for each in session.databases)
+        if session.user is not None and (is_stale or self.total_changes != session.counters[2]):
             raise Opaque("a SQLite connection that is running a statement")
         view = None if self._opener else surrounded(None, session.view, self)
         settings = session.settings, session.timeout, session.options, session.callbacks

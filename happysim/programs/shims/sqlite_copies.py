@@ -156,7 +156,7 @@ class _Original:
 
     def copy(self) -> Connection:
         """Return a connection that opens the run's own database when it is first used."""
-        real = self.real
+        real: Any = self.real
         made: Connection = sqlite3.Connection.__new__(shimmed(type(real), Connection))
         vars(made).update(getattr(real, "__dict__", {}))
         if self.is_closed:
@@ -196,13 +196,13 @@ class _Original:
             getattr(sqlite3.Connection, name)(made, *args, **how)
 
     def _forward(self, made: Any) -> None:
-        plain = super(Connection, made)
+        plain: Any = super(Connection, made)
         for name, count, kind, flags in self.functions:
             if kind == "s":
                 call = partial(self._call, name)
                 plain.create_function(name, count, call, deterministic=bool(flags & _DETERMINISTIC))
             else:
-                plain.create_aggregate(name, count, partial(_Aggregate, self, name))  # type: ignore[arg-type]
+                plain.create_aggregate(name, count, partial(_Aggregate, self, name))
         for (name,) in self.collations:
             sql = f'select (?1 > ?2 collate "{name}") - (?1 < ?2 collate "{name}")'
             plain.create_collation(name, partial(self.value_of, sql))

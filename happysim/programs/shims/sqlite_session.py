@@ -57,7 +57,7 @@ def is_busy(error: BaseException) -> bool:
 
 def has_rows_left(cursor: sqlite3.Cursor) -> bool:
     """Return whether `cursor` is in the middle of a query. Python drops a finished statement."""
-    is_query = sqlite3.Cursor.description.__get__(cursor) is not None  # type: ignore[attr-defined]
+    is_query = sqlite3.Cursor.description.__get__(cursor) is not None
     return is_query and any(type(each).__name__ == "Statement" for each in gc.get_referents(cursor))
 
 
