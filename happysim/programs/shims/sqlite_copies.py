@@ -157,7 +157,8 @@ class _Original:
     def copy(self) -> Connection:
         """Return a connection that opens the run's own database when it is first used."""
         real: Any = self.real
-        made: Connection = sqlite3.Connection.__new__(shimmed(type(real), Connection))
+        kind: Any = type(real)
+        made: Connection = sqlite3.Connection.__new__(shimmed(kind, Connection))
         vars(made).update(getattr(real, "__dict__", {}))
         if self.is_closed:
             Connection.__init__(made, ":memory:")

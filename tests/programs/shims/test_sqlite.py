@@ -43,16 +43,16 @@ def adds_twice(path, journal, script):
 
 
 ADD = "update t set n = n + 1;"
-slow = partial(pytest.param, marks=pytest.mark.slow)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("journal", "script", "outcomes"),
     [
         ("delete", f"{ADD} begin; {ADD} commit", {(4,)}),
-        slow("delete", f"begin; select * from t; {ADD} commit", {(2,), (1, "SQLITE_BUSY")}),
-        slow("delete", f"begin immediate; select * from t; {ADD} commit", {(2,)}),
-        slow(
+        ("delete", f"begin; select * from t; {ADD} commit", {(2,), (1, "SQLITE_BUSY")}),
+        ("delete", f"begin immediate; select * from t; {ADD} commit", {(2,)}),
+        (
             "wal",
             f"begin; select * from t; {ADD} commit",
             {(2,), (1, "SQLITE_BUSY"), (1, "SQLITE_BUSY_SNAPSHOT")},
