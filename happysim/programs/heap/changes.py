@@ -21,9 +21,9 @@ _flat = chain.from_iterable
 
 
 class _Block:
-    def __init__(self, places: Sequence[Place]) -> None:
-        self.places = places
-        self.views = [view for place in places for view in (*(place.views() or ()), _END)]
+    def __init__(self, viewed: Sequence[tuple[Place, Any]]) -> None:
+        self.places = places = [place for place, _ in viewed]
+        self.views = [view for _, views in viewed for view in (*views, _END)]
         self.items = list(_flat(self.views))
         self.holders = [place.owner for place in places if place.has_referents]
         self.referents = get_referents(*self.holders)
@@ -40,8 +40,9 @@ class Scanner:
 
     def __init__(self, places: Sequence[Place]) -> None:
         self._order = {place: number for number, place in enumerate(places)}
-        self._single = [each for each in places if each.views() is None]
-        fast = [each for each in places if each.views() is not None]
+        viewed = [(each, each.views()) for each in places]
+        self._single = [place for place, views in viewed if views is None]
+        fast = [each for each in viewed if each[1] is not None]
         self._blocks = [_Block(fast[at : at + _BLOCK]) for at in range(0, len(fast), _BLOCK)]
 
     def changed(self) -> dict[Place, Held]:

@@ -11,7 +11,7 @@ import sys
 import warnings
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from functools import cache
+from functools import lru_cache
 from typing import Any
 
 from happysim.sandbox.cpython import attributes_of, dict_of
@@ -150,12 +150,11 @@ _STATE: dict[str, _Parts] = {
 PARTS = {f"sqlalchemy.{name}": parts for name, parts in (_DESCRIPTIONS | _STATE).items()}
 
 
-@cache
+@lru_cache(maxsize=4096)
 def leads_of(kind: type) -> Callable[[Any], Iterable[Any]] | None:
     """Return what lists the objects behind a description of class `kind`, or None for state."""
-    names = [
-        f"{each.__module__}.{each.__name__}".removeprefix("sqlalchemy.") for each in kind.__mro__
-    ]
+    bases = (f"{each.__module__}.{each.__name__}".partition(".") for each in kind.__mro__)
+    names = [name for package, _, name in bases if package == "sqlalchemy"]
     if _DESCRIPTIONS.keys().isdisjoint(names):
         return None
     return next((_LEADS[each] for each in names if each in _LEADS), lambda value: ())

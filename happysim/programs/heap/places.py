@@ -182,7 +182,8 @@ class Attributes(Place):
         return (*space, *space.values())
 
     def views(self) -> tuple[Iterable[Any], ...] | None:
-        return self.space().keys(), self.space().values()
+        space = self.space()
+        return space.keys(), space.values()
 
     def write(self, held: Held) -> None:
         _update(self.space(), held)

@@ -28,7 +28,15 @@ from typing import Any
 
 from happysim.programs.heap import orm
 from happysim.programs.heap.copies import CACHED, ITERATORS, cache_entries, call_behind
-from happysim.programs.heap.fingerprint import Opaque, digest
+from happysim.programs.heap.fingerprint import digest
+from happysim.programs.heap.libraries import (
+    APART,
+    fakes_in,
+    in_library,
+    is_followed,
+    is_mock_class,
+    shared_generators,
+)
 from happysim.programs.heap.patches import assigned_in
 from happysim.programs.heap.places import (
     Attributes,
@@ -44,7 +52,6 @@ from happysim.programs.heap.places import (
 from happysim.sandbox.cpython import (
     ATOMS,
     behind_proxy,
-    dict_of,
     imports_in,
     is_in_c,
     makes_set,
@@ -54,16 +61,8 @@ from happysim.sandbox.cpython import (
 from happysim.sandbox.early_bindings import gate_defaults, gated
 from happysim.sandbox.ownership import Owner, Ownership
 
-# Neither their modules nor their objects are part of a program.
-_APART = {"happysim", "pytest", "_pytest", "hypothesis", "typing", "typing_extensions"}
-_APART |= {"logging", "loguru", "structlog", "rich", "pydantic_core", "annotated_types"}
-_FRAMEWORKS = {"aiohttp", "aiosqlite", "anyio", "attr", "attrs", "fastapi", "h11", "httpcore"}
-_FRAMEWORKS |= {"httpx", "multidict", "numpy", "pandas", "pydantic", "redis", "sqlalchemy"}
-_FRAMEWORKS |= {"starlette", "uvicorn", "uvloop", "websockets", "yarl", "greenlet", "sqlmodel"}
-# These are too large to search for nothing.
-_WITHOUT_GENERATORS = {"numpy", "pandas", "pydantic", "sqlalchemy"}
-# By module name: its generators, each with a name.
-_GENERATORS: dict[str, list[tuple[str, Any]]] = {}
+__all__ = ["Reachable", "is_followed"]
+
 _CONSTANT = (
     *(logging.Logger, asyncio.AbstractEventLoop, type(os.environ)),
     *(types.CodeType, types.GetSetDescriptorType, types.MemberDescriptorType),
@@ -78,12 +77,6 @@ _CAPTURES = ("LogCaptureFixture", "CaptureFixture", "WarningsRecorder")
 # Code with one of these names may find a module by a string.
 _BY_STRING = frozenset({"modules", "import_module", "__import__"})
 _Found = Iterator[tuple[str, Any]]
-
-
-def is_followed(module: object) -> bool:
-    """True for a module whose globals each program has for itself."""
-    top = str(module).partition(".")[0]
-    return top not in sys.stdlib_module_names and top not in _APART and top not in _FRAMEWORKS
 
 
 class Reachable:
@@ -110,14 +103,24 @@ class Reachable:
         # Objects that lead to others, and have no places themselves.
         self._searched: dict[int, Any] = {}
         self._taken: dict[str, int] = {}
-        self._functions: list[types.FunctionType] = []
+        self._functions: list[tuple[types.FunctionType, bool]] = []
         self.classes: list[type] = []
-        self._walk([*roots.items(), *(_shared_generators() if roots else ())])
+        self._walk(roots.items())
+        if roots:
+            self._add_generators()
 
     def extend(self, roots: Iterable[tuple[str, Any]]) -> None:
         """Add `roots`, and what known code can reach now that more modules are loaded."""
-        again = [each for function in self._functions for each in self._named_by(function)]
-        self._walk([*roots, *again, *_shared_generators()])
+        again = [each for function in self._functions for each in self._named_by(*function)]
+        self._walk([*roots, *again])
+        self._add_generators()
+
+    def _add_generators(self) -> None:
+        known = len(self.places)
+        self._walk(shared_generators())
+        for place in self.places[known:]:
+            if type(place) is Generator:  # Nobody has seeded it, and all processes must draw alike.
+                place.first = (random.Random(place.name).getstate()[1],)
 
     def _walk(self, roots: Iterable[tuple[str, Any]]) -> None:
         waiting, known, classes = deque(roots), len(self.places), len(self.classes)
@@ -137,10 +140,12 @@ class Reachable:
 
     def _visit(self, name: str, value: Any, waiting: deque[tuple[str, Any]]) -> None:
         kind = type(value)
-        if kind in ATOMS or id(value) in self.names or id(value) in self._searched:
+        if kind in ATOMS or (address := id(value)) in self.names or address in self._searched:
             return
-        if leads := orm.leads_of(kind):
-            self._searched[id(value)] = value
+        if kind is types.FunctionType:
+            waiting += self._in_function(self._named(name, value, address), value)
+        elif leads := orm.leads_of(kind):
+            self._searched[address] = value
             waiting += _numbered(name, leads(value))
         elif kind in (tuple, frozenset):
             waiting += _numbered(name, value)
@@ -154,10 +159,10 @@ class Reachable:
             self.captures.append(value)
             waiting.append(("caplog.records", getattr(value, "records", None)))
         elif issubclass(kind, type) and not _is_isolated(value):
-            self._searched[id(value)] = value
-            waiting += _fakes_in(value, self._ownership)
+            self._searched[address] = value
+            waiting += fakes_in(value, self._ownership)
         elif _may_change(value):
-            waiting += self._inside(self._named(name, value), value)
+            waiting += self._inside(self._named(name, value, address), value)
 
     def where(self, name: str) -> str:
         """The first function that was found to use an object of that name, in brackets."""
@@ -167,24 +172,20 @@ class Reachable:
         file = code.co_filename.rpartition("/")[2]
         return f" ({file}, line {code.co_firstlineno}, in {code.co_name})"
 
-    def _named(self, name: str, value: Any) -> str:
-        """A name that no other object has; empty where it has one already."""
-        if id(value) in self.names:
-            return ""
-        namesakes = self._taken[name] = self._taken.get(name, -1) + 1
-        name += "'" * namesakes
-        while namesakes and self._taken.setdefault(name, -1) >= 0:
-            name += "'"
-        self._taken[name] = max(0, self._taken[name])
+    def _named(self, name: str, value: Any, address: int) -> str:
+        """Record `value` under `name`, with primes if that is taken, and return the result."""
+        first = name
+        while name in self._taken:
+            self._taken[first] += 1
+            name = first + "'" * self._taken[first]
+        self._taken[name] = 0
         self.objects.append(value)
-        self.names[id(value)] = name
+        self.names[address] = name
         return name
 
     def _inside(self, name: str, value: Any) -> _Found:
         kind = type(value)
-        if kind is types.FunctionType:
-            yield from self._in_function(name, value)
-        elif issubclass(kind, types.ModuleType):
+        if issubclass(kind, types.ModuleType):
             yield from self._in_module(vars(value), [n for n in vars(value) if n[:2] != "__"])
         elif issubclass(kind, type):
             yield from self._in_class(name, value)
@@ -201,7 +202,7 @@ class Reachable:
             yield from self._in_object(name, value)
 
     def _in_class(self, name: str, kind: type) -> _Found:
-        is_mock = _is_mock_class(kind)
+        is_mock = is_mock_class(kind)
         name = name if is_mock else kind.__name__
         self.places += OfClass(name, kind), Bases(name, kind)
         self.classes.append(kind)
@@ -213,7 +214,7 @@ class Reachable:
 
     def _in_object(self, name: str, value: Any) -> _Found:
         kind = type(value)
-        yield f"type({name})" if _is_mock_class(kind) else kind.__name__, kind
+        yield f"type({name})" if is_mock_class(kind) else kind.__name__, kind
         if issubclass(kind, dict):
             self.places.append(Entries(name, value))
             for at, (key, held) in enumerate(dict.items(value)):
@@ -246,28 +247,30 @@ class Reachable:
 
     def _in_function(self, name: str, function: types.FunctionType) -> _Found:
         code = function.__code__
-        yield from zip(code.co_freevars, function.__closure__ or (), strict=True)
-        yield from ((f"{name}.{key}", held) for key, held in vars(function).items())
+        if function.__closure__:
+            yield from zip(code.co_freevars, function.__closure__, strict=True)
+        if function.__dict__:
+            yield from ((f"{name}.{key}", held) for key, held in vars(function).items())
         if not is_followed(function.__globals__.get("__name__")):
             return
         self.places.append(Attributes(name, function))
-        gate_defaults(function)
-        defaults = (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
-        yield f"defaults of {function.__name__}", defaults
-        for word in (*names_in(code), *code.co_freevars):
-            self.words.setdefault(word, code)
-        if self._ownership.of_function(function) is not Owner.LIBRARY:
+        if function.__defaults__ or function.__kwdefaults__:
+            gate_defaults(function)
+            defaults = (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
+            yield f"defaults of {function.__name__}", defaults
+        for word in names_in(code).union(code.co_freevars).difference(self.words):
+            self.words[word] = code
+        if is_own := self._ownership.of_function(function) is not Owner.LIBRARY:
             for each in nested_code(code):
                 self.assigned += assigned_in(each, function.__globals__, is_followed)
                 self.makes_sets = self.makes_sets or makes_set(each)
-        self._functions.append(function)
-        yield from self._named_by(function)
+        self._functions.append((function, is_own))
+        yield from self._named_by(function, is_own)
 
-    def _named_by(self, function: types.FunctionType) -> _Found:
+    def _named_by(self, function: types.FunctionType, is_own: bool) -> _Found:
         """Yield the globals that `function` names, in its module and in those that it uses."""
         code = function.__code__
         words = sorted(names_in(code))
-        is_own = self._ownership.of_function(function) is not Owner.LIBRARY
         if "id" in words:
             self.call_id.add(id(function.__globals__))
         if "globals" in words:
@@ -276,10 +279,12 @@ class Reachable:
             texts = [each for part in nested_code(code) for each in part.co_consts]
             texts += [function.__module__] * ("__name__" in words)
             yield from ((each, sys.modules.get(each)) for each in texts if type(each) is str)
-        spaces = [function.__globals__, *map(vars, _imported(function, is_own))]
+        spaces = [function.__globals__]
+        if imports_in(code):
+            spaces += map(vars, _imported(function, is_own))
         for space in spaces:
             if is_own and not is_followed(space.get("__name__")):
-                yield from _in_library(space, words, self._ownership)
+                yield from in_library(space, words, self._ownership)
             for key, held in self._in_module(space, words):
                 # Of a module only that counts which is named, as in `config.limit`.
                 if not issubclass(type(held), types.ModuleType) or "getattr" in words:
@@ -287,80 +292,25 @@ class Reachable:
                 elif not any(vars(held) is each for each in spaces):
                     spaces.append(vars(held))
 
-    def _in_module(self, space: dict[str, Any], words: list[str]) -> _Found:
-        if is_followed(space.get("__name__")):
-            module = str(space.get("__name__")).rpartition(".")[2]
-            if name := self._named(module, space):
-                self.places.append(Entries(name, space, is_namespace=True))
-            yield from ((word, space[word]) for word in words if word in space)
-
-
-def _shared_generators() -> _Found:
-    """Yield the `random.Random` objects that frameworks keep, as aiohttp does for its masks."""
-    for name in sorted(sys.modules.keys() - _GENERATORS.keys()):
-        is_searched = name.partition(".")[0] in _FRAMEWORKS - _WITHOUT_GENERATORS
-        _GENERATORS[name] = [*_generators_in(sys.modules[name], name)] if is_searched else []
-        for _, generator in _GENERATORS[name]:
-            generator.seed(name)  # so that all processes draw the same
-    return (each for found in filter(None, _GENERATORS.values()) for each in found)
-
-
-def _generators_in(owner: Any, module: str, depth: int = 0) -> _Found:
-    for key, held in list(dict_of(owner).items()):
-        values = [held]
-        if type(held) is types.FunctionType:
-            values += *(held.__defaults__ or ()), *(held.__kwdefaults__ or {}).values()
-        elif issubclass(type(held), type) and held.__module__ == module and not depth:
-            yield from _generators_in(held, module, 1)
-        yield from ((f"{module}.{key}", each) for each in values if type(each) is random.Random)
+    def _in_module(self, space: dict[str, Any], words: list[str]) -> list[tuple[str, Any]]:
+        if not is_followed(space.get("__name__")):
+            return []
+        if (address := id(space)) not in self.names:
+            name = self._named(str(space.get("__name__")).rpartition(".")[2], space, address)
+            self.places.append(Entries(name, space, is_namespace=True))
+        return [(word, space[word]) for word in words if word in space]
 
 
 def _rebind(place: Place) -> None:
     """Replace the early bindings in `place`, so that every run starts with the interceptors."""
-    held = tuple(map(gated, place.first))
-    if not all(map(is_, held, place.first)):
+    held = place.first and tuple(map(gated, place.first))
+    if held and not all(map(is_, held, place.first)):
         place.write(held)
         place.first = place.read()
 
 
-def _in_library(space: dict[str, Any], words: list[str], ownership: Ownership) -> _Found:
-    """Of what the author names there: containers, as `sys.path`, and what may be patched."""
-    for word in words:
-        held = space.get(word)
-        is_mutable = type(held) in (dict, list, set) or issubclass(type(held), type)
-        if word[:2] != "__" and (is_mutable or _is_fake(held, ownership)):
-            yield f"{space.get('__name__')}.{word}", held
-
-
-def _fakes_in(kind: type, ownership: Ownership) -> _Found:
-    if not is_in_c(kind):
-        for key, each in vars(kind).items():
-            if _is_fake(each, ownership):
-                yield f"{kind.__name__}.{key}", each
-
-
-def _is_fake(value: Any, ownership: Ownership) -> bool:
-    """True for a mock, or something of the author's, such as a fixture puts into a library."""
-    value = value.__self__ if type(value) is types.MethodType else value
-    if type(value) is types.FunctionType:
-        # That of `autospec` holds its mock.
-        return "mock" in vars(value) or _is_authors(value.__globals__.get("__name__"), ownership)
-    return _is_mock_class(type(value)) or _is_authors(type(value).__module__, ownership)
-
-
-def _is_mock_class(kind: type) -> bool:
-    """Each mock has a class of its own, which holds its magic methods and properties."""
-    bases = kind.__bases__
-    is_copy = bool(bases) and bases[-1].__name__ == kind.__name__
-    return is_copy and any(each.__name__ == "NonCallableMock" for each in kind.__mro__)
-
-
 def _is_isolated(kind: type) -> bool:
-    return is_followed(kind.__module__) or _is_mock_class(kind)
-
-
-def _is_authors(module: Any, ownership: Ownership) -> bool:
-    return is_followed(module) and ownership.of_module(module) is Owner.USER
+    return is_followed(kind.__module__) or is_mock_class(kind)
 
 
 def _may_change(value: Any) -> bool:
@@ -373,7 +323,7 @@ def _may_change(value: Any) -> bool:
         return is_followed(kind.__module__)
     if kind.__name__ == "MagicProxy":  # A mock has scores of them, and they never change.
         return False
-    return str(kind.__module__).partition(".")[0] not in _APART
+    return str(kind.__module__).partition(".")[0] not in APART
 
 
 def _hides(kind: type) -> bool:
@@ -387,7 +337,7 @@ def _numbered(name: str, values: Any) -> _Found:
     held = list(values)
     if issubclass(type(values), set | frozenset):
         held = [each for each in held if type(each) not in ATOMS]
-        with suppress(Opaque):  # Then their names differ between processes, and nothing else.
+        with suppress(Exception):  # Then their names differ between processes, and nothing else.
             held.sort(key=lambda each: digest(each)[0])
     return ((f"{name}[{at}]", each) for at, each in enumerate(held) if type(each) not in ATOMS)
 

@@ -1,0 +1,91 @@
+"""Which modules a program has for itself, and what is looked for in the others."""
+
+from __future__ import annotations
+
+import random  # noqa: TID251 - its generators are isolated
+import sys
+import types
+from collections.abc import Iterator
+from functools import lru_cache
+from typing import Any
+
+from happysim.sandbox.cpython import dict_of, is_in_c
+from happysim.sandbox.ownership import Owner, Ownership
+
+# Neither their modules nor their objects are part of a program.
+APART = {"happysim", "pytest", "_pytest", "hypothesis", "typing", "typing_extensions"}
+APART |= {"logging", "loguru", "structlog", "rich", "pydantic_core", "annotated_types"}
+_FRAMEWORKS = {"aiohttp", "aiosqlite", "anyio", "attr", "attrs", "fastapi", "h11", "httpcore"}
+_FRAMEWORKS |= {"httpx", "multidict", "numpy", "pandas", "pydantic", "redis", "sqlalchemy"}
+_FRAMEWORKS |= {"starlette", "uvicorn", "uvloop", "websockets", "yarl", "greenlet", "sqlmodel"}
+# These are too large to search for nothing.
+_WITHOUT_GENERATORS = {"numpy", "pandas", "pydantic", "sqlalchemy"}
+# By module name: its generators, each with a name.
+_GENERATORS: dict[str, list[tuple[str, Any]]] = {}
+_Found = Iterator[tuple[str, Any]]
+
+
+def is_followed(module: object) -> bool:
+    """True for a module whose globals each program has for itself."""
+    return _is_followed(module if type(module) is str else str(module))
+
+
+@lru_cache(maxsize=4096)
+def _is_followed(module: str) -> bool:
+    top = module.partition(".")[0]
+    return top not in sys.stdlib_module_names and top not in APART and top not in _FRAMEWORKS
+
+
+def shared_generators() -> _Found:
+    """Yield the `random.Random` objects that frameworks keep, as aiohttp does for its masks."""
+    for name in sorted(sys.modules.keys() - _GENERATORS.keys()):
+        is_searched = name.partition(".")[0] in _FRAMEWORKS - _WITHOUT_GENERATORS
+        _GENERATORS[name] = [*_generators_in(sys.modules[name], name)] if is_searched else []
+    return (each for found in filter(None, _GENERATORS.values()) for each in found)
+
+
+def _generators_in(owner: Any, module: str, depth: int = 0) -> _Found:
+    for key, held in list(dict_of(owner).items()):
+        values = [held]
+        if type(held) is types.FunctionType:
+            values += *(held.__defaults__ or ()), *(held.__kwdefaults__ or {}).values()
+        elif issubclass(type(held), type) and held.__module__ == module and not depth:
+            yield from _generators_in(held, module, 1)
+        yield from ((f"{module}.{key}", each) for each in values if type(each) is random.Random)
+
+
+def in_library(space: dict[str, Any], words: list[str], ownership: Ownership) -> _Found:
+    """Yield the containers, such as `sys.path`, and the fakes that `words` name in `space`."""
+    for word in words:
+        held = space.get(word)
+        is_mutable = type(held) in (dict, list, set) or issubclass(type(held), type)
+        if word[:2] != "__" and (is_mutable or _is_fake(held, ownership)):
+            yield f"{space.get('__name__')}.{word}", held
+
+
+def fakes_in(kind: type, ownership: Ownership) -> _Found:
+    """Yield the mocks and the user's objects among the attributes of a library's class."""
+    if not is_in_c(kind):
+        for key, each in vars(kind).items():
+            if _is_fake(each, ownership):
+                yield f"{kind.__name__}.{key}", each
+
+
+def _is_fake(value: Any, ownership: Ownership) -> bool:
+    """True for a mock, or something of the author's, such as a fixture puts into a library."""
+    value = value.__self__ if type(value) is types.MethodType else value
+    if type(value) is types.FunctionType:
+        # That of `autospec` holds its mock.
+        return "mock" in vars(value) or _is_authors(value.__globals__.get("__name__"), ownership)
+    return is_mock_class(type(value)) or _is_authors(type(value).__module__, ownership)
+
+
+def is_mock_class(kind: type) -> bool:
+    """Return whether `kind` is the class of one mock, which holds its magic methods."""
+    bases = kind.__bases__
+    is_copy = bool(bases) and bases[-1].__name__ == kind.__name__
+    return is_copy and any(each.__name__ == "NonCallableMock" for each in kind.__mro__)
+
+
+def _is_authors(module: Any, ownership: Ownership) -> bool:
+    return is_followed(module) and ownership.of_module(module) is Owner.USER
