@@ -27,7 +27,7 @@ _HITS_MAX = 1000
 
 def _keyword_mark() -> object:
     """Return what separates positional from keyword arguments in the key of a cache."""
-    probe = functools.cache(dict)
+    probe: Any = functools.cache(dict)
     probe(name=None)
     held = (key for each in gc.get_referents(probe) if type(each) is dict for key in each)
     return next(key[0] for key in held if type(key) is tuple)

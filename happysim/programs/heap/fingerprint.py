@@ -416,7 +416,8 @@ def _outline(value: Any) -> bytes:
         return ascii(value).encode()
     coroutine = value._coro if issubclass(kind, asyncio.Task) and not value.done() else None
     if type(coroutine) is types.CoroutineType and coroutine.cr_suspended:
-        return f"{coroutine.__qualname__} {coroutine.cr_frame.f_lasti} ".encode()
+        frame: Any = coroutine.cr_frame
+        return f"{coroutine.__qualname__} {frame.f_lasti} ".encode()
     return f"{kind.__name__} ".encode()
 
 

@@ -71,7 +71,7 @@ def kept_for(owner: Any) -> list[Any]:
     for reference in weakref.getweakrefs(owner):
         callback = reference.__callback__
         if getattr(callback, "__qualname__", "").startswith("WeakKeyDictionary."):
-            table = callback.__defaults__[0]()  # type: ignore[index]
+            table = callback.__defaults__[0]()
             if table is not None and reference in table.data:
                 found.append(table.data[reference])
     return found

@@ -128,7 +128,7 @@ class Reachable:
         while waiting:
             self._visit(*waiting.popleft(), waiting)
             if not waiting and "__subclasses__" in self.words:
-                kinds = map(type.__subclasses__, self.classes[searched:])
+                kinds: Any = map(type.__subclasses__, self.classes[searched:])
                 waiting += [(each.__name__, each) for some in kinds for each in some]
                 searched = len(self.classes)
         for kind in self.classes[classes:]:
@@ -139,7 +139,7 @@ class Reachable:
             _rebind(place)
 
     def _visit(self, name: str, value: Any, waiting: deque[tuple[str, Any]]) -> None:
-        kind = type(value)
+        kind: Any = type(value)
         if kind in ATOMS or (address := id(value)) in self.names or address in self._searched:
             return
         if kind is types.FunctionType:

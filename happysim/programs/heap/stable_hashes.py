@@ -68,7 +68,7 @@ def _assign(value: Any, number: int) -> int:
     return number
 
 
-def is_unstable(kind: type) -> bool:
+def is_unstable(kind: Any) -> bool:
     """Return whether objects of `kind` are hashed by address, and can be given other hashes."""
     if kind.__hash__ is not object.__hash__ or not kind.__weakrefoffset__:
         return False
@@ -124,7 +124,7 @@ def stabilize(kinds: list[type]) -> None:
 
 
 def _affected(objects: list[Any]) -> Iterator[Any]:
-    functions = (_stable_hash, _hash_of_function)
+    functions: Any = (_stable_hash, _hash_of_function)
     kinds = {
         each for each in set(map(type, objects)) if any(each.__hash__ is one for one in functions)
     }

@@ -77,8 +77,8 @@ _SHIMS: dict[tuple[str, str], Callable[..., Any]] = {
 def install() -> None:
     """Install the shims of the modules that are loaded."""
     for module, path in [each for each in _SHIMS if each[0] in sys.modules]:
-        shim, owner = _SHIMS.pop((module, path)), sys.modules[module]
-        kind, _, name = path.rpartition(".")
+        shim, (kind, _, name) = _SHIMS.pop((module, path)), path.rpartition(".")
+        owner = getattr(sys.modules[module], kind, None) if kind else sys.modules[module]
         # Another version of a library may not have it.
-        if (owner := getattr(owner, kind, None) if kind else owner) and hasattr(owner, name):
+        if owner is not None and hasattr(owner, name):
             stand_in(owner, name, shim)

@@ -11,7 +11,6 @@ import inspect
 import sqlite3
 import sys
 import threading
-import warnings
 from builtins import id
 from collections.abc import Callable
 from contextlib import suppress
@@ -33,7 +32,7 @@ from happysim.programs.heap.copies import (
     holds_any,
     with_copies,
 )
-from happysim.programs.heap.fingerprint import digest
+from happysim.programs.heap.fingerprint import Opaque, digest
 from happysim.programs.heap.fixture_patches import patched_in
 from happysim.programs.heap.places import Held, Place
 from happysim.programs.heap.reachable import Reachable, is_followed
@@ -130,7 +129,7 @@ class Isolation:
     def _first_mark(self, value: Any) -> Any:
         name = f"`{self.reachable.names[id(value)]}`, a {type(value).__name__}"
         try:
-            return _mark(value)
+            return _mark(value, self.reachable.names)
         except Exception:  # `Opaque`, or what an object in C raises when it is pickled
             remarks = self.start.remarks
             remarks.fixed.add(f"{name} without content, was taken to stay as it is")
@@ -265,7 +264,7 @@ class Isolation:
         self._has_stepped = True
         cannot = f"program {self.start.name} cannot be isolated"
         for value, mark in self._marks.values():
-            if _mark(value) != mark:
+            if _has_changed(value, mark, self.reachable.names):
                 name = self.reachable.names[id(value)].rstrip("'")
                 raise ProgramError(
                     f"{cannot}: it changes `{name}`, a "
@@ -274,7 +273,15 @@ class Isolation:
                 )
 
 
-def _mark(value: Any) -> Any:
+def _has_changed(value: Any, mark: Any, names: dict[int, str]) -> bool:
+    try:
+        return bool(_mark(value, names) != mark)
+    except Opaque:  # It could be hashed at first.
+        return True
+
+
+def _mark(value: Any, names: dict[int, str]) -> Any:
+    """Return what shows a change of `value` itself. The objects in `names` are restored."""
     if issubclass(type(value), _OF_SQLITE):
         with suppress(AttributeError, sqlite3.ProgrammingError):  # a cursor, or closed
             return [value.total_changes]
@@ -285,5 +292,8 @@ def _mark(value: Any) -> Any:
         return value.cache_info()
     if type(value) in ITERATORS:  # How far it is: what it goes over has places of its own.
         return [value.__length_hint__()]
-    with warnings.catch_warnings(action="ignore"):
-        return digest(value)[0]
+    name = names.pop(id(value))
+    try:
+        return digest(value, known=names)[0]
+    finally:
+        names[id(value)] = name

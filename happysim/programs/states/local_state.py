@@ -56,11 +56,8 @@ _IDLE = (
     "receive()",
 )
 # Iterators that fail if their container is emptied and filled again.
-_FRAGILE = frozenset(
-    type(direction(each))
-    for each in ({}, {}.values(), {}.items(), OrderedDict(), deque())
-    for direction in (iter, reversed)
-) | {type(iter(set()))}
+_ORDERED: tuple[Any, ...] = ({}, {}.values(), {}.items(), OrderedDict(), deque())
+_FRAGILE = frozenset(map(type, (*map(iter, _ORDERED), *map(reversed, _ORDERED), iter({0}))))
 # These outlive a step; and a reader that only its stream holds is read by nobody.
 _NOT_MISSED = (type(None), type, asyncio.AbstractEventLoop, asyncio.StreamReader)
 

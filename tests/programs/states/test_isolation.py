@@ -147,3 +147,23 @@ def test_a_module_that_a_function_imports_is_isolated_too(tmp_path, monkeypatch)
     (tmp_path / "imported_late.py").write_text("items = []")
     monkeypatch.syspath_prepend(tmp_path)
     assert_holds(verdict_on(program("main", imports_late)))
+
+
+def test_a_paused_generator_may_hold_what_the_program_changes() -> None:
+    def holding(items):
+        yield items
+
+    keeper = holding([])
+
+    async def main(held):
+        await counts(lambda: longer(held[1]), 2)
+
+    assert_holds(verdict_on(program("main", main, (keeper, next(keeper)))))
+
+
+async def reads(connection):
+    await counts(lambda: connection.execute("insert into t values (0)").lastrowid, 2)
+
+
+def test_an_argument_is_copied_as_a_global_is() -> None:
+    assert_holds(verdict_on(program("main", reads, DATABASE)))
