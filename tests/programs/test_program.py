@@ -295,10 +295,6 @@ async def nests():
         asyncio.run(inner)
 
 
-async def asks_for_a_loop():
-    await asyncio.new_event_loop().create_server(asyncio.Protocol, port=80)
-
-
 async def runs_a_child():
     await asyncio.create_subprocess_exec("true")
 
@@ -307,9 +303,8 @@ async def waits_for_a_signal():
     asyncio.get_running_loop().add_signal_handler(15, print)
 
 
-async def blocks_on_a_socket():
-    with socket.socket() as sock:
-        sock.recv(1)
+async def opens_a_raw_socket():
+    socket.socket(type=socket.SOCK_RAW)
 
 
 async def starts_a_thread():
@@ -322,10 +317,9 @@ async def starts_a_thread():
         (connects_elsewhere, (), ProgramError, "connects to shop.example: it can reach only"),
         (spins, (), ProgramError, r"never rests \(test_program.py, line \d+, in spins\)"),
         (nests, (), ProgramError, r"re-enters its event loop.*test_program.py, line \d+, in nests"),
-        (asks_for_a_loop, (), ProgramError, r"second event loop.*in asks_for_a_loop"),
         (runs_a_child, (), ProgramError, r"starts a subprocess \(test_program.py"),
         (waits_for_a_signal, (), ProgramError, r"waits for a signal \(test_program.py"),
-        (blocks_on_a_socket, (), ProgramError, r"socket without its loop \(test_program.py"),
+        (opens_a_raw_socket, (), ProgramError, r"and type 3 \(test_program.py"),
         (starts_a_thread, (), DeterminismError, r"start_new_thread.*threading.Thread"),
     ],
 )

@@ -10,7 +10,7 @@ import errno
 import os
 import socket
 from itertools import count
-from typing import Any
+from typing import Any, cast
 
 from happysim.programs import packets
 from happysim.programs.net.addresses import HERE, error_of, is_loopback, parts_of
@@ -112,7 +112,7 @@ class Endpoint:
         is_due = (self.reader and self.is_readable()) or (self.writer and self.is_writable())
         if is_due and not self.is_woken:
             self.is_woken = True
-            self.network.call_at_poll(self._handle)
+            self.network.call_at_poll(cast(Any, self.reader or self.writer)._loop, self._handle)
 
     def _handle(self) -> None:
         self.is_woken = False

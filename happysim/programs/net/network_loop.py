@@ -19,6 +19,7 @@ from happysim.programs.net.mail import Mail
 from happysim.programs.net.socket_api import Socket
 from happysim.programs.net.sockets import Network
 from happysim.programs.net.transports import Clients, Datagrams, Wire
+from happysim.programs.other_loop import OtherLoop
 
 # The signatures are asyncio's, without the many options that make no difference here.
 # mypy: disable-error-code="override"
@@ -33,21 +34,11 @@ class _Unlisted:
         pass
 
 
-class ProgramLoop(Loop):
-    """The loop of one program."""
+class SocketMethods(asyncio.BaseEventLoop):
+    """What each loop of a program has in place of a selector."""
 
     _transports = _Unlisted()
-
-    def __init__(self, start: Start) -> None:
-        super().__init__(start)
-        self.network = Network(self)
-        self.network.on_unknown_port = inherited.copy_listener
-        self.mail: Mail | None = None
-
-    def open_mail(self) -> Mail:
-        """Its way to nodes and scripts, which most programs never take."""
-        self.mail = self.mail or Mail(self)
-        return self.mail
+    network: Network
 
     # -- the selector ----------------------------------------------------------------------------
 
@@ -98,7 +89,9 @@ class ProgramLoop(Loop):
             return sock
         made = Socket.copy_of(self.network, sock) if isinstance(sock, socket.socket) else None
         if made is None:
-            self.refuse("uses a real socket, or a mock", "let it make its sockets while it runs")
+            self.network.loop.refuse(
+                "uses a real socket, or a mock", "let it make its sockets while it runs"
+            )
         return made
 
     # -- transports ------------------------------------------------------------------------------
@@ -133,7 +126,7 @@ class ProgramLoop(Loop):
             host = port = None
         elif how.get("sock") is not None:
             how["sock"] = self._own(how["sock"])
-        return await super().create_server(protocol_factory, host, port, **how)
+        return await asyncio.BaseEventLoop.create_server(self, protocol_factory, host, port, **how)
 
     async def create_unix_server(self, protocol_factory: Any, path: Any = None, **how: Any) -> Any:
         cleans_up = how.pop("cleanup_socket", sys.version_info >= (3, 13))
@@ -219,8 +212,8 @@ class ProgramLoop(Loop):
     # -- what has no stand-in --------------------------------------------------------------------
 
     def add_signal_handler(self, *args: Any) -> None:
-        if "processes" not in self.start.allows:
-            self.refuse(
+        if "processes" not in self.network.loop.start.allows:
+            self.network.loop.refuse(
                 "waits for a signal",
                 "none ever comes: an asyncio.Event stands for one. To let it wait in vain, write "
                 'World.of(..., allows=["processes"])',
@@ -230,10 +223,14 @@ class ProgramLoop(Loop):
         return False
 
     def _no_process(self, *args: Any, **how: Any) -> NoReturn:
-        self.refuse("starts a subprocess", "let a coroutine, or another program(), stand for it")
+        self.network.loop.refuse(
+            "starts a subprocess", "let a coroutine, or another program(), stand for it"
+        )
 
     def _no_pipe(self, *args: Any, **how: Any) -> NoReturn:
-        self.refuse("waits for a file descriptor", "streams and socket.socketpair() stand for that")
+        self.network.loop.refuse(
+            "waits for a file descriptor", "streams and socket.socketpair() stand for that"
+        )
 
     if not TYPE_CHECKING:
         subprocess_exec = subprocess_shell = _no_process
@@ -242,8 +239,39 @@ class ProgramLoop(Loop):
 
 for _name, _method in _OF_ASYNCIO.items():
     _is_borrowed = _name.startswith(("sock_", "_sock_")) or _name.endswith(("_reader", "_writer"))
-    if _is_borrowed and _name not in vars(ProgramLoop):
-        setattr(ProgramLoop, _name, _method)
+    if _is_borrowed and _name not in vars(SocketMethods):
+        setattr(SocketMethods, _name, _method)
+for _name in (
+    "create_connection",
+    "create_datagram_endpoint",
+    "connect_accepted_socket",
+    "sock_sendfile",
+):
+    setattr(SocketMethods, _name, getattr(asyncio.BaseEventLoop, _name))
+
+
+class ProgramLoop(SocketMethods, Loop):
+    """The loop of one program."""
+
+    def __init__(self, start: Start) -> None:
+        Loop.__init__(self, start)
+        self.network = Network(self)
+        self.network.on_unknown_port = inherited.copy_listener
+        self.mail: Mail | None = None
+
+    def open_mail(self) -> Mail:
+        """Its way to nodes and scripts, which most programs never take."""
+        self.mail = self.mail or Mail(self)
+        return self.mail
+
+    def lend(self) -> asyncio.AbstractEventLoop:
+        return self if super().lend() is self else _FurtherLoop(self)
+
+
+class _FurtherLoop(SocketMethods, OtherLoop):
+    def __init__(self, main: ProgramLoop) -> None:
+        OtherLoop.__init__(self, main)
+        self.network = main.network
 
 
 def _bound(family: int, address: Any) -> Socket:

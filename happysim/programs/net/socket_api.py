@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import os
 import socket
@@ -36,9 +37,9 @@ _OF_ASYNCIO = vars(selector_events)
 
 
 def let_packets_arrive(network: Network) -> None:
-    """Switch before a thread looks at a socket without waiting. The loop looks between turns."""
+    """Switch before a thread looks at a socket without waiting. A loop looks between turns."""
     threads = network.loop.threads
-    if threads.current is not None and threads.current is not threads.host:
+    if threads.current is not None and asyncio._get_running_loop() is None:
         threads.switch_for_packets()
 
 

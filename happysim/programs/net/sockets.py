@@ -162,9 +162,10 @@ class Network:
         else:
             self.send(answer)
 
-    def call_at_poll(self, callback: Callable[[], None]) -> None:
-        """Call `callback` where a real loop runs the handlers of I/O: after the ready callbacks."""
-        if self.is_receiving:
-            self.loop.call_soon(callback, context=Context())
+    def call_at_poll(self, loop: Any, callback: Callable[[], None]) -> None:
+        """Call `callback` where a real `loop` runs handlers of I/O: after the ready callbacks."""
+        if self.is_receiving or loop is not self.loop:
+            if not loop.is_closed():
+                loop.call_soon(callback, context=Context())
         else:
             self.loop.due.append((-math.inf, asyncio.Handle(callback, (), self.loop, Context())))

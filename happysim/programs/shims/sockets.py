@@ -8,7 +8,7 @@ import select
 import selectors
 import socket
 import tempfile
-from asyncio import sslproto
+from asyncio import selector_events, sslproto
 from collections.abc import Callable
 from functools import cache, partial
 from pathlib import Path
@@ -17,12 +17,12 @@ from typing import Any
 from happysim.programs.frames import is_aside
 from happysim.programs.heap.fingerprint import tell_by
 from happysim.programs.net import names, polling, tls
-from happysim.programs.net.network_loop import ProgramLoop
+from happysim.programs.net.network_loop import SocketMethods
 from happysim.programs.net.socket_api import Socket, socket_pair
 from happysim.programs.net.tls_terms import LACKS_FILES
 from happysim.programs.net.transports import Wire
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
-from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.intercept import here, surrounded
 
 _PUBLIC_BUNDLE_BYTES = 50_000
 
@@ -132,7 +132,7 @@ STAND_INS: dict[str, Callable[..., Any]] = {
 
 def _hash_of_writer(writer: Any) -> int:
     """Servers loop over sets of writers: in a program these have one order in all runs."""
-    if not isinstance(getattr(writer, "_loop", None), ProgramLoop):
+    if not isinstance(getattr(writer, "_loop", None), SocketMethods):
         return object.__hash__(writer)
     if "_happysim_hash" not in vars(writer):
         sock = writer.get_extra_info("socket")
@@ -140,6 +140,16 @@ def _hash_of_writer(writer: Any) -> int:
         is_open = isinstance(wire, Wire) or isinstance(wire := writer.transport, Wire)
         writer._happysim_hash = hash(wire) if is_open else 0
     return int(writer._happysim_hash)
+
+
+def _new_selector_loop(kind: type, *args: Any, **how: Any) -> Any:
+    """Treat `asyncio.SelectorEventLoop()`, which uvicorn calls, as `new_event_loop()`."""
+    around = here.surroundings
+    if type(around) is not Around or is_aside():
+        return object.__new__(kind)
+    if kind is not asyncio.SelectorEventLoop:
+        around.loop.refuse(f"creates a {kind.__name__}", "let it call asyncio.new_event_loop()")
+    return around.loop.lend()
 
 
 def _without_buffer(protocol: Any) -> dict[str, Any]:
@@ -150,6 +160,8 @@ def _without_buffer(protocol: Any) -> dict[str, Any]:
 def install() -> None:
     """Patch what `STAND_INS` cannot reach. Call it once, after these are in place."""
     asyncio.StreamWriter.__hash__ = _hash_of_writer  # type: ignore[assignment, method-assign]
+    loops: Any = selector_events.BaseSelectorEventLoop
+    loops.__new__ = staticmethod(_new_selector_loop)
     for name, attribute, function in (
         ("SelectSelector", "_select", "select"),
         ("PollSelector", "_selector_cls", "poll"),
@@ -162,7 +174,7 @@ def install() -> None:
     warn = transport.__del__
 
     def finalize(made: Any) -> None:
-        if not isinstance(made._loop, ProgramLoop):  # A discarded run leaves transports open.
+        if not isinstance(made._loop, SocketMethods):  # A discarded run leaves transports open.
             warn(made)
 
     transport.__del__ = finalize

@@ -53,6 +53,14 @@ async def in_a_job():
     await asyncio.to_thread(by_httpx)
 
 
+async def on_a_second_loop():
+    def run():
+        with asyncio.Runner(loop_factory=asyncio.SelectorEventLoop) as runner:
+            runner.run(by_aiohttp_websocket())
+
+    await asyncio.to_thread(run)
+
+
 async def by_aiohttp_websocket():
     async with aiohttp.ClientSession() as session, session.ws_connect("ws://app/") as talker:
         await talker.send_str("a")
@@ -60,7 +68,9 @@ async def by_aiohttp_websocket():
 
 
 @pytest.mark.filterwarnings("ignore:System time is way off")
-@pytest.mark.parametrize("client", [by_requests, by_httpx, in_a_job, by_aiohttp_websocket])
+@pytest.mark.parametrize(
+    "client", [by_requests, by_httpx, in_a_job, by_aiohttp_websocket, on_a_second_loop]
+)
 def test_a_client_talks_to_an_app(client) -> None:
     assert_holds(verdict_on(program("app", app, **QUICK), program("ann", client, **QUICK)))
 
