@@ -9,9 +9,11 @@ from __future__ import annotations
 import errno
 import importlib
 import os
+import re
 import shutil
 import stat
 import tempfile
+import time
 import weakref
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -25,6 +27,7 @@ system: Any = importlib.import_module(os.name)
 _LINKS_MAX = 40
 _COPIED_BYTES_MAX, _COPIED_FILES_MAX = 64 << 20, 2000
 _MEMORY, _MEMORY_FREE_MIN = "/dev/shm", 1 << 30
+_ROOT_NAME, _ABANDONED_S = re.compile(r"happysim-(\d+)-[0-9a-f]{16}"), 24 * 3600
 
 
 class NotEmulated(Exception):
@@ -94,8 +97,22 @@ def _scratch_folder() -> str:
     """Return a folder in memory if there is a large one, because `fsync` is free there."""
     with suppress(OSError):
         if system.access(_MEMORY, os.W_OK) and shutil.disk_usage(_MEMORY).free > _MEMORY_FREE_MIN:
+            remove_abandoned(_MEMORY)
             return _MEMORY
     return os.path.realpath(tempfile.gettempdir())
+
+
+def remove_abandoned(folder: str) -> None:
+    """Remove the overlays in `folder` that killed processes of this user have left."""
+    with system.scandir(folder) as entries:
+        for entry in list(entries):
+            if (found := _ROOT_NAME.fullmatch(entry.name)) and not status_of(f"/proc/{found[1]}"):
+                with suppress(OSError):  # Another process may be doing the same.
+                    status = system.lstat(entry.path)
+                    is_ours = stat.S_ISDIR(status.st_mode) and status.st_uid == system.geteuid()
+                    # The age protects the processes of other containers, which have other ids.
+                    if is_ours and time.time() - status.st_mtime > _ABANDONED_S:  # noqa: TID251
+                        _remove_tree(entry.path)
 
 
 def _remove_tree(real: str) -> None:
@@ -234,7 +251,7 @@ class Overlay:
             return
         status = system.stat(path)
         if path == "/":
-            self.root = f"{_scratch_folder()}/happysim-{system.urandom(8).hex()}"
+            self.root = f"{_scratch_folder()}/happysim-{system.getpid()}-{system.urandom(8).hex()}"
             system.mkdir(self.root, 0o700)
             self.close = weakref.finalize(self, _remove_root, self.root, system.getpid())
         else:

@@ -185,7 +185,8 @@ def _both(disk: Folder, src: Any, dst: Any, how: dict[str, Any], follows: bool) 
 
 def _rename(disk: Folder, src: Any, dst: Any, **how: Any) -> None:
     if any(os.path.basename(_entry(each)) in (".", "..") for each in (src, dst)):
-        _both(disk, src, dst, how, False)
+        disk.resolve(src, how.get("src_dir_fd"), False)
+        disk.resolve(dst, how.get("dst_dir_fd"), False)
         raise failure(errno.EBUSY)
     old, new = _both(disk, _entry(src), _entry(dst), how, False)
     real = disk.writable(old, is_entry=True) + _slash(src)

@@ -116,6 +116,15 @@ def test_a_program_that_writes_nothing_gets_no_temporary_folder(tmp_path, monkey
     assert outcomes_of(asyncio.sleep, 1, folder=tmp_path) == {None}
 
 
+def test_only_old_overlays_of_dead_processes_are_removed(tmp_path) -> None:
+    old, young, living = (f"happysim-{pid}-{'0' * 16}" for pid in (10**8, 10**9, os.getpid()))
+    for name in old, young, living:
+        (tmp_path / name / "inside").mkdir(parents=True)
+        os.utime(tmp_path / name, None if name == young else (0, 0))
+    overlay.remove_abandoned(str(tmp_path))
+    assert {each.name for each in tmp_path.iterdir()} == {young, living}
+
+
 def in_two_threads(work):
     other = threading.Thread(target=work, args=("b",))
     other.start()
