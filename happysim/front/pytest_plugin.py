@@ -269,6 +269,9 @@ def _is_async(test: Any) -> bool:
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Keep checked tests and others from sharing the async fixtures of a wider scope."""
     if _is_checked(item):
+        plugins = item.config.pluginmanager
+        if not plugins.has_plugin(MARK):
+            plugins.register(_loaded("plugin.discarded_runs").DiscardedRuns(_is_checked), MARK)
         _loaded("plugin.async_fixtures").evict_real_values(item)
     elif plugin := sys.modules.get("happysim.front.plugin.async_fixtures"):
         plugin.evict_placeholders(item)

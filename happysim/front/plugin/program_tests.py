@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 from typing import Any, NamedTuple, NoReturn
 from unittest import TestCase
@@ -159,7 +159,8 @@ def _check(search: _Search, test: Callable[..., Any], given: dict[str, Any]) -> 
         main = main_of(calls, is_anyio="anyio_backend" in item.funcargs)
         main.__module__ = item.module.__name__  # Makes an installed test's package the user's.
         try:
-            return _search(search, main)
+            with ExitStack() as ends:
+                return _search(search, main, ends)
         except FixtureNeeded as needed:
             if any(each.name == needed.name for each in asked):
                 raise
@@ -173,7 +174,7 @@ def _given(value: Any) -> Any:
     return value
 
 
-def _search(search: _Search, main: Callable[[], Any]) -> str:
+def _search(search: _Search, main: Callable[[], Any], ends: ExitStack) -> str:
     item = search.item
     options = {"folder": item.funcargs.get("tmp_path"), "real_clocks": True, **search.options}
     own = {name: options.pop(name) for name in order_options.OF_PROGRAM if name in options}
@@ -182,7 +183,10 @@ def _search(search: _Search, main: Callable[[], Any]) -> str:
     made = program(item.originalname, main, **own)
 
     def scenario() -> World:
-        return World.of(made, **world)
+        first = World.of(made, **world)
+        # Its paused runs end while the fixtures of the test still exist.
+        ends.callback(first.tables.programs.close)
+        return first
 
     ended = ENDED.runs
     verdict, report = until_raised(scenario, **options)

@@ -281,3 +281,29 @@ def test_the_summary_counts_the_tests_of_all_workers(pytester) -> None:
     pytester.makepyfile(KINDS)
     result = pytester.runpytest_subprocess("--every-order", "-n", "2", *SMALL)
     result.stdout.fnmatch_lines(["*every order: 1 exhaustive, 2 sampled, 2 unsupported, 2 failed*"])
+
+
+LEAKS = """
+import asyncio, gc, warnings
+
+class Connection:
+    is_open = True
+
+    def __del__(self):
+        if self.is_open:
+            warnings.warn("unclosed", ResourceWarning)
+
+async def test_closes():
+    connection = Connection()
+    connection.itself = connection
+    await asyncio.gather(asyncio.to_thread(int), asyncio.to_thread(int))
+    connection.is_open = False
+
+def test_collects():
+    gc.collect()
+"""
+
+
+def test_the_garbage_of_discarded_runs_fails_no_test(pytester) -> None:
+    pytester.makepyfile(LEAKS)
+    assert_as_named(outcomes(pytester, "-W", "error")[0], 2)

@@ -1,0 +1,73 @@
+"""Keeps the garbage of discarded runs from failing tests.
+
+A search abandons most runs halfway, and their objects then warn in `__del__` that nobody closed
+them. Collecting after each test would cost more than most checks do. So such errors are ignored
+during checked tests, and the garbage is collected before any other test and at the end.
+"""
+
+from __future__ import annotations
+
+import gc
+import sys
+import warnings
+from collections.abc import Callable, Generator, Iterator
+from contextlib import contextmanager
+from typing import Any
+
+import pytest
+
+from happysim.sandbox.intercept import here
+
+
+@contextmanager
+def _ignoring_finalizers() -> Iterator[None]:
+    """Drop the errors of finalizers, unless a run that still counts has caused them."""
+    real = sys.unraisablehook
+
+    def hook(unraisable: Any) -> None:
+        loop = getattr(here.surroundings, "loop", None)
+        is_of_run = loop is not None and not loop.is_over
+        if is_of_run and not issubclass(unraisable.exc_type, ResourceWarning):
+            real(unraisable)
+
+    sys.unraisablehook = hook
+    try:
+        yield
+    finally:
+        sys.unraisablehook = real
+
+
+class DiscardedRuns:
+    """A plugin of pytest, which is registered when the first checked test starts."""
+
+    def __init__(self, is_checked: Callable[[pytest.Item], bool]) -> None:
+        self._is_checked, self._has_garbage = is_checked, False
+
+    def _phase(self, item: pytest.Item) -> Generator[None, None, None]:
+        if not self._is_checked(item):
+            self._collect()
+            return (yield)
+        self._has_garbage = True
+        with _ignoring_finalizers():
+            return (yield)
+
+    def _collect(self) -> None:
+        if self._has_garbage:
+            self._has_garbage = False
+            with _ignoring_finalizers(), warnings.catch_warnings(action="ignore"):
+                gc.collect()
+
+    @pytest.hookimpl(wrapper=True, trylast=True)
+    def pytest_runtest_setup(self, item: pytest.Item) -> Generator[None, None, None]:
+        return (yield from self._phase(item))
+
+    @pytest.hookimpl(wrapper=True, trylast=True)
+    def pytest_runtest_call(self, item: pytest.Item) -> Generator[None, None, None]:
+        return (yield from self._phase(item))
+
+    @pytest.hookimpl(wrapper=True, trylast=True)
+    def pytest_runtest_teardown(self, item: pytest.Item) -> Generator[None, None, None]:
+        return (yield from self._phase(item))
+
+    def pytest_sessionfinish(self) -> None:
+        self._collect()
