@@ -12,6 +12,7 @@ import sys
 import weakref
 from unittest import mock
 
+import anyio.lowlevel
 import pytest
 
 from happysim import program
@@ -43,13 +44,21 @@ KEPT = Box()
 PROXY = weakref.proxy(KEPT)
 WEAK = weakref.WeakSet([KEPT])
 DEFAULT = contextvars.ContextVar("default", default=Box())  # noqa: B039
-BY_LOOP = weakref.WeakKeyDictionary()
+BY_LOOP = anyio.lowlevel.RunVar("box")
+
+
+def of_this_loop():
+    if BY_LOOP.get(None) is None:
+        BY_LOOP.set(Box())
+    return BY_LOOP.get()
+
+
 BOXES = {
     "weak set": lambda: next(iter(WEAK)),
     "default of a variable": lambda: DEFAULT.get(),  # noqa: PLW0108
     "proxy": lambda: PROXY,
     "subclass": lambda: Plugin.__subclasses__()[0],
-    "by loop": lambda: BY_LOOP.setdefault(asyncio.get_running_loop(), Box()),
+    "variable of a loop": of_this_loop,
 }
 
 
