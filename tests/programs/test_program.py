@@ -7,12 +7,12 @@ import asyncio
 import contextlib
 import contextvars
 import datetime
-import hashlib
 import logging
 import random
 import socket
 import time
 import uuid
+import zlib
 
 import pytest
 
@@ -527,15 +527,15 @@ def test_an_error_that_is_caught_later_is_none() -> None:
     assert judged(awaits_late).holds
 
 
-async def hashes():
-    held = hashlib.sha256()
+async def compresses():
+    held = zlib.compressobj()
     await asyncio.sleep(1)
-    held.update(b"")
+    held.flush()
 
 
 def test_an_object_without_content_is_named_with_its_line() -> None:
-    notes = explore(World.of(program("main", hashes))).notes
-    assert any("HASH" in each and "hashes, line" in each for each in notes), notes
+    notes = explore(World.of(program("main", compresses))).notes
+    assert any("Compress" in each and "compresses, line" in each for each in notes), notes
 
 
 @pytest.mark.parametrize(
