@@ -6,13 +6,13 @@ import _thread
 import asyncio
 import contextlib
 import contextvars
+import csv
 import datetime
 import logging
 import random
 import socket
 import time
 import uuid
-import zlib
 
 import pytest
 
@@ -527,15 +527,15 @@ def test_an_error_that_is_caught_later_is_none() -> None:
     assert judged(awaits_late).holds
 
 
-async def compresses():
-    held = zlib.compressobj()
+async def parses():
+    held = csv.reader([])
     await asyncio.sleep(1)
-    held.flush()
+    list(held)
 
 
 def test_an_object_without_content_is_named_with_its_line() -> None:
-    notes = explore(World.of(program("main", compresses))).notes
-    assert any("Compress" in each and "compresses, line" in each for each in notes), notes
+    notes = explore(World.of(program("main", parses))).notes
+    assert any("reader" in each and "parses, line" in each for each in notes), notes
 
 
 @pytest.mark.parametrize(

@@ -1,8 +1,8 @@
 """The native walk says, byte for byte, what the walk in Python says."""
 
 import asyncio
+import csv
 import hashlib
-import zlib
 
 import pytest
 
@@ -105,7 +105,7 @@ def test_no_state_is_overlooked_in_private_slots_or_in_c():
     assert content.digest(Slotted(1))[0] != content.digest(Slotted(2))[0]
     assert content.digest(hashlib.sha256(b"a"))[0] != content.digest(hashlib.sha256(b"b"))[0]
     with pytest.raises(content.Opaque):
-        content.digest(zlib.compressobj())
+        content.digest(csv.reader([]))
 
 
 class Twin:
