@@ -1,13 +1,13 @@
 """A further event loop of a program, such as `asyncio.run` creates in a worker thread.
 
-It is asyncio's own loop, which blocks its thread where it would call the selector. It has no
-sockets, and its timers have one order.
+It is asyncio's own loop, which blocks its thread where it would call the selector. Its
+timers have one order. `net/network_loop.py` adds the sockets.
 """
 
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from happysim.programs.clock import EXACTLY
 from happysim.programs.heap.fingerprint import tell_by
@@ -90,20 +90,6 @@ class OtherLoop(asyncio.BaseEventLoop):
 
     def _write_to_self(self) -> None:
         """Its thread wakes as soon as a callback is ready."""
-
-    def _no_sockets(self, *args: Any, **how: Any) -> None:
-        self.main.refuse(
-            "uses sockets, pipes or signals on a second event loop",
-            "only its first loop has these; await the coroutine there",
-        )
-
-    if not TYPE_CHECKING:
-        create_connection = create_server = create_datagram_endpoint = _no_sockets
-        create_unix_connection = create_unix_server = connect_accepted_socket = _no_sockets
-        sock_connect = sock_accept = sock_recv = sock_recv_into = sock_sendall = _no_sockets
-        sock_recvfrom = sock_recvfrom_into = sock_sendto = sock_sendfile = _no_sockets
-        add_reader = add_writer = add_signal_handler = _no_sockets
-        connect_read_pipe = connect_write_pipe = subprocess_exec = subprocess_shell = _no_sockets
 
 
 tell_by({f"{__name__}.OtherLoop": OtherLoop.parts})

@@ -13,6 +13,7 @@ from happysim.errors import DeterminismError
 from happysim.model.unexplored import Sampled
 from happysim.programs.frames import callers, is_aside, own_caller, package_of, place
 from happysim.programs.heap.patches import Patches
+from happysim.programs.heap.reachable import is_followed
 from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.shims.accidents import reject_if_accident, watch_accidents
 from happysim.programs.shims.files import Folder
@@ -151,7 +152,11 @@ def program_id(thing: object) -> int:
     """Stands for `id` in the modules of a program: the same in all equal runs."""
     around = here.surroundings
     # These two have to agree with what was computed outside of the run.
-    is_real = sys._getframe(1).f_code.co_name in ("__hash__", "__deepcopy__")
+    code = sys._getframe(1).f_code
+    is_real = code.co_name in ("__hash__", "__deepcopy__")
+    # So does one that is compared with a `repr` of Python's, which shows the real address.
+    if "hex" in code.co_names and not {"repr", "str"}.isdisjoint(code.co_names):
+        is_real |= not is_followed(getattr(type(thing).__repr__, "__module__", "builtins"))
     if is_real or not isinstance(around, ProgramSurroundings):
         return id(thing)
     if not any(each is thing for each in around.identified):

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, NoReturn, TypeVar, cast
 
 from happysim.programs.packets import End, Port
-from happysim.programs.scheduler import Scheduler
+from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 
 _T = TypeVar("_T")
 # The name of a method of `Scheduler`, then its arguments.
@@ -31,12 +31,19 @@ class Recorder(Scheduler):
     """
 
     def __init__(
-        self, known: Sequence[Answer], live: Scheduler | None, diverged: Callable[[str], NoReturn]
+        self,
+        known: Sequence[Answer],
+        live: Scheduler | None,
+        diverged: Callable[[str], NoReturn],
+        loop: Any,
     ) -> None:
         self.answers, self._live, self._diverged = list(known), live, diverged
+        self._loop = loop
         self._asked = 0
 
     def _answer(self, *question: Any) -> Any:
+        if self._loop.refused:  # The rest of this step is discarded, and may be repeated.
+            return ask(UNSCHEDULED, question)
         if self._asked == len(self.answers):
             if self._live is None:
                 self._diverged(f"it asked for {_shown(question)} in only one of them")

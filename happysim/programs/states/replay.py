@@ -62,11 +62,12 @@ def raised_in(running: Running) -> Exception | None:
 
 def recorder(running: Running, known: Sequence[Answer], live: Scheduler | None = None) -> Recorder:
     """Return a scheduler that gives the `known` answers, and then those of `live`."""
-    return Recorder(known, live, partial(_diverged, running))
+    return Recorder(known, live, partial(_diverged, running), running.loop)
 
 
 def replay(running: Running, way: Sequence[Move]) -> None:
     """Repeat the moves of `way`. Raises `Diverged`."""
+    running.isolation.check_version()
     running.surroundings.is_replayed, never = True, recorder(running, ())
     around, network = running.surroundings, running.loop.network
     for move in cast("Sequence[Recorded]", way):

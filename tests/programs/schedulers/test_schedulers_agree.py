@@ -8,6 +8,7 @@ import random
 import socket
 import time
 import uuid
+from types import SimpleNamespace
 
 import pytest
 
@@ -174,7 +175,7 @@ class Spy:
 @pytest.mark.parametrize("method", sorted(Scheduler.__abstractmethods__))
 def test_a_recorded_question_calls_the_same_method_again(method) -> None:
     arguments = list(inspect.signature(getattr(Scheduler, method)).parameters)[1:]
-    recorder, later = Recorder((), Spy(), pytest.fail), Spy()
+    recorder, later = Recorder((), Spy(), pytest.fail, SimpleNamespace(refused=None)), Spy()
     getattr(recorder, method)(*arguments)
     ((question, _),) = recorder.answers
     ask(later, question)
