@@ -37,7 +37,7 @@ class Originals:
         self._methods = [
             each
             for each in objects
-            if type(each) is BuiltinMethodType and id(each.__self__) in self.ids
+            if issubclass(type(each), BuiltinMethodType) and id(each.__self__) in self.ids
         ]
         self.ids.update(map(id, self._methods))
 
