@@ -30,6 +30,22 @@ def _tokens(headers: Any, name: bytes) -> list[bytes]:
     return [token.strip().lower() for value in values for token in value.split(b",")]
 
 
+class _Secure:
+    """What is needed here of a transport, with TLS."""
+
+    def __init__(self, wire: Any) -> None:
+        self.wire, self.decoder = wire, tls.Decoder()
+        self.is_closing, self.get_extra_info = wire.is_closing, wire.get_extra_info
+
+    def write(self, data: bytes) -> None:
+        self.wire.write(tls.encoded(data))
+
+    def close(self) -> None:
+        if not self.wire.is_closing():
+            self.wire.write(tls.CLOSE_NOTIFY)
+            self.wire.close()
+
+
 class Connection(asyncio.Protocol):
     """One client. Every port takes both plain connections and TLS."""
 
@@ -81,12 +97,16 @@ class Connection(asyncio.Protocol):
             self.transport.close()
 
     def data_received(self, data: bytes) -> None:
+        if self.http is None and self.websocket is None and not self.is_secure:
+            data = self._after_handshake(data)
+        self._take(self.transport.decoder.decode(data)[0] if self.is_secure else data)
+        if self.is_secure and self.transport.decoder.is_closed:
+            self.transport.close()
+
+    def _take(self, data: bytes) -> None:
         if self.websocket is not None:
             self.websocket.data_received(data)
-            return
-        if self.http is None and not self.is_secure:
-            data = self._after_handshake(data)
-        if data:
+        elif data:
             h11 = parser()
             self.http = self.http or h11.Connection(h11.SERVER)
             self.http.receive_data(data)
@@ -102,6 +122,7 @@ class Connection(asyncio.Protocol):
         else:
             self.is_secure = True
             self.transport.write(tls.SERVER_HELLO)
+            self.transport = _Secure(self.transport)
         return data[size:]
 
     def _read(self) -> None:
@@ -144,7 +165,7 @@ class Connection(asyncio.Protocol):
             self.transport.close()
         elif not request.has_more:
             self.http = self.request = None
-            self.data_received(http.trailing_data[0])
+            self._take(http.trailing_data[0])
 
     def _scope(self, head: Any) -> Message:
         path, _, query = head.target.partition(b"?")

@@ -11,11 +11,13 @@ from happysim.programs.net import tls
 from happysim.programs.net.asgi import parser
 from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.net.sockets import Network
-from happysim.programs.packets import ANY_PORT, CLOSE
+from happysim.programs.packets import ANY_PORT, CLOSE, DATA
 
 
 class Exchange(Endpoint):
     """The server's end. Its client hangs up once it has its answer."""
+
+    decoder: tls.Decoder | None = None
 
     def __init__(
         self,
@@ -32,7 +34,8 @@ class Exchange(Endpoint):
         self.peer = f"198.51.100.{network.loop.start.others.index(sender) + 1}", 32768
         if listener := self._listener():
             if listener.expects_tls:
-                self.buffer, self.expects_tls = tls.CLIENT_HELLO + tls.NO_TOKEN + self.buffer, True
+                self.buffer = tls.CLIENT_HELLO + tls.NO_TOKEN + tls.encoded(self.buffer)
+                self.decoder = tls.Decoder()
             listener.queue.append(self)
             listener.wake()
         else:
@@ -60,10 +63,10 @@ class Exchange(Endpoint):
         return "\r\n".join([*lines, "", ""]).encode() + body
 
     def send(self, data: bytes) -> int:
-        self.written += data * bool(self.unanswered)
-        if self.expects_tls:
-            self.written, self.expects_tls = self.written.removeprefix(tls.SERVER_HELLO), False
-        self._answer(is_all=False)
+        decoder = self.decoder
+        plain = data if decoder is None else decoder.decode(data.removeprefix(tls.SERVER_HELLO))[0]
+        self.written += plain * bool(self.unanswered)
+        self._answer(is_all=decoder is not None and decoder.is_closed)
         return len(data)
 
     def shutdown(self, how: int) -> None:
@@ -86,6 +89,7 @@ class Exchange(Endpoint):
             answer = TcpResponse(self.written)
         if answer is not None:
             self.unanswered.pop()(answer)
+            self.hear(DATA, b"" if self.decoder is None else tls.CLOSE_NOTIFY)
             self.hear(CLOSE)
 
     def own_address(self) -> Any:

@@ -1,4 +1,4 @@
-"""A TLS stub: both ends exchange a greeting, and after it bytes pass unencrypted.
+"""A TLS stub: bytes pass unencrypted, between an exchange of greetings and a close_notify.
 
 So a handshake fails if the peer does not speak TLS. `tls_terms` checks certificates.
 """
@@ -6,6 +6,8 @@ So a handshake fails if the peer does not speak TLS. `tls_terms` checks certific
 from __future__ import annotations
 
 import ssl
+import sys
+from contextlib import suppress
 from typing import Any
 
 from happysim.programs.net.socket_api import Socket
@@ -20,6 +22,41 @@ CLIENT_HELLO, SERVER_HELLO = b"\x16\x03\x01 client hello\r\n", b"\x16\x03\x03 se
 NO_TOKEN = b"0000"
 _TOKENS_EACH = 100
 _SECOND_FLIGHT = b"\x15"
+# In the data, the first byte of this is doubled. So text is the same on the wire.
+CLOSE_NOTIFY = b"\x15\x00"
+_ESCAPE = CLOSE_NOTIFY[:1]
+
+
+def encoded(data: bytes) -> bytes:
+    """Return `data` as it is sent."""
+    return data.replace(_ESCAPE, 2 * _ESCAPE)
+
+
+class Decoder:
+    """Undoes `encoded`, up to the peer's close_notify."""
+
+    is_closed = is_escaped = False
+
+    def decode(self, raw: bytes) -> tuple[bytes, bytes]:
+        """Return the data in `raw`, and the bytes that follow a close_notify."""
+        parts, at = [], 0
+        while at < len(raw) and not self.is_closed:
+            if self.is_escaped:
+                self.is_escaped, self.is_closed = False, raw[at] != _ESCAPE[0]
+                parts.append(b"" if self.is_closed else _ESCAPE)
+                at += 1
+            else:
+                end = raw.find(_ESCAPE, at)
+                self.is_escaped, end = end >= 0, len(raw) if end < 0 else end
+                parts.append(raw[at:end])
+                at = end + 1
+        return b"".join(parts), raw[at:]
+
+
+def _ragged_end() -> ssl.SSLEOFError:
+    error = ssl.SSLEOFError(ssl.SSL_ERROR_EOF, "EOF occurred in violation of protocol")
+    error.library, error.reason = "SSL", "UNEXPECTED_EOF_WHILE_READING"
+    return error
 
 
 class _Session:
@@ -32,13 +69,17 @@ class _Session:
     session: Any = None
     # What has arrived of the peer's greeting, and the token of its own.
     greeting = token = b""
-    is_agreed = False
+    is_agreed = has_closed = suppress_ragged_eofs = False
+    decoder: Decoder
     terms = Terms()
 
     def _pull(self, most: int) -> bytes:
         raise NotImplementedError
 
-    def _push(self, data: Any) -> int:
+    def _push(self, data: bytes) -> None:
+        raise NotImplementedError
+
+    def _put_back(self, data: bytes) -> None:
         raise NotImplementedError
 
     def do_handshake(self, block: bool = False) -> None:
@@ -50,7 +91,7 @@ class _Session:
         size = len(expected) + len(NO_TOKEN) * self.server_side
         while len(self.greeting) < size:
             if not (more := self._pull(size - len(self.greeting))):
-                raise ssl.SSLEOFError(ssl.SSL_ERROR_EOF, "EOF occurred in violation of protocol")
+                raise _ragged_end()
             self.greeting += more
             if not expected.startswith(self.greeting[: len(expected)]):
                 error = ssl.SSLError(1, "[SSL: WRONG_VERSION_NUMBER] wrong version number")
@@ -84,7 +125,7 @@ class _Session:
                 self._push(_SECOND_FLIGHT)
         network.keep("tls offers", offers or None)
         network.loop.note(
-            "TLS passed bytes as they are, without a closing handshake"
+            "TLS passed bytes as they are"
             + ", and no certificate was checked" * (not self.terms.is_real)
         )
         if self.server_side and self.terms.server_fails_late:
@@ -92,19 +133,44 @@ class _Session:
         if self.terms.error is not None:
             raise self.terms.error
         self.is_agreed, self.greeting, self.token = True, b"", b""
+        self.decoder = Decoder()
+
+    def _read(self, most: int) -> bytes:
+        """Return some bytes, or none at the peer's close_notify."""
+        data = b""
+        while most and not data and not self.decoder.is_closed:
+            if not (raw := self._pull(most)):
+                raise _ragged_end()
+            data, rest = self.decoder.decode(raw)
+            if rest:
+                self._put_back(rest)
+        return data
 
     def read(self, len: int = 1024, buffer: Any = None) -> Any:
         self.do_handshake()
+        size = len if buffer is None else min(len or sys.maxsize, memoryview(buffer).nbytes)
+        try:
+            data = self._read(size)
+        except ssl.SSLEOFError:
+            if not self.suppress_ragged_eofs:
+                raise
+            data = b""
         if buffer is None:
-            return self._pull(len)
-        size = memoryview(buffer).nbytes
-        data = self._pull(min(len or size, size))
+            return data
         memoryview(buffer).cast("B")[: data.__len__()] = data
         return data.__len__()
 
     def write(self, data: Any) -> int:
         self.do_handshake()
-        return self._push(data)
+        self._push(encoded(bytes(memoryview(data))))
+        return memoryview(data).nbytes
+
+    def unwrap(self) -> Any:
+        if not self.has_closed:
+            self._push(CLOSE_NOTIFY)
+            self.has_closed = True
+        if self._read(1024):
+            raise ssl.SSLError(1, "[SSL: APPLICATION_DATA_AFTER_CLOSE_NOTIFY] application data")
 
     def pending(self) -> int:
         return 0
@@ -160,17 +226,20 @@ class PlainTls(_Session, ssl.SSLObject):
             raise ssl.SSLWantReadError(ssl.SSL_ERROR_WANT_READ, "The operation did not complete")
         return bytes(self.incoming.read(most))
 
-    def _push(self, data: Any) -> int:
-        return int(self.outgoing.write(data))
+    def _push(self, data: bytes) -> None:
+        self.outgoing.write(data)
 
-    def unwrap(self) -> None:
-        """There is no closing handshake."""
+    def _put_back(self, data: bytes) -> None:
+        with suppress(ssl.SSLError):  # The stream has ended.
+            self.incoming.write(data + self.incoming.read())
 
 
 class TlsSocket(_Session, Socket, ssl.SSLSocket):
     """The result of `wrap_socket`."""
 
     shakes_on_connect = False
+    # How much of the current write was sent.
+    pushed = 0
     # httpcore asks it for the negotiated protocol.
     _sslobj = property(lambda self: self)
 
@@ -181,12 +250,17 @@ class TlsSocket(_Session, Socket, ssl.SSLSocket):
             pass
         raise ssl.SSLWantReadError(ssl.SSL_ERROR_WANT_READ, "The operation did not complete")
 
-    def _push(self, data: Any) -> int:
-        try:
-            return Socket.send(self, data)
-        except BlockingIOError:
-            pass
+    def _push(self, data: bytes) -> None:
+        """If it would block, the caller has to try again with the same data, as with OpenSSL."""
+        with suppress(BlockingIOError):
+            while self.pushed < len(data):
+                self.pushed += Socket.send(self, data[self.pushed :])
+            self.pushed = 0
+            return
         raise ssl.SSLWantWriteError(ssl.SSL_ERROR_WANT_WRITE, "The operation did not complete")
+
+    def _put_back(self, data: bytes) -> None:
+        self.endpoint.buffer = data + self.endpoint.buffer
 
     def recv(self, buflen: int = 1024, flags: int = 0) -> Any:
         _check_flags(flags)
@@ -201,9 +275,7 @@ class TlsSocket(_Session, Socket, ssl.SSLSocket):
         return self.write(data)
 
     def sendall(self, data: Any, flags: int = 0) -> None:
-        _check_flags(flags)
-        self.do_handshake()
-        Socket.sendall(self, data)
+        self.send(data, flags)
 
     def connect(self, address: Any) -> None:
         Socket.connect(self, address)
@@ -212,10 +284,18 @@ class TlsSocket(_Session, Socket, ssl.SSLSocket):
 
     def accept(self) -> tuple[Any, Any]:
         made, address = Socket.accept(self)
-        return wrap_socket(self.context, made, True, self.shakes_on_connect), address
+        how = self.shakes_on_connect, self.suppress_ragged_eofs
+        return wrap_socket(self.context, made, True, *how), address
 
     def unwrap(self) -> Any:
+        """Return this socket, which is a plain one from now on."""
+        super().unwrap()
+        self.__class__ = _Unwrapped  # type: ignore[assignment]
         return self
+
+
+class _Unwrapped(Socket, ssl.SSLSocket):
+    _sslobj = None
 
 
 def _check_flags(flags: int) -> None:
@@ -241,6 +321,7 @@ def wrap_socket(
     sock.descriptor, sock.is_gone, sock._closed = 0, True, True
     made.context, made.server_side, made.server_hostname = context, server_side, server_hostname
     made.shakes_on_connect, made.endpoint.expects_tls = do_handshake_on_connect, server_side
+    made.suppress_ragged_eofs = suppress_ragged_eofs
     if made.endpoint.is_connected and do_handshake_on_connect:
         try:
             made.do_handshake()

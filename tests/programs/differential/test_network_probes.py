@@ -266,6 +266,31 @@ def blocking_tls(pause):
 
 
 @probe
+def tls_that_is_unwrapped(pause):
+    def serve():
+        with SERVER_TLS.wrap_socket(served, server_side=True) as secure:
+            secure.sendall(b"\x15\x00\x15")
+            secure.unwrap().sendall(b"plain")
+
+    with connected() as (client, served), beside(serve):
+        secure = CLIENT_TLS.wrap_socket(client, server_hostname=HERE)
+        with secure:
+            heard = b"".join(iter(lambda: secure.recv(2), b""))
+            return heard, secure.unwrap().recv(9)
+
+
+@probe
+def tls_that_ends_without_notice(pause):
+    def serve():
+        SERVER_TLS.wrap_socket(served, server_side=True).close()
+
+    with connected() as (client, served), beside(serve):
+        how = {"server_hostname": HERE, "suppress_ragged_eofs": False}
+        with CLIENT_TLS.wrap_socket(client, **how) as secure:
+            return secure.recv(1)
+
+
+@probe
 @slow
 def http_client_and_socketserver(pause):
     class Handler(http.server.BaseHTTPRequestHandler):

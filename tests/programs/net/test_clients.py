@@ -7,12 +7,14 @@ import contextlib
 import select
 import socket
 import socketserver
+import ssl
 import threading
 
 import pytest
 
-from happysim import program
+from happysim import Script, TcpRequest, program
 from happysim.errors import HappysimError
+from happysim.model.script import Request
 from happysim.programs.net.socket_api import Socket
 from tests.programs.shims.test_libraries import QUICK, small_redis
 from tests.support.programs import assert_holds, outcomes_of, verdict_on
@@ -156,6 +158,23 @@ def test_each_run_gets_a_copy_of_a_listener_that_was_created_before() -> None:
         address = real.getsockname()
         assert outcomes_of(main) == {b"a"}
         assert not select.select([real], [], [], 0)[0]
+
+
+async def shouts_by_tls():
+    async def shout(reader, writer):
+        writer.write((await reader.read(9)).upper())
+        writer.close()
+
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    await (await asyncio.start_server(shout, port=443, ssl=tls)).serve_forever()
+
+
+def test_a_script_reaches_a_server_with_tls() -> None:
+    def asks():
+        answer = yield Request("server", TcpRequest(b"a\x15"))
+        assert answer.data == b"A\x15"
+
+    assert_holds(verdict_on(program("server", shouts_by_tls), Script("ann", asks)))
 
 
 def test_a_real_server_on_a_thread_is_rejected() -> None:
