@@ -87,11 +87,15 @@ class Endpoint:
         self.is_full = self.awaits_reset = self.was_aborted = False
         if self.is_connected:
             self.error = errno.EPIPE if self.has_heard_end else errno.ECONNRESET
-        elif (path := self.far.port) in self.network.setting("paths", ()) or type(path) is int:
-            self.error = errno.ECONNREFUSED
         else:
-            self.error = errno.ENOENT
+            self.error = self._refusal_at(self.far.port)
         self.wake()
+
+    def _refusal_at(self, port: Port) -> int:
+        """Return the error number for a `port` that nobody has. An abstract name has no file."""
+        is_path = isinstance(port, str) and port[:1] != "\0"
+        is_missing = is_path and port not in self.network.setting("paths", ())
+        return errno.ENOENT if is_missing else errno.ECONNREFUSED
 
     def accepts_from(self, program: str, port: int) -> bool:
         """Return whether a datagram may arrive. A connected socket hears its peer only."""
@@ -287,8 +291,7 @@ class Endpoint:
         if network.find(None, path, is_datagram=True) != network.name:
             network.loop.refuse("sends a Unix datagram to another program", "let it use UDP")
         if (True, path) not in network.bound:
-            is_stale = path in network.setting("paths", ())
-            raise error_of(errno.ECONNREFUSED if is_stale else errno.ENOENT)
+            raise error_of(self._refusal_at(path))
         receiver: Endpoint = network.bound[True, path]
         return receiver
 

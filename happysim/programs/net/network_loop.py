@@ -8,6 +8,7 @@ import socket
 import sys
 from asyncio import selector_events, sslproto
 from contextlib import suppress
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from happysim.programs.config import Start
@@ -133,7 +134,14 @@ class SocketMethods(asyncio.BaseEventLoop):
         if (path is None) == (how.get("sock") is None):
             raise ValueError("exactly one of path and sock must be specified")
         if path is not None:
-            how["sock"] = _bound(socket.AF_UNIX, os.fspath(path))
+            path = os.fsdecode(path)
+            if (
+                path[:1] != "\0"
+                and Path(path).is_socket()
+                and (False, path) not in self.network.bound
+            ):
+                Path(path).unlink()
+            how["sock"] = _bound(socket.AF_UNIX, path)
         how["sock"] = self._own(how["sock"])
         how["sock"].removes_path = cleans_up
         return await self.create_server(protocol_factory, **how)
@@ -158,7 +166,7 @@ class SocketMethods(asyncio.BaseEventLoop):
         self._remove_reader(sock)
         if sock.removes_path and sock.endpoint.port:
             with suppress(OSError, ValueError):
-                os.unlink(str(sock.endpoint.port))  # noqa: PTH108
+                Path(str(sock.endpoint.port)).unlink()
         sock.close()
 
     # -- clients ---------------------------------------------------------------------------------

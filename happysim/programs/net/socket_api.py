@@ -4,20 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import errno
-import os
 import socket
 import struct
 import sys
 from asyncio import selector_events
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partialmethod
 from typing import Any, TypeVar
 
 from happysim.programs.net import inherited
-from happysim.programs.net.addresses import error_of, in_family
+from happysim.programs.net.addresses import error_of, in_family, parts_of
 from happysim.programs.net.endpoint import Endpoint
-from happysim.programs.net.socket_files import open_file
+from happysim.programs.net.socket_files import create_socket_file, open_file
 from happysim.programs.net.sockets import Network
 from happysim.programs.threads.thread import Wait
 from happysim.sandbox.intercept import here
@@ -177,16 +175,12 @@ class Socket(socket.socket):
     def bind(self, address: Any) -> None:
         self._switch()
         endpoint = self.opened()
+        path, start = parts_of(address)[1], self.network.loop.start
+        # A program that may crash can only write to files that it has declared.
+        has_file = not (start.may_crash or start.faults.crashes)
+        if isinstance(path, str) and path[:1] not in "\0" and has_file and not endpoint.port:
+            create_socket_file(path)
         endpoint.bind(address)
-        path, start = endpoint.port, self.network.loop.start
-        # Programs wait for this file and remove it. One that may crash must declare its files.
-        if (
-            isinstance(path, str)
-            and path[0] != "\0"
-            and not (start.may_crash or start.faults.crashes)
-        ):
-            with suppress(OSError):
-                os.close(os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o755))
 
     def listen(self, backlog: int = 0) -> None:
         self._switch()

@@ -1,13 +1,18 @@
-"""`socket.makefile` with buffers written in Python, so that their contents can be hashed."""
+"""The file of a Unix socket, and `socket.makefile`, with buffers in Python that can be hashed."""
 
 from __future__ import annotations
 
+import errno
 import importlib
 import io
+import os
 import socket
+import stat
 from typing import Any
 
+from happysim.programs.net.addresses import error_of
 from happysim.programs.threads.thread import Wait
+from happysim.sandbox.intercept import here, surrounded
 
 _PYIO: Any = importlib.import_module("_pyio")
 
@@ -64,6 +69,22 @@ class _BufferLock:
 
     def __exit__(self, *error: object) -> None:
         self.is_held = False
+
+
+def create_socket_file(path: str) -> None:
+    """Create the file of a Unix socket on the virtual disk, unless its folder is missing."""
+    try:
+        os.close(os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o755))
+    except FileExistsError:
+        raise error_of(errno.EADDRINUSE) from None
+    except OSError:  # The folders of a deployment are seldom there where it is checked.
+        return
+    surrounded(None, _show_as_socket, vars(here.surroundings)["folder"], path)
+
+
+def _show_as_socket(disk: Any, path: str) -> None:
+    disk.node_at(disk.resolve(path)).mode = stat.S_IFSOCK | 0o755
+    disk.changed()
 
 
 def open_file(sock: Any, mode: str, buffering: int | None, text: dict[str, Any]) -> Any:

@@ -21,6 +21,7 @@ from happysim.programs.net.tls_terms import Terms, negotiate
 CLIENT_HELLO, SERVER_HELLO = b"\x16\x03\x01 client hello\r\n", b"\x16\x03\x03 server hello\r\n"
 NO_TOKEN = b"0000"
 _TOKENS_EACH = 100
+_IGNORES_EOF = getattr(ssl, "OP_IGNORE_UNEXPECTED_EOF", 0)
 _SECOND_FLIGHT = b"\x15"
 # In the data, the first byte of this is doubled. So text is the same on the wire.
 CLOSE_NOTIFY = b"\x15\x00"
@@ -152,7 +153,7 @@ class _Session:
         try:
             data = self._read(size)
         except ssl.SSLEOFError:
-            if not self.suppress_ragged_eofs:
+            if not (self.suppress_ragged_eofs or self.context.options & _IGNORES_EOF):
                 raise
             data = b""
         if buffer is None:

@@ -19,6 +19,13 @@ from happysim.programs.shims.stand_in import stand_in
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
 
 
+def _other_clock(around: Around, *args: Any, **how: Any) -> None:
+    around.loop.refuse(
+        "replaces the clocks of the whole process, as freezegun does",
+        "its time is virtual already; let it sleep, or patch the function that it calls",
+    )
+
+
 def _own_loop(around: Around, *args: Any, **how: Any) -> None:
     around.loop.refuse(*OWN_LOOP)
 
@@ -95,6 +102,8 @@ _STAND_INS: dict[str, dict[str, Callable[..., Any]]] = {
         "pytest:MonkeyPatch.delitem": patches.monkeypatch_else,
         "pytest:MonkeyPatch.undo": patches.monkeypatch_else,
     },
+    "freezegun": {"freezegun.api:_freeze_time.start": _other_clock},
+    "time_machine": {"time_machine:travel.start": _other_clock},
     "uvloop": dict.fromkeys(("uvloop:run", "uvloop:install", "uvloop:new_event_loop"), _own_loop),
     "anyio": {
         # They are cancelled in the order of a set, which must not hang on their addresses.

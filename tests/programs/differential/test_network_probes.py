@@ -314,6 +314,19 @@ def datagram_limits(pause):
 
 
 @probe
+def unix_socket_that_is_left_behind(pause):
+    with tempfile.TemporaryDirectory() as folder:
+        path, seen = f"{folder}/door", []
+        for _ in "ab":
+            with socket.socket(socket.AF_UNIX) as sock:
+                seen.append(attempt(sock.bind, path))
+        for address in path, f"\0{path}":
+            with socket.socket(socket.AF_UNIX) as sock:
+                seen.append(attempt(sock.connect, address))
+        return seen, Path(path).is_socket()
+
+
+@probe
 def unix_datagrams(pause):
     with tempfile.TemporaryDirectory() as folder:
         one, two = (socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) for _ in "ab")
@@ -467,7 +480,7 @@ async def unix_sockets_and_their_files(pause):
             missing = attempt(early.connect, str(path))
         server = await asyncio.start_unix_server(hangs_up, path)
         reader, writer = await asyncio.open_unix_connection(path)
-        seen = missing, await reader.read(), path.exists()
+        seen = missing, await reader.read(), path.is_socket()
         writer.close()
         server.close()
         return seen, path.exists()
