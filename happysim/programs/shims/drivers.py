@@ -75,7 +75,7 @@ _importing = _Importing()
 
 def _guarded_loop() -> Any:
     """Return the loop of the program that this thread runs, unless it may use the network."""
-    around = here.surroundings or _importing.around
+    around: Any = here.surroundings or _importing.around
     is_guarded = type(around) is Around and "network" not in around.loop.start.allows
     return around.loop if is_guarded else None
 

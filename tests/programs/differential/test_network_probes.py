@@ -253,6 +253,7 @@ def more_than_the_buffers_hold(pause):
 
 
 @probe
+@slow
 def blocking_tls(pause):
     def serve():
         with SERVER_TLS.wrap_socket(served, server_side=True) as secure:
@@ -266,6 +267,7 @@ def blocking_tls(pause):
 
 
 @probe
+@slow
 def tls_that_is_unwrapped(pause):
     def serve():
         with SERVER_TLS.wrap_socket(served, server_side=True) as secure:
