@@ -41,6 +41,8 @@ class Endpoint:
     port: Port = 0
     peer: Any = None
     buffer = b""
+    # The bytes in flight from a peer in the same program. On a real loopback they have arrived.
+    coming = 0
     # The next operation raises this error number, once.
     error = 0
     # How many duplicates and blocked threads keep it open.
@@ -69,6 +71,7 @@ class Endpoint:
     def hear(self, kind: str, data: bytes = b"") -> None:
         if kind == packets.DATA:
             self.buffer += data
+            self.coming = max(0, self.coming - len(data))
         elif kind in (packets.EOF, packets.CLOSE):
             self.has_heard_end, self.is_peer_gone = True, kind == packets.CLOSE
         elif kind == packets.FULL:
@@ -280,6 +283,8 @@ class Endpoint:
             self._transmit(packets.DATA, data[:size])
             if self.twin is None:
                 network.written[self.far] = written + size
+                if other := network.ends.get(self.far):
+                    other.coming += size
         if self.is_full:
             self._transmit(packets.FULL)
         if not size:
@@ -369,7 +374,7 @@ class Endpoint:
             network.ends.pop(self.end, None)  # In a run that is being left, two may have one end.
         if (self.end or self.twin) and not (self.is_reset or self.is_peer_gone or self.is_datagram):
             # RFC 2525, 2.17: closing with unread data resets the connection.
-            aborts = bool(self.buffer or self.resets_at_close)
+            aborts = bool(self.buffer or self.coming or self.resets_at_close)
             self._transmit(packets.RESET if aborts else packets.CLOSE)
             if aborts and self.end and (other := network.ends.get(self.far)):
                 other.awaits_reset = other.was_aborted = True

@@ -179,7 +179,7 @@ class Socket(socket.socket):
         # A program that may crash can only write to files that it has declared.
         has_file = not (start.may_crash or start.faults.crashes)
         if isinstance(path, str) and path[:1] not in "\0" and has_file and not endpoint.port:
-            create_socket_file(path)
+            create_socket_file(path, path in self.network.setting("paths", ()))
         endpoint.bind(address)
 
     def listen(self, backlog: int = 0) -> None:

@@ -71,12 +71,17 @@ class _BufferLock:
         self.is_held = False
 
 
-def create_socket_file(path: str) -> None:
-    """Create the file of a Unix socket on the virtual disk, unless its folder is missing."""
+def create_socket_file(path: str, was_bound: bool) -> None:
+    """Create the file of a Unix socket on the virtual disk, unless its folder is missing.
+
+    Only a file that `was_bound` in this run is in the way: a real one may be a fixture's own.
+    """
     try:
         os.close(os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o755))
     except FileExistsError:
-        raise error_of(errno.EADDRINUSE) from None
+        if was_bound:
+            raise error_of(errno.EADDRINUSE) from None
+        return
     except OSError:  # The folders of a deployment are seldom there where it is checked.
         return
     surrounded(None, _show_as_socket, vars(here.surroundings)["folder"], path)

@@ -113,6 +113,14 @@ def close_with_unread_data(pause):
 
 
 @probe
+def close_right_after_the_peer_has_written(pause):
+    with connected() as (client, served):
+        client.sendall(b"order")
+        served.close()
+        return client.recv(1)
+
+
+@probe
 def write_after_the_peer_has_closed(pause):
     with connected() as (client, served):
         served.close()
@@ -372,7 +380,6 @@ async def shouts(reader, writer):
 
 
 @probe
-@racy
 async def answer_without_reading(pause):
     async def serve(reader, writer):
         writer.write(b"busy")
@@ -381,6 +388,21 @@ async def answer_without_reading(pause):
     _, reader, writer = await streams_to(serve)
     writer.write(b"order")
     return await reader.read()
+
+
+@probe
+@slow
+@racy
+def two_clients_at_once(pause):
+    def send(word):
+        with socket.create_connection(listener.getsockname()) as client:
+            client.sendall(word)
+
+    listener = socket.create_server((HERE, 0))
+    with listener, beside(send, b"a"):
+        send(b"b")
+        with listener.accept()[0] as served, listener.accept()[0]:
+            return served.recv(1)
 
 
 @probe
