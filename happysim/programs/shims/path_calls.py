@@ -233,7 +233,7 @@ def _chmod(
 ) -> None:
     real, node = _changed(disk, path, dir_fd, follow_symlinks)
     if node.mode is not None:
-        node.mode = stat.S_IFDIR | stat.S_IMODE(mode)
+        node.mode = stat.S_IFMT(node.mode) | stat.S_IMODE(mode)
     elif follow_symlinks:
         system.chmod(real, mode)
     else:
