@@ -154,8 +154,8 @@ def program_id(thing: object) -> int:
     # These two have to agree with what was computed outside of the run.
     code = sys._getframe(1).f_code
     is_real = code.co_name in ("__hash__", "__deepcopy__")
-    # So does one that is compared with a `repr` of Python's, which shows the real address.
-    if "hex" in code.co_names and not {"repr", "str"}.isdisjoint(code.co_names):
+    # An id in hexadecimal is usually compared with a `repr`, and Python's shows the real one.
+    if "hex" in code.co_names:
         is_real |= not is_followed(getattr(type(thing).__repr__, "__module__", "builtins"))
     if is_real or not isinstance(around, ProgramSurroundings):
         return id(thing)
