@@ -205,7 +205,8 @@ class _Original:
             else:
                 plain.create_aggregate(name, count, partial(_Aggregate, self, name))
         for (name,) in self.collations:
-            sql = f'select (?1 > ?2 collate "{name}") - (?1 < ?2 collate "{name}")'
+            order = f'(a > b collate "{name}") - (a < b collate "{name}")'
+            sql = f"select {order} from (select ? as a, ? as b)"
             plain.create_collation(name, partial(self.value_of, sql))
 
     def _call(self, name: str, *arguments: Any) -> Any:
