@@ -18,6 +18,8 @@ from happysim.sandbox.stacks import variables_of
 
 _SHOWN = frozenset({*FIELD_ATOMS, list, tuple, set, frozenset, dict})
 _LENGTH_MAX = 60
+# By module: the prefix that its public functions have in the standard library.
+_EMULATED = {"happysim.programs.net.socket_api": "socket.", "happysim.programs.net.polling": ""}
 # How Starlette keeps `app.state.sold`.
 _STATE = re.compile(r"\._state(?:\['(\w+)'\])?")
 
@@ -66,6 +68,9 @@ def called_in(frame: FrameType) -> str:
     """Return the name of the function in `frame`; of a shim, that of the real function."""
     if package_of(frame) != "happysim":
         return f"{frame.f_code.co_qualname}()"
+    prefix, function = _EMULATED.get(frame.f_globals["__name__"]), frame.f_code.co_name
+    if prefix is not None and not function.startswith("_"):
+        return f"{prefix}{function}()"
     name = getattr(variables_of(frame).get("real"), "__qualname__", "")
     return name and f"{name.replace('__enter__', 'acquire').replace('lock.', 'Lock.')}()"
 

@@ -244,12 +244,14 @@ def test_two_tokens_instead_of_one_are_a_failure(tried, token) -> None:
     assert "the two answers have different ids" in text
 
 
+@pytest.mark.slow
 def test_preemptions_find_a_race_between_two_lines(tried, monkeypatch) -> None:
     monkeypatch.setattr(budget, "_RUNS", (1, 6))
     code, text = tried(LINES, "--preemptions", "1")
     assert code == 1, text
 
 
+@pytest.mark.slow
 def test_an_endless_stream_of_events_is_an_answer(tried) -> None:
     code, text = tried(EVENTS)
     assert code == 0, text

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import socket
 import threading
 
 from happysim import World, always, check, program, show
@@ -72,6 +73,16 @@ def test_a_deadlock_shows_each_thread_down_to_its_lock() -> None:
         *("the main thread is blocked:", "thread.join()", "Thread.join"),
         *("thread 1 ('worker') is blocked:", "with lock, lock:", "in Lock.acquire()"),
     )
+
+
+def reads_in_vain():
+    near, far = socket.socketpair()
+    with near, far:
+        near.recv(1)
+
+
+def test_a_thread_that_reads_a_socket_names_the_call() -> None:
+    assert_in_order(verdict_of(reads_in_vain), "waits in socket.recv()", "in socket.recv()")
 
 
 async def wraps_an_error():

@@ -19,7 +19,7 @@ from happysim.programs.schedulers.node import Program
 from happysim.programs.schedulers.single_run import _Run
 from happysim.programs.shims.disk_image import Disk, File
 from happysim.programs.states.cancellation import cancel_text
-from happysim.programs.states.instance import BEGIN, CANCEL, DUE, PACKET, TURNS_MAX, Running
+from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET, TURNS_MAX, Running
 from happysim.programs.states.isolation import Isolation
 from happysim.programs.states.task_text import globals_text, task_texts, thread_texts
 from happysim.programs.tasks import Task
@@ -32,6 +32,8 @@ REQUEST_LINE = re.compile(r"(GET|POST|PUT|PATCH|DELETE) /")
 # Runs take these in turn: each delay is as short as it can be, and an event may be overtaken by
 # about so many later ones; or, with None, delays are random.
 _DISORDERS = (8, 30, None, 1000)
+# An app that is busy for longer may be polling for the next event.
+_TURNS_AT_ONCE = 50
 _PREEMPTION_CHANCE = 0.3
 _T = TypeVar("_T")
 _DAY_US = 86_400 * US_PER_S
@@ -75,7 +77,9 @@ class Sampler:
         self._start, self._isolation = starts[1], Isolation(starts[0])
         self.notes = starts[0].remarks.fixed
 
-    def run(self, main: Any, arguments: Sequence[Any], draw: Draw, records: bool = False) -> Sample:
+    def run(
+        self, main: Any, arguments: tuple[Any, ...], draw: Draw, records: bool = False
+    ) -> Sample:
         """Run the app once, with `main` as its clients. Only with `records` are steps kept."""
         clients = Isolation(replace(self._start, target=main, main=main, arguments=arguments))
         while True:
@@ -219,6 +223,11 @@ class _Recorded(_Run):
         if self.records:
             self.steps.append((event, ()))
         super()._step(self.app, kind, what)
+        # The first run reads best if the app finishes with each event before the next one comes.
+        for _ in range(_TURNS_AT_ONCE):
+            if self.draw.seed or self.draw.interrupted is not None or not self.app.is_busy:
+                break
+            super()._step(self.app, GO_ON, None)
         if self.preempted is not None:
             self._postpone(self.preempted.wake)
             self.preempted = None
