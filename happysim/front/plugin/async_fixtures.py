@@ -13,9 +13,9 @@ import inspect
 import threading
 from collections.abc import Callable, Generator, Iterable
 from dataclasses import dataclass, field
-from functools import partial
+from functools import lru_cache, partial
 from itertools import count, dropwhile
-from types import MethodType
+from types import CodeType, MethodType
 from typing import Any, NoReturn
 
 import pytest
@@ -35,6 +35,7 @@ _OF_PYTEST: dict[tuple[str, str], Callable[..., Any] | None] = {
     ("_pytest.subtests", "subtests"): Subtests,
     ("_pytest.recwarn", "recwarn"): None,
 }
+_RUNNER = "pytest_asyncio.plugin", "_function_scoped_runner"
 # The fixtures of a wider scope whose cached value is a placeholder.
 _WIDER = pytest.StashKey[list[Any]]()
 
@@ -75,11 +76,9 @@ def set_up(definition: Any, request: Any) -> Generator[None, object, object]:
         or (is_own and mentions(function, "get_event_loop"))
         or (is_own and definition.scope == "function" and _asserts_at_its_end(function))
     ):
-        real, definition.func = definition.func, lambda **_: placeholder
-        try:
-            value = yield
-        finally:
-            definition.func = real
+        value = yield from _replaced(definition, lambda **_: placeholder)
+    elif key == _RUNNER and other_loops.is_default(**given):
+        value = yield from _replaced(definition, other_loops.lazy_runner)
     else:
         threads = set(threading.enumerate())
         try:
@@ -97,6 +96,14 @@ def set_up(definition: Any, request: Any) -> Generator[None, object, object]:
         if definition.scope != "function":
             request.config.stash.setdefault(_WIDER, []).append(definition)
     return value
+
+
+def _replaced(definition: Any, function: Any) -> Generator[None, object, object]:
+    real, definition.func = definition.func, function
+    try:
+        return (yield)
+    finally:
+        definition.func = real
 
 
 def evict_placeholders(item: pytest.Item) -> None:
@@ -123,6 +130,8 @@ def _declared(definition: Any, request: Any) -> tuple[Callable[..., Any], list[s
     function = _unwrapped(vars(definition)[DECLARED])
     if inspect.ismethod(function) and isinstance(request.instance, type(function.__self__)):
         function = MethodType(function.__func__, request.instance)
+    if function is definition.func:
+        return function, [*definition.argnames]
     parameters = inspect.signature(function).parameters
     return function, [name for name in definition.argnames if name in parameters]
 
@@ -146,9 +155,12 @@ def _is_async(function: Any) -> bool:
 
 def _asserts_at_its_end(function: Any) -> bool:
     """Return whether a fixture has `assert`, a mock's assertion or `fail` after its `yield`."""
-    if not inspect.isgeneratorfunction(function):
-        return False
-    steps = dropwhile(lambda step: step.opname != "YIELD_VALUE", dis.get_instructions(function))
+    return inspect.isgeneratorfunction(function) and _asserts_after_yield(function.__code__)
+
+
+@lru_cache(maxsize=1024)
+def _asserts_after_yield(code: CodeType) -> bool:
+    steps = dropwhile(lambda step: step.opname != "YIELD_VALUE", dis.get_instructions(code))
     return any(
         step.argval == "fail" or "assert" in f"{step.opname} {step.argrepr}".lower()
         for step in steps

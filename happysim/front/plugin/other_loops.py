@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import socket
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 from types import FrameType, FunctionType, ModuleType
 from typing import Any, NoReturn
@@ -62,6 +62,19 @@ def is_tied_to_real_io(value: Any) -> bool:
     return False
 
 
+def is_default(**given: Any) -> bool:
+    """Return whether the arguments of pytest-asyncio's runner ask for asyncio's own loop."""
+    policy = type(given.get("event_loop_policy")).__module__
+    return policy.startswith("asyncio.") and given.get("_asyncio_loop_factory") is None
+
+
+def lazy_runner(**given: Any) -> Iterator[asyncio.Runner]:
+    """Stand in for pytest-asyncio's runner. A checked test seldom needs its real loop."""
+    runner = asyncio.Runner()
+    yield runner
+    runner.close()
+
+
 def of_plugins(item: pytest.Function) -> Callable[[], Any] | None:
     """Return what gives a run the loop settings that a plugin for async tests has for `item`.
 
@@ -81,6 +94,6 @@ def of_plugins(item: pytest.Function) -> Callable[[], Any] | None:
         finally:
             loop.close()
     for key, value in item.funcargs.items():
-        if key.endswith("_scoped_runner") and isinstance(value, asyncio.Runner):
-            return in_place_of(value.get_loop(), "pytest-asyncio")
+        if key.endswith("_scoped_runner") and (loop := getattr(value, "_loop", None)):
+            return in_place_of(loop, "pytest-asyncio")
     return None
