@@ -238,6 +238,10 @@ class Threads:
         """Emulate `time.sleep`."""
         if duration < 0:
             raise ValueError("sleep length must be non-negative")
+        if duration and self.current is self.host:
+            start = self.loop.start
+            at = place(own_caller(start.ownership))
+            self.loop.note(f"time.sleep() blocked the event loop of program {start.name} ({at})")
         if duration:
             self.wait(_never, duration, Wait.TURN)
         else:

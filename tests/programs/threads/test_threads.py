@@ -420,6 +420,11 @@ def test_a_program_without_a_race_has_the_outcome_of_stock_python(function) -> N
     assert_holds(verdict_on(program("main", function)))
 
 
+def test_the_verdict_names_a_sleep_that_blocks_the_loop() -> None:
+    notes = verdict_on(program("main", loop_blocks)).notes
+    assert any("time.sleep() blocked" in each and "in loop_blocks" in each for each in notes)
+
+
 # -- jobs and the loop ---------------------------------------------------------------------------
 
 
