@@ -12,6 +12,7 @@ from unittest import mock
 import pytest
 
 from happysim import program, run_programs
+from happysim.programs.errors import ProgramError
 from tests.support.programs import assert_holds, outcomes_of, verdict_on
 
 
@@ -158,3 +159,12 @@ async def long_generator():
 
 def test_a_timer_set_inside_an_async_generator_does_not_crash_the_interpreter() -> None:
     assert run_programs(program("main", long_generator)) == {"main": 300}
+
+
+async def looks_for_the_selector():
+    assert hasattr(asyncio.get_running_loop(), "_selector")
+
+
+def test_a_private_part_of_the_real_loop_is_rejected_and_not_blamed_on_the_program() -> None:
+    with pytest.raises(ProgramError, match="uses the selector"):
+        verdict_on(program("main", looks_for_the_selector))

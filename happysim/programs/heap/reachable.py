@@ -6,6 +6,7 @@ standard library, and frameworks that keep only caches in their modules.
 
 from __future__ import annotations
 
+import ast
 import asyncio
 import enum
 import functools
@@ -72,7 +73,18 @@ _WRAPPERS = (
     *(types.MethodType, staticmethod, classmethod, property, functools.partial),
     *(types.BuiltinFunctionType, types.MethodWrapperType, types.MappingProxyType),
 )
-_PLAIN = (object, dict, list, set, deque, bytearray, types.SimpleNamespace, threading.local)
+_PLAIN: tuple[type, ...] = (
+    object,
+    dict,
+    list,
+    set,
+    deque,
+    bytearray,
+    types.SimpleNamespace,
+    threading.local,
+)
+# Written in C, but all their state is in `__dict__`.
+_PLAIN += (ast.AST,)
 _CAPTURES = ("LogCaptureFixture", "CaptureFixture", "WarningsRecorder")
 # Code with one of these names may find a module by a string.
 _BY_STRING = frozenset({"modules", "import_module", "__import__"})

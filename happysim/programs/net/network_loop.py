@@ -272,6 +272,10 @@ class ProgramLoop(SocketMethods, Loop):
         self.mail = self.mail or Mail(self)
         return self.mail
 
+    @property
+    def _selector(self) -> NoReturn:
+        self.refuse("uses the selector of its event loop", "the checker's loop has none")
+
     def lend(self) -> asyncio.AbstractEventLoop:
         return self if super().lend() is self else _FurtherLoop(self)
 

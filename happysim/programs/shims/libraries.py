@@ -19,6 +19,10 @@ from happysim.programs.shims.stand_in import stand_in
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
 
 
+def _of_processes(around: Around, *args: Any, **how: Any) -> None:
+    around.loop.refuse("waits on a primitive of multiprocessing", "use that of threading")
+
+
 def _other_clock(around: Around, *args: Any, **how: Any) -> None:
     around.loop.refuse(
         "replaces the clocks of the whole process, as freezegun does",
@@ -102,6 +106,7 @@ _STAND_INS: dict[str, dict[str, Callable[..., Any]]] = {
         "pytest:MonkeyPatch.delitem": patches.monkeypatch_else,
         "pytest:MonkeyPatch.undo": patches.monkeypatch_else,
     },
+    "multiprocessing.synchronize": {"multiprocessing.synchronize:Condition.wait": _of_processes},
     "freezegun": {"freezegun.api:_freeze_time.start": _other_clock},
     "time_machine": {"time_machine:travel.start": _other_clock},
     "uvloop": dict.fromkeys(("uvloop:run", "uvloop:install", "uvloop:new_event_loop"), _own_loop),

@@ -168,6 +168,11 @@ def _set_exception(around: Around, real: Any, future: Any, exception: Any) -> No
     real(future, exception)
 
 
+def _lock_order(around: Around, real: Any, locker: Any, futures: Any) -> None:
+    """`wait` and `as_completed` lock futures in the order of their addresses."""
+    locker.futures = sorted(futures, key=hash)
+
+
 def _retrieve(around: Around, real: Any, future: Any, *args: Any, **how: Any) -> Any:
     try:
         return real(future, *args, **how)
@@ -219,6 +224,7 @@ STAND_INS: dict[str, Callable[..., Any]] = {
     "concurrent.futures.thread:ThreadPoolExecutor.shutdown": _shutdown,
     "concurrent.futures:Future.__init__": _number,
     "concurrent.futures:Future.set_exception": _set_exception,
+    "concurrent.futures._base:_AcquireFutures.__init__": _lock_order,
     "concurrent.futures:Future.result": _retrieve,
     "concurrent.futures:Future.exception": _retrieve,
     "gc:collect": lambda around, *args, **how: around.loop.collect(*args, **how),

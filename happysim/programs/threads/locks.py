@@ -29,13 +29,16 @@ from happysim.sandbox.intercept import here
 
 # What these lock is shared with the rest of the process, and they never pause while they hold it.
 _REAL_IN = frozenset(
-    {"asyncio.mixins", "logging", "logging.handlers", "logging.config", "warnings", "_py_warnings"}
+    {"asyncio.mixins", "logging", "logging.config", "warnings", "_py_warnings"}
     | {"importlib._bootstrap", "_frozen_importlib", "coverage.collector", "coverage.data"}
 )
 # A call through these counts as a call by their caller.
 _TRANSPARENT = ("threading", "queue", "concurrent.futures._base", "contextlib")
-# Parts of `Condition` that work on its waiters, or inside a `wait`.
-_INNER = frozenset({"wait", "notify", "_is_owned", "_release_save", "_acquire_restore"})
+# These work on the waiters of a `Condition` or a `Future`, in the middle of one operation.
+_INNER = frozenset(
+    {"Condition.wait", "Condition.notify", "Condition._is_owned", "Condition._release_save"}
+    | {"Condition._acquire_restore", "_AcquireFutures.__enter__", "_AcquireFutures.__exit__"}
+)
 # The owner of a lock that was held before the program began.
 _OUTSIDE = -1
 _is_really_locked = _thread.LockType.locked
@@ -190,7 +193,7 @@ def is_called_by_user(frame: FrameType | None) -> bool:
     """Return whether the user's code, or a library's, has called the primitive in `frame`."""
     while frame is not None:
         module = frame.f_globals.get("__name__", "")
-        if module == "threading" and frame.f_code.co_qualname in _INNER_NAMES:
+        if module in _TRANSPARENT and frame.f_code.co_qualname in _INNER:
             return False
         if module not in _TRANSPARENT and not module.startswith("happysim."):
             return is_followed(module)
@@ -198,7 +201,6 @@ def is_called_by_user(frame: FrameType | None) -> bool:
     return False
 
 
-_INNER_NAMES = frozenset(f"Condition.{name}" for name in _INNER)
 _CONDITION_WAIT = threading.Condition.wait.__code__
 
 

@@ -171,7 +171,8 @@ class Threads:
         try:
             self._hand_over(thread, thread.strand.resume)
         except Hangs as hangs:
-            at = place(nearest_own(hangs.frames, self.loop.start.ownership))
+            own = nearest_own(hangs.frames, self.loop.start.ownership)
+            at = place(own or next(iter(hangs.frames), None))
             raise ProgramError(
                 f"program {self.loop.start.name}: {thread.title} has not reached a switch point "
                 f"for {HANG_SECONDS:g} s ({at}). If it polls a variable, give the program "

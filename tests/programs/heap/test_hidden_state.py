@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import asyncio
 import contextvars
 import functools
@@ -223,3 +224,17 @@ def test_the_first_difference_is_named_by_its_path() -> None:
     assert not first_difference(encoding(1), encoding(1))
     found = first_difference(encoding(1), encoding(2))
     assert found == "Box.inner > Plugin.counts > list: 1 in one run, 2 in the other"
+
+
+TREE = ast.parse("x")
+
+
+async def edits_a_syntax_tree():
+    TREE.body[0].lineno += 1
+    await asyncio.sleep(1)
+    return TREE.body[0].lineno
+
+
+def test_a_global_syntax_tree_is_restored() -> None:
+    assert outcomes_of(edits_a_syntax_tree) == {2}
+    assert TREE.body[0].lineno == 1

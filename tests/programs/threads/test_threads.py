@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import contextvars
 import inspect
+import logging.handlers
+import multiprocessing
 import queue
 import sqlite3
 import threading
@@ -323,6 +325,23 @@ def pool_from_import_time():
     return tuple(IMPORT_TIME_POOL.map(abs, [-1, -2]))
 
 
+def as_completed():
+    with futures.ThreadPoolExecutor(1) as pool:
+        jobs = [pool.submit(abs, -1), futures.Future()]
+        jobs[1].set_result(2)
+        return sum([each.result() for each in futures.as_completed(jobs)])
+
+
+def queue_listener():
+    kept = logging.handlers.BufferingHandler(9)
+    listener = logging.handlers.QueueListener(queue.SimpleQueue(), kept)
+    listener.prepare = lambda text: logging.makeLogRecord({"msg": text})
+    listener.start()
+    listener.queue.put("hello")
+    listener.stop()
+    return len(kept.buffer)
+
+
 def timer():
     box = queue.SimpleQueue()
     late, early = threading.Timer(60, box.put, ["late"]), threading.Timer(0.01, box.put, ["early"])
@@ -410,7 +429,7 @@ def on_stock(function):
     [
         *(timeouts, misuse, barrier_and_condition, pool_options, pool_from_import_time, timer),
         *(loops_one_after_another, loop_in_a_thread, what_a_job_sees, job_calls_back, loop_blocks),
-        loop_in_a_job,
+        *(loop_in_a_job, as_completed, queue_listener),
     ],
 )
 def test_a_program_without_a_race_has_the_outcome_of_stock_python(function) -> None:
@@ -564,6 +583,12 @@ def test_a_rejection_is_reported_even_if_the_program_catches_it_and_then_blocks(
 
     with pytest.raises(ProgramError, match="starts a subprocess"):
         verdict_on(program("main", main))
+
+
+def test_a_wait_for_another_process_is_rejected_at_once() -> None:
+    event = multiprocessing.Event()
+    with pytest.raises(ProgramError, match="primitive of multiprocessing"):
+        verdict_on(program("main", lambda: event.wait()))  # noqa: PLW0108
 
 
 def test_a_function_that_returns_a_coroutine_is_run_to_its_end() -> None:
