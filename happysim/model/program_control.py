@@ -49,3 +49,6 @@ class ProgramControl(Protocol):
 
     def why_unmerged(self) -> str:
         """Return what has kept equal states apart, or "" if nothing has."""
+
+    def close(self) -> None:
+        """Discard the paused runs."""

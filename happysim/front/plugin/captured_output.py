@@ -60,7 +60,7 @@ class CapturedOutput:
 @contextmanager
 def _capturing(is_binary: bool) -> Iterator[CapturedOutput]:
     made = CapturedOutput(is_binary)
-    with redirect_stdout(made.out), redirect_stderr(made.err):  # type: ignore[type-var]
+    with redirect_stdout(made.out), redirect_stderr(made.err):
         yield made
 
 

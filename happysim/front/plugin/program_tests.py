@@ -151,7 +151,8 @@ def _check(search: _Search, test: Callable[..., Any], given: dict[str, Any]) -> 
     item, asked = search.item, list[SetUpInEachRun]()
     if own_loop := other_loops.of_plugins(item):
         asked.append(SetUpInEachRun("event loop", own_loop, {}, number=-1))
-    if factory := item.funcargs.get("tmp_path_factory"):
+    factory: Any = item.funcargs.get("tmp_path_factory")
+    if factory:
         factory.getbasetemp()  # It is created on first use, which must not be in a run.
         asked.append(SetUpInEachRun("counters", isolate_counters, {"factory": factory}, number=-1))
     while True:
@@ -185,6 +186,7 @@ def _search(search: _Search, main: Callable[[], Any], ends: ExitStack) -> str:
     def scenario() -> World:
         first = World.of(made, **world)
         # Its paused runs end while the fixtures of the test still exist.
+        assert first.tables.programs is not None
         ends.callback(first.tables.programs.close)
         return first
 

@@ -105,7 +105,7 @@ class Mail:
         future = loop.create_future()
         if isinstance(asked, Sleep):
             sleep = Pending("a sleep is over", asked.low_ns // 1000, asked.high_ns // 1000, True)
-            loop.expect(sleep, asyncio.Handle(settle, (future,), loop))
+            loop.expect(sleep, [asyncio.Handle(settle, (future,), loop)])
             return await future
         if self.posted is None or self.posted[0] is not asked:
             self.post(asked, self._client())

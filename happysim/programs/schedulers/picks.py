@@ -26,6 +26,8 @@ BRANCHES_MAX, _SAMPLE_BRANCHES_MAX = 1024, 8
 _UNIQUE_OUTCOMES, _APART = 1 << 32, 1 << 20
 # The count of draws wraps around, so that a loop with jitter has finitely many states.
 _PERIOD, _SAMPLE_PERIOD = 16, 64
+# A streak of least or of greatest values goes on for so many draws of a step.
+_STREAK_MAX = 64
 _SEED = "seed "
 
 
@@ -44,6 +46,8 @@ class Picks:
         self._host, self._sample, self.drawn = host, mode.sample, 0
         self._rest = None if mode.given is None else f"{mode.given}, "
         self._branches, self._count = 1, 0
+        # The extremes that all draws of this step have taken so far.
+        self._streaks = [] if mode.sample else ["least", "greatest"]
         # Whether some outcomes were left out, and whether a small draw of the first search was.
         self.has_sampled = self.has_too_many = False
 
@@ -74,7 +78,9 @@ class Picks:
             pick = self._next_given()
             is_valid = pick in named or 0 <= _number(pick, outcomes) < outcomes
             pick = self._take(pick if is_valid else options[0])
-        return named[pick] if pick in named else _number(pick, outcomes)
+        number = named[pick] if pick in named else _number(pick, outcomes)
+        self._streaks = [each for each in self._streaks if named[each] == number]
+        return number
 
     def seed(self) -> int:
         """Return a seed for many draws; see `Scheduler.seed`."""
@@ -91,6 +97,8 @@ class Picks:
 
     def _some(self, outcomes: int, named: dict[str, int], may_branch: bool) -> list[Any]:
         if not may_branch:
+            if self._streaks and outcomes <= OUTCOMES_MAX and self._count <= _STREAK_MAX:
+                return [named[self._streaks[0]]]
             return [_shown(self._random(outcomes), outcomes)]
         if outcomes <= _UNIQUE_OUTCOMES:
             return [*named]

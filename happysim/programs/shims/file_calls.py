@@ -78,7 +78,7 @@ def _waiting() -> list[_Shim]:
                 file.flags,
                 file.pipe,
             ),
-            "happysim.programs.shims.files.Node": lambda node: node.number,
+            "happysim.programs.shims.inodes.Node": lambda node: node.number,
             # `Connection.parts` has its state.
             "happysim.programs.shims.sqlite_session.Session": lambda session: None,
             "happysim.programs.shims.sqlite.Connection": sqlite.Connection.parts,

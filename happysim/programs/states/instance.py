@@ -150,7 +150,10 @@ class Running:
     def given_to_loop(self) -> list[Any]:
         """What the program keeps on its loop."""
         loop = self.loop
-        found = [loop.get_exception_handler(), *islice(vars(loop).items(), self._of_loop, None)]
+        found: list[Any] = [
+            loop.get_exception_handler(),
+            *islice(vars(loop).items(), self._of_loop, None),
+        ]
         factory: Any = loop.get_task_factory()
         found += [True] * loop.is_asleep
         executor = vars(loop)["_default_executor"]
