@@ -37,7 +37,9 @@ class Scratch:
         pins = [*TOOLS, *(f"{each.name}=={each.version}" for each in PACKAGES if each.version)]
         stamp = folder / "venv" / "pins.txt"
         if not self.python.exists():
-            subprocess.run([python, "-m", "venv", folder / "venv"], check=True)
+            command = [python, "-m", "venv", folder / "venv"]
+            if not shutil.which(python) or subprocess.call(command):
+                sys.exit(f'{python} does not run; name one: make corpus CORPUS="--python PATH"')
         if not stamp.exists() or stamp.read_text().split() != pins:
             print(f"installing the packages into {folder}", file=sys.stderr)
             self._pip("install", *pins)
