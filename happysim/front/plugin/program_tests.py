@@ -195,6 +195,8 @@ def _search(search: _Search, main: Callable[[], Any], ends: ExitStack) -> str:
     is_simple = not (world or own.get("cancels") or own.get("cuts"))  # Only a world has faults.
     if isinstance(verdict, Broken) and ENDED.runs == ended and is_simple and not search.is_marked:
         _reject_outside_server(made, options.get("seconds"))
+    if isinstance(verdict, Broken) and is_simple:
+        _raise_if_expected(item, made, options.get("seconds"))
     _raise_outcome(item, verdict, report)
     if isinstance(verdict, Holds):
         gaps = [each for each in verdict.notes if isinstance(each, Unexplored)]
@@ -240,6 +242,15 @@ def _reject_outside_server(made: Program, seconds: float | None) -> None:
                 f"{made.name} connects to a server that it does not start, and a run has no real "
                 "network; start the server in a fixture"
             )
+
+
+def _raise_if_expected(item: pytest.Function, made: Program, seconds: float | None) -> None:
+    """Raise a random run's exception if `xfail(raises=...)` is set, which looks at its class."""
+    if any(mark.kwargs.get("raises") for mark in item.iter_markers("xfail")):
+        with suppress(OutOfBudget), Watch(seconds, None):
+            errors = (_error_of(made, seed) for seed in range(_RUNS))
+            if (error := next(filter(None, errors), None)) is not None:
+                raise error
 
 
 def _finds_no_server(error: BaseException | None) -> bool:

@@ -307,3 +307,15 @@ def test_collects():
 def test_the_garbage_of_discarded_runs_fails_no_test(pytester) -> None:
     pytester.makepyfile(LEAKS)
     assert_as_named(outcomes(pytester, "-W", "error")[0], 2)
+
+
+def test_xfail_sees_the_class_of_the_exception(pytester) -> None:
+    pytester.makepyfile("""
+        import pytest
+
+        @pytest.mark.parametrize("kind", [KeyError, ValueError], ids=["xfail", "failed"])
+        @pytest.mark.xfail(raises=KeyError)
+        async def test_raises(kind):
+            raise kind
+    """)
+    assert_as_named(outcomes(pytester)[0], 2)
