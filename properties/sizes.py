@@ -5,6 +5,7 @@ in it, and catches each variant that must break in it. No exhaustive search of a
 """
 
 import os
+from collections.abc import Iterable
 from typing import TypeVar
 
 _T = TypeVar("_T")
@@ -13,3 +14,11 @@ _T = TypeVar("_T")
 def sized(small: _T, full: _T) -> _T:
     """`small` where the environment has HAPPYSIM_SAMPLES=small."""
     return small if os.environ.get("HAPPYSIM_SAMPLES") == "small" else full
+
+
+def thinned(cases: Iterable[_T], step: int) -> list[_T]:
+    """Return every `step`-th of `cases` for the small sample, and all of them for the full one.
+
+    To keep each value of a product, choose a step that is coprime to the length of its last factor.
+    """
+    return list(cases)[:: sized(step, 1)]

@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from properties.sizes import sized, thinned
+
 ROOT = Path(__file__).resolve().parents[1]
 
 PROGRAM = '''
@@ -165,14 +167,14 @@ def expected() -> str:
     return text
 
 
-@pytest.mark.parametrize("seed", ["1", "12345"])
+@pytest.mark.parametrize("seed", sized(["1"], ["1", "12345"]))
 def test_no_hash_seed_changes_a_byte(expected: str, seed: str) -> None:
     remedy = "some order depends on the hash seed; iterate in order of content, as StableSet does"
     assert run(sys.executable, seed).splitlines() == expected.splitlines(), remedy
 
 
 def other_pythons() -> list[str]:
-    """One interpreter for each version from 3.11 on, other than the one that runs the tests."""
+    """One interpreter for each version from 3.11 on, except the running one; oldest first."""
     found = [shutil.which(f"python3.{minor}") for minor in range(11, 16)]
     found += sorted(map(str, Path.home().glob(".pyenv/versions/*/bin/python")))
     versions: dict[str, str] = {}
@@ -187,14 +189,14 @@ def other_pythons() -> list[str]:
         if asked.returncode == 0 and version.startswith("3.") and int(version[2:]) >= 11:
             versions.setdefault(version, python)
     versions.pop(f"{sys.version_info.major}.{sys.version_info.minor}", None)
-    return list(versions.values())
+    return [versions[each] for each in sorted(versions)]
 
 
 def test_no_version_of_python_changes_a_byte(expected: str, expected_in_time: str) -> None:
     pythons = other_pythons()
     if not pythons:
         pytest.skip("no other Python from 3.11 on is at hand")
-    for python in pythons:
+    for python in sized(pythons[-1:], pythons):
         assert run(python, "12345").splitlines() == expected.splitlines(), python
         found = run(python, "7", IN_TIME, "1")
         assert found.splitlines() == expected_in_time.splitlines(), python
@@ -259,7 +261,7 @@ def expected_in_time() -> str:
 
 
 @pytest.mark.parametrize(
-    ("seed", "workers", "kernel"), [("1", "2", ""), ("12345", "4", "reference")]
+    ("seed", "workers", "kernel"), thinned([("12345", "4", "reference"), ("1", "2", "")], 2)
 )
 def test_no_number_of_workers_and_no_kernel_changes_a_byte(
     monkeypatch: pytest.MonkeyPatch, expected_in_time: str, seed: str, workers: str, kernel: str

@@ -134,7 +134,9 @@ def paths_in_text(path: Path) -> list[str]:
     source = path.read_text(encoding="utf-8")
     if path.suffix == ".rs":
         return re.findall(r'"(happysim(?:\.\w+)+)"', source)
-    texts = [each.value for each in ast.walk(ast.parse(source)) if isinstance(each, ast.Constant)]
+    # Few files have such a string, and parsing the others is slow.
+    nodes = ast.walk(ast.parse(source)) if re.search(r"""["']happysim\.""", source) else ()
+    texts = [each.value for each in nodes if isinstance(each, ast.Constant)]
     found = [each for each in map(str, texts) if re.fullmatch(r"happysim(\.\w+)+", each)]
     return found + [f"happysim.front.{each}" for each in re.findall(r'_loaded\("(.+?)"', source)]
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import re
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -15,16 +16,32 @@ from happysim.spec.verdict import Broken
 
 PACKAGE = Path(__file__).resolve().parents[1] / "happysim"
 PROSE = re.compile(r"(.*\.)?(reason|wrong|note|explanation)|str\(\w*error\)")
+# Every match of PROSE has one of these words.
+WORDS = re.compile(r"reason|wrong|note|explanation|error\b")
 MATCHING = {"startswith", "endswith", "partition", "split", "replace", "find", "index"}
 MATCHING |= {"rpartition", "rsplit", "removeprefix", "removesuffix"}
 # z3 gives its reason for `unknown` only as text.
 FOREIGN = {"smt/solver.py"}
 
 
+def nodes_near_prose(source: str) -> Iterator[ast.AST]:
+    """Yield the nodes of `source`, skipping the statements that have none of the words."""
+    marked = {at for at, line in enumerate(source.split("\n"), 1) if WORDS.search(line)}
+    waiting: list[ast.AST] = [ast.parse(source)] if marked else []
+    while waiting:
+        node = waiting.pop()
+        if isinstance(node, ast.stmt):
+            first = min(each.lineno for each in (node, *getattr(node, "decorator_list", ())))
+            if marked.isdisjoint(range(first, (node.end_lineno or first) + 1)):
+                continue
+        yield node
+        waiting += ast.iter_child_nodes(node)
+
+
 def text_matches(source: str) -> list[int]:
     """Return the lines that search in prose, or compare it with a literal."""
     lines = []
-    for node in ast.walk(ast.parse(source)):
+    for node in nodes_near_prose(source):
         match node:
             case ast.Call(func=ast.Attribute(value=text, attr=method), args=[sought, *_]):
                 is_match = method in MATCHING and not _is_newline(sought)

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from properties.sizes import sized
 from tests.support.kernels import needs_native
 
 
@@ -16,7 +17,10 @@ from tests.support.kernels import needs_native
 @pytest.mark.skipif(find_spec("distributed") is None, reason="Dask is not installed")
 @pytest.mark.parametrize(
     ("runs", "managers", "worlds_min"),
-    [(24, 4, 1000), pytest.param(1000, 9, 10_000_000, marks=pytest.mark.slow)],
+    [
+        pytest.param(24, 4, 1000, marks=sized(pytest.mark.slow, ())),
+        pytest.param(1000, 9, 10_000_000, marks=pytest.mark.slow),
+    ],
 )
 def test_a_worker_that_is_killed_changes_no_result(runs, managers, worlds_min):
     done = subprocess.run(

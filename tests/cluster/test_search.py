@@ -38,7 +38,7 @@ class AtOnce(Executor):
         return future
 
 
-@pytest.mark.parametrize("examples", [sized(10, 25), pytest.param(600, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("examples", [sized(5, 25), pytest.param(600, marks=pytest.mark.slow)])
 def test_it_agrees_with_the_reference_on_random_protocols(examples, monkeypatch):
     @drawn(examples)
     @given(cases(), some_options(), st.integers(1, 3), st.integers(1, 4))

@@ -7,6 +7,7 @@ from __future__ import annotations
 import pytest
 
 from happysim.front.reporting import short_run
+from properties.sizes import sized
 from tests.support.project import Project
 
 # At the third of three steps of `a` something is wrong; `b` has nothing to do with it.
@@ -49,7 +50,7 @@ WAY = """
         ("import time; time.time()", "Counter.go on a calls time.time()"),
     ],
 )
-@pytest.mark.parametrize("by", ["bfs", "dfs", "uniform", "pct"])
+@pytest.mark.parametrize("by", sized(["bfs", "pct"], ["bfs", "dfs", "uniform", "pct"]))
 def test_what_a_handler_does_wrong_is_a_counterexample(
     project: Project, handler: str, said: str, by: str
 ) -> None:
@@ -185,7 +186,7 @@ RAISES = "lambda *worlds: 1 // (3 - worlds[-1]['a'].n) < 9"
 NEVER = RAISES.replace("<", ">")
 
 
-@pytest.mark.parametrize("by", ["simulated", "swarm"])
+@pytest.mark.parametrize("by", sized(["swarm"], ["simulated", "swarm"]))
 @pytest.mark.parametrize(
     ("handler", "judged", "said"),
     [

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from itertools import product
 from pathlib import Path
 
 import pytest
 
+from properties.sizes import thinned
 from tests.support.project import Project
 
 # A watchdog that waits less long than a worker may stand still.
@@ -104,8 +106,9 @@ CHANGES = {
 }
 
 
-@pytest.mark.parametrize("change", CHANGES)
-@pytest.mark.parametrize("how", ["new", "timed", "untimed"])
+@pytest.mark.parametrize(
+    ("change", "how"), thinned(product(CHANGES, ["new", "timed", "untimed"]), 2)
+)
 def test_a_trace_stays_red_until_the_mistake_is_mended(
     project: Project, change: str, how: str
 ) -> None:

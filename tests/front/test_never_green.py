@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import cycle, product
+
 import pytest
 
 import happysim
@@ -77,9 +79,16 @@ VALUES = {
 # `make soak` has every option with every policy; `make test` has every fourth.
 STRIDE = sized(4, 1)
 FLAGS = ("--strict", "--coverage", "--show")
+LAYOUTS = ("src", "site-packages")
 
 
-@pytest.fixture(params=["src", "site-packages"])
+def in_each_layout(name, values):
+    """Parametrize over `values` and the layouts, which take turns in the small sample."""
+    cases = sized([*zip(cycle(LAYOUTS), values)], [*product(LAYOUTS, values)])
+    return pytest.mark.parametrize(("ballot", name), cases, indirect=["ballot"])
+
+
+@pytest.fixture(params=LAYOUTS)
 def ballot(request, pytester, capsys, monkeypatch):
     """A project whose nodes are in a source folder, or installed."""
     project = Project(pytester.path, capsys)
@@ -117,7 +126,7 @@ def test_the_library(ballot):
             assert not check(claims.one_leader, by=by).holds, name
 
 
-@pytest.mark.parametrize("by", ["", *BUILT_IN])
+@in_each_layout("by", ["", *BUILT_IN])
 def test_the_command(ballot, by):
     options = [[f"--{name.replace('_', '-')}", *value.split()] for name, value in VALUES.items()]
     options += [[flag] for flag in FLAGS]
@@ -133,7 +142,7 @@ def test_the_command(ballot, by):
             )
 
 
-@pytest.mark.parametrize("place", ["properties", "tests"])
+@in_each_layout("place", ["properties", "tests"])
 def test_pytest(ballot, pytester, place):
     given = [f"happysim_{name}={value or 1}" for name, value in VALUES.items() if name in SETTINGS]
     given += [f"happysim_by={by}" for by in BUILT_IN]
@@ -141,12 +150,13 @@ def test_pytest(ballot, pytester, place):
         pytest_in(pytester, place, "-o", setting).assert_outcomes(failed=2)
 
 
+@pytest.mark.parametrize("ballot", sized(LAYOUTS[1:], LAYOUTS), indirect=True)
 def test_xdist(ballot, pytester):
     pytest.importorskip("xdist")
     pytest_in(pytester, "-n2", "-o", "happysim_runs=3").assert_outcomes(failed=4)
 
 
-@pytest.mark.parametrize("place", ["properties", "tests"])
+@in_each_layout("place", ["tests", "properties"])
 def test_replay(ballot, pytester, place):
     pytest_in(pytester, place, "--happysim-save=traces").assert_outcomes(failed=2)
     traces = sorted(ballot.root.glob("traces/**/*.trace"))

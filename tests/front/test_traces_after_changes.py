@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from itertools import product
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,7 @@ from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read, save
 from happysim.trace.replay import Replayed, replay
 from happysim.trace.searches import Effort
+from properties.sizes import sized
 from tests.support.project import COUNTER, Project, fresh_imports
 from tests.support.saved_failures import COMBINATION_LOCK, FAILURES
 
@@ -33,7 +35,15 @@ def replayed(project: Project, path: str, effort: Effort) -> Replayed:
         return replay(read(Path(path)), project.root, effort)
 
 
-@pytest.mark.parametrize("name", FAILURES)
+# Each bug once: searched, timed or simulated on request.
+EACH_BUG = [
+    "lost update, simulated on request", "paid twice, timed", "stale write", "monitor, timed",
+    "handler raises", "no retry", "not durable, timed", "double booking", "failed assertion, timed",
+    "deadlock", "beside a node, timed",
+]  # fmt: skip
+
+
+@pytest.mark.parametrize("name", sized(EACH_BUG, [*FAILURES]))
 def test_a_trace_fails_after_each_refactoring_and_passes_after_the_fix(
     project: Project, name: str
 ) -> None:
@@ -78,8 +88,9 @@ def test_the_schedule_guides_the_search_to_a_bug_that_is_too_deep_for_the_scenar
 
 
 def test_a_pass_in_a_large_scenario_gives_the_same_counts_each_time(
-    project: Project, combination: str
+    project: Project, combination: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr(searches, "NEARBY_STATES", sized(300, 2_000))
     project.edit("system.py", ("FIXED = False", "FIXED = True"))
     first, again = (project.run("replay", combination) for _ in range(2))
     assert first == again
@@ -106,8 +117,12 @@ def test_a_message_that_gained_a_field_still_matches(project: Project) -> None:
     assert "(3 of 4 steps differ; the closest run matches 4)" in said.out
 
 
-@pytest.mark.parametrize("name", ["paid twice", "paid twice, timed"])
-@pytest.mark.parametrize("old", ["Request", "amount", "wake", "server"])
+PAID, GONE = ["paid twice", "paid twice, timed"], ["Request", "amount", "wake", "server"]
+
+
+@pytest.mark.parametrize(
+    ("name", "old"), sized([*zip(PAID * 2, GONE, strict=True)], [*product(PAID, GONE)])
+)
 def test_a_name_that_is_gone_is_an_error_if_no_violation_is_found(
     project: Project, name: str, old: str
 ) -> None:

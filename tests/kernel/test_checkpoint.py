@@ -22,7 +22,7 @@ from happysim.kernel.switch import VARIABLE, kernel
 from happysim.search.bfs import Bfs
 from happysim.search.judge import PropertyJudge
 from happysim.worlds.tables import Tables
-from properties.sizes import sized
+from properties.sizes import sized, thinned
 from tests.kernel.test_kernels_agree import (
     BOUNDS,
     Options,
@@ -236,7 +236,7 @@ def test_an_interrupt_within_a_world_counts_no_step_twice(
 
     FUSE.left = -1
     wanted = counts(bfs())
-    for left in range(1, 40):
+    for left in thinned(range(1, 40), 3):
         file = tmp_path / f"{left}"
         FUSE.left = left
         counts(bfs(checkpoint=file))
@@ -349,7 +349,7 @@ def with_checksum(data: bytes) -> bytes:
     return data + zlib.crc32(data).to_bytes(4, "little")
 
 
-@pytest.mark.parametrize("flips", [20, pytest.param(2000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("flips", [sized(6, 20), pytest.param(2000, marks=pytest.mark.slow)])
 def test_a_made_up_file_does_no_harm(tmp_path: Path, flips: int) -> None:
     file, damaged = tmp_path / "search.checkpoint", tmp_path / "damaged"
     first_worlds(file)

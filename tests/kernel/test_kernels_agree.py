@@ -147,7 +147,7 @@ def drawn(examples: int) -> settings:
     )
 
 
-FEW_AND_MANY = [sized(25, 80), pytest.param(4000, marks=pytest.mark.slow)]
+FEW_AND_MANY = [sized(12, 80), pytest.param(4000, marks=pytest.mark.slow)]
 
 
 @pytest.mark.parametrize("examples", FEW_AND_MANY)
@@ -170,7 +170,7 @@ def some_runs() -> st.SearchStrategy[Policy]:
     return st.one_of(st.builds(uniform, seeds, few, steps), *deep)
 
 
-@pytest.mark.parametrize("examples", [sized(25, 100), pytest.param(3000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("examples", [sized(12, 100), pytest.param(3000, marks=pytest.mark.slow)])
 def test_random_runs_are_the_same_choice_by_choice(
     monkeypatch: pytest.MonkeyPatch, examples: int
 ) -> None:

@@ -145,12 +145,13 @@ def test_an_error_in_a_property_is_raised_as_it_is(native: None) -> None:
 SHORT_OF_MEMORY = """
 import resource
 from happysim import explore
+from properties.sizes import sized
 from tests.kernel.test_native import dials
 
 world = dials(8, 100)
 explore(world, max_worlds=1000)
 used = int(open("/proc/self/statm").read().split()[0]) * resource.getpagesize()
-resource.setrlimit(resource.RLIMIT_AS, (used + 200 * 2**20,) * 2)
+resource.setrlimit(resource.RLIMIT_AS, (used + sized(60, 200) * 2**20,) * 2)
 print(explore(world, max_worlds=100_000_000).stopped)
 """
 

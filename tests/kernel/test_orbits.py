@@ -114,7 +114,7 @@ def test_two_phase_commit_has_as_many_orbits_as_others_count(
 ) -> None:
     start = two_phase_commit(managers)
     for by in (bfs(), dfs(), bfs("fingerprint"), bfs("fingerprint without traces")):
-        if managers >= sized(5, 6) and by != bfs():
+        if managers >= sized(4, 6) and by != bfs():
             continue
         found = explore(start, by=by)
         assert (found.worlds, found.in_full) == (orbits, worlds)
@@ -227,7 +227,7 @@ def test_verdicts_are_those_of_a_search_without_symmetry(seed: int, kernel: str)
 
 
 def test_orbits_may_lie_on_a_disk(tmp_path: Path) -> None:
-    world = two_phase.messages(5, symmetric=True)
+    world = two_phase.messages(sized(4, 5), symmetric=True)
     found = explore(world, by=bfs(disk=tmp_path, spill_mib=1e-6))
     assert found.reduction == explore(world, by=bfs()).reduction
-    assert found.reduction.endswith("of 8,832")
+    assert found.reduction.endswith(sized("of 1,568", "of 8,832"))

@@ -29,6 +29,7 @@ from happysim import (
 )
 from happysim.model.byzantine import byzantine
 from happysim.worlds.rows import is_ignored
+from properties.sizes import thinned
 
 
 @message
@@ -152,8 +153,10 @@ def counted_once(network: Any, faults: str, histories: bool) -> tuple[int, int, 
     return naive(start(network, declared), histories, depth, uses_up=True)
 
 
-@pytest.mark.parametrize(("network", "faults"), SHAPES)
-@pytest.mark.parametrize("histories", [False, True], ids=["", "histories"])
+@pytest.mark.parametrize(
+    ("histories", "network", "faults"),
+    thinned([(histories, *shape) for histories in (False, True) for shape in SHAPES], 3),
+)
 def test_the_kernel_counts_what_a_search_by_the_rules_counts(
     network: Any, faults: str, histories: bool
 ) -> None:

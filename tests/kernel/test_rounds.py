@@ -27,7 +27,7 @@ from happysim.kernel import reference
 from happysim.kernel.contract import Plan
 from happysim.kernel.switch import VARIABLE
 from happysim.search.judge import PropertyJudge
-from properties.sizes import sized
+from properties.sizes import sized, thinned
 from tests.kernel.test_kernels_agree import kernel_named
 from tests.support.kernels import needs_native
 
@@ -146,11 +146,11 @@ def test_any_number_of_threads_does_what_the_reference_does(search):
     wanted = found_by(reference, plan, **judged)
     assert wanted["counts"].worlds > 2_000
     assert bool(wanted["findings"]) == ("broken" in search)
-    for threads in (1, 2, 3, 16):
+    for threads in sized((1, 3), (1, 2, 3, 16)):
         assert found_by(kernel_named("native"), replace(plan, threads=threads), **judged) == wanted
 
 
-@pytest.mark.parametrize("search", [each for each in SEARCHES if each != "interrupted"])
+@pytest.mark.parametrize("search", thinned([each for each in SEARCHES if each != "interrupted"], 2))
 def test_so_does_a_search_on_a_disk_but_that_it_runs_handlers_earlier(search, tmp_path):
     planned, judged = SEARCHES[search]
     plan, native = Plan(histories=False, threads=1, **planned), kernel_named("native")

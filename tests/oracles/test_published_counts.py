@@ -35,6 +35,7 @@ from happysim import (
     unordered,
 )
 from happysim.spec.policy import Policy
+from properties.sizes import sized
 from tests.oracles.models import (
     allocator,
     counters,
@@ -252,7 +253,9 @@ def over(scenario: Callable[..., World], **arguments: Any) -> Property:
     return linearizable(scenario, Register(), **arguments)
 
 
-@pytest.mark.parametrize("by", [bfs(), dfs()], ids=["bfs", "dfs"])
+@pytest.mark.parametrize(
+    "by", sized([bfs()], [bfs(), dfs()]), ids=lambda by: type(by).__name__.lower()
+)
 @pytest.mark.parametrize(
     "prop",
     [

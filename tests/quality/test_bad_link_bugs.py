@@ -10,6 +10,7 @@ from happysim import Property
 from properties import bad_links
 from properties.bad_links import MENU, UNTIL, copying, group, lending
 from properties.broken import bad_links as broken
+from properties.sizes import sized
 from tests.quality.bugs import broken_by, variants
 
 # How many seeds a fault has to show its mistake, and no other fault may.
@@ -80,7 +81,9 @@ def test_every_mistake_and_every_fault_is_in_the_table() -> None:
     assert sorted(shown) == sorted(MENU)
 
 
-@pytest.mark.parametrize("scenario", [group, copying, lending], ids=lambda each: each.__name__)
+@pytest.mark.parametrize(
+    "scenario", sized([copying, lending], [group, copying, lending]), ids=lambda each: each.__name__
+)
 def test_what_is_right_survives_every_fault(scenario: Any) -> None:
     assert [fault for fault in ("", *MENU) if said(scenario, fault, seed=1)] == []
 

@@ -130,7 +130,7 @@ async def killed(plans: list[Plan], moment: int, folder: Path) -> tuple[Any, ...
         return disks_of(up)
 
 
-@pytest.mark.parametrize("seed", range(sized(8, 100)))
+@pytest.mark.parametrize("seed", range(sized(3, 100)))
 def test_the_search_reaches_what_a_kill_at_each_sync_leaves(seed: int, tmp_path: Path) -> None:
     random = Random(seed, "plans")
     plans = [drawn(random) for _ in NAMES]

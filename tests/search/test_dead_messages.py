@@ -152,7 +152,7 @@ def agrees(case: Case) -> None:
 
 
 @settings(
-    max_examples=sized(8, 20),
+    max_examples=sized(4, 20),
     suppress_health_check=list(HealthCheck),
     phases=[Phase.explicit, Phase.reuse, Phase.generate, Phase.shrink],
 )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import product
 
 import pytest
 
@@ -22,7 +23,7 @@ from happysim import (
     uniform,
 )
 from happysim.spec.policy import Policy
-from properties.sizes import sized
+from properties.sizes import sized, thinned
 
 
 class Clock(Node):
@@ -58,16 +59,21 @@ class Listener:
 
 
 @pytest.mark.parametrize(
-    "by",
-    [
-        bfs(),
-        bfs(memory="fingerprint without traces"),
-        dfs(),
-        uniform(seed=1, runs=100, steps=20),
-        pct(seed=1, runs=100, steps=20),
-    ],
+    ("symmetry", "by"),
+    thinned(
+        product(
+            [True, False],
+            [
+                bfs(),
+                bfs(memory="fingerprint without traces"),
+                dfs(),
+                uniform(seed=1, runs=100, steps=20),
+                pct(seed=1, runs=100, steps=20),
+            ],
+        ),
+        2,
+    ),
 )
-@pytest.mark.parametrize("symmetry", [True, False])
 def test_it_tells_at_once_what_it_tells_at_its_end(by: Policy, symmetry: bool) -> None:
     listener = Listener()
     report = explore(

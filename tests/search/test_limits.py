@@ -6,6 +6,7 @@ import logging
 import sys
 import threading
 import time
+from itertools import product
 from typing import Any
 
 import pytest
@@ -30,6 +31,7 @@ from happysim.sandbox import watchdog as watch
 from happysim.spec.policy import Policy
 from happysim.spec.verdict import Verdict
 from happysim.worlds.history import History
+from properties.sizes import thinned
 
 # Far more than any of these takes, and far less than for ever.
 ENOUGH_SECONDS = 60.0
@@ -99,8 +101,7 @@ POLICIES: list[Policy | None] = [
 ]
 
 
-@pytest.mark.parametrize("by", POLICIES)
-@pytest.mark.parametrize("habit", ["spin", "sleep"])
+@pytest.mark.parametrize(("habit", "by"), thinned(product(["spin", "sleep"], POLICIES), 2))
 def test_a_handler_that_never_returns_is_ended_and_named(habit: str, by: Policy | None) -> None:
     said = ended_in("Stubborn", fine(habit), by=by)
     assert "the time ran out" in said

@@ -58,7 +58,8 @@ def test_a_bug_of_depth_two_is_found_as_often_as_the_paper_says() -> None:
     found = hits(lambda seed: pct(seed, runs=1, depth=2, steps=STEPS + 1))
     assert 14 <= found <= 46
     # Uniform chance must prefer the step to the message 8 times, and then the message: 1/512.
-    assert hits(lambda seed: uniform(seed, runs=1, steps=STEPS + 1)) <= 5
+    by_chance = hits(lambda seed: uniform(seed, runs=1, steps=STEPS + 1), sized(200, RUNS))
+    assert by_chance <= sized(2, 5)
 
 
 @one_kernel

@@ -54,7 +54,7 @@ from happysim.content.prng import Random
 from happysim.search.schedule import Run, first_world, follow
 from happysim.search.shrink import _Shrinker, measure
 from happysim.spec.property import no_handler_raises
-from properties.sizes import sized
+from properties.sizes import sized, thinned
 from tests.support.kernels import one_kernel
 
 # -- protocols that can do everything ------------------------------------------------------------
@@ -219,7 +219,7 @@ def assert_is_minimal(broken: Broken) -> None:
 # -- what comes out ------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("prop", EVERY)
+@pytest.mark.parametrize("prop", thinned(EVERY, 2))
 @one_kernel
 def test_the_result_breaks_the_property_and_no_choice_can_be_left_out(prop: Property) -> None:
     for broken in long_ones(prop, sized(1, 2)):
@@ -345,9 +345,9 @@ def test_a_shorter_schedule_that_the_search_finds_is_told_too() -> None:
 
 
 SEEDS = """
-from tests.search.test_shrink import Kind, long_ones, never, shrink
+from tests.search.test_shrink import Kind, long_ones, never, shrink, thinned
 
-for prop in [never(Kind.DELIVER), never(Kind.HEAL), never(Kind.CRASH)]:
+for prop in thinned([never(Kind.DELIVER), never(Kind.HEAL), never(Kind.CRASH)], 3):
     (broken,) = long_ones(prop)
     small = shrink(broken, prove_worlds=200)
     print(len(broken.schedule), small.shortest, *small.schedule, sep="; ")
@@ -367,7 +367,7 @@ def test_the_result_is_the_same_in_every_process() -> None:
         for seed in ("1", "2")
     ]
     assert outs[0] == outs[1]
-    assert len(outs[0].splitlines()) == 3
+    assert len(outs[0].splitlines()) == sized(1, 3)
 
 
 # -- what it says of the result ------------------------------------------------------------------

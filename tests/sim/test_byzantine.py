@@ -21,6 +21,7 @@ from happysim.spec.verdict import Broken
 from happysim.worlds.world import World
 from properties import byzantine as protocols
 from properties.broken import byzantine as broken
+from properties.sizes import sized
 
 
 @message
@@ -178,4 +179,4 @@ def test_lies_are_drawn_in_a_simulation_and_the_run_replays_without_time(seed: i
 def test_what_believes_too_much_breaks_in_a_simulation_too(prop: Any, correct: Any) -> None:
     found = check(prop, by=simulated(1, runs=200, until=5))
     assert isinstance(found, Broken)
-    assert not check(correct, by=simulated(1, runs=200, until=5)).broken
+    assert not check(correct, by=simulated(1, runs=sized(40, 200), until=5)).broken

@@ -53,7 +53,7 @@ def loosened(world: World) -> World:
 
 
 @settings(
-    max_examples=sized(25, 80),
+    max_examples=sized(12, 80),
     suppress_health_check=list(HealthCheck),
     phases=[Phase.explicit, Phase.reuse, Phase.generate, Phase.shrink],
 )

@@ -96,7 +96,7 @@ def told(simulation: Simulation) -> list[str]:
 
 
 @settings(
-    max_examples=sized(25, 80),
+    max_examples=sized(12, 80),
     suppress_health_check=list(HealthCheck),
     phases=[Phase.explicit, Phase.reuse, Phase.generate, Phase.shrink],
 )

@@ -14,6 +14,7 @@ from happysim.spec.property import Property, Sort, always
 from happysim.worlds.world import World
 from properties import faults
 from properties.broken import faults as broken
+from properties.sizes import thinned
 
 PROPERTIES = [
     each
@@ -23,7 +24,7 @@ PROPERTIES = [
 ]
 
 
-@pytest.mark.parametrize("prop", PROPERTIES, ids=lambda prop: prop.name)
+@pytest.mark.parametrize("prop", thinned(PROPERTIES, 2), ids=lambda prop: prop.name)
 def test_a_proof_and_a_search_say_the_same_of_disks_that_fail(prop: Property) -> None:
     proved, searched = check(prop, by=smt()), check(prop, by=bfs())
     assert not proved.unknown

@@ -34,6 +34,7 @@ from happysim.smt.induction_solver import InductionSolver
 from happysim.smt.local.closure import RAISED, Closure, close
 from happysim.smt.local.property_evaluator import PropertyEvaluator
 from happysim.smt.solver import SolverMissingError, why_unknown
+from properties.sizes import sized
 from tests.smt.models import Acceptor, Proposer, agreement, synod
 from tests.smt.random_protocols import properties
 
@@ -277,7 +278,7 @@ def drawn(random: Random) -> Callable[[World], bool]:
 
 def test_random_invariants_are_judged_as_by_brute_force() -> None:
     held = failed = 0
-    for seed in range(40):
+    for seed in range(sized(14, 40)):
         judged = [p for p in properties(seed, "unordered") if len(p.scenario.worlds) == 1]
         first, second = judged[0].function, judged[1].function
         closure = close(next(iter(judged[0].scenario.worlds.values())))
@@ -294,8 +295,8 @@ def test_random_invariants_are_judged_as_by_brute_force() -> None:
             failed += verdict.unknown
             if verdict.holds:
                 assert check(prop, by=bfs()).holds, seed
-    assert held >= 30
-    assert failed >= 10
+    assert held >= sized(10, 30)
+    assert failed >= sized(2, 10)
 
 
 # -- what is said where there is no proof ----------------------------------------------------------

@@ -47,6 +47,7 @@ from happysim.smt.timing import Timing
 from properties import raft
 from properties.broken.lock import a_stale_write_is_accepted
 from properties.broken.raft import same_term_double_vote
+from properties.sizes import sized, thinned
 from tests.smt.random_protocols import protocol, walk
 
 NS = 10**9
@@ -87,12 +88,15 @@ ELECTION = {"election": ("0.15", "0.3")}
 
 @pytest.mark.parametrize(
     "timing",
-    [
-        Timing(latency=("0.001", "0.05")),
-        Timing(latency=(0, None), drift="0.1"),
-        Timing(latency=("0.001", "0.05"), timers={"election": ("0.2", "0.2")}, drift="0.01"),
-        Timing(latency=("0.02", "0.02"), links={("n2", "n3"): ("0.001", "0.002")}),
-    ],
+    thinned(
+        [
+            Timing(latency=("0.001", "0.05")),
+            Timing(latency=(0, None), drift="0.1"),
+            Timing(latency=("0.001", "0.05"), timers={"election": ("0.2", "0.2")}, drift="0.01"),
+            Timing(latency=("0.02", "0.02"), links={("n2", "n3"): ("0.001", "0.002")}),
+        ],
+        2,
+    ),
 )
 def test_a_realised_counterexample_happens_so_in_a_simulation(timing: Timing) -> None:
     verdict = found(same_term_double_vote)
@@ -108,7 +112,7 @@ def test_a_realised_counterexample_happens_so_in_a_simulation(timing: Timing) ->
 
 def test_any_run_of_a_random_protocol_happens_where_little_is_bounded() -> None:
     kinds = set()
-    for seed in range(40):
+    for seed in range(sized(16, 40)):
         drift = "0.2" if seed % 2 else 0
         timing = Timing(latency=("0.001", None), timers={"tick": ("0.5", None)}, drift=drift)
         world = protocol(seed, "unordered")

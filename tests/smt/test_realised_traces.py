@@ -24,6 +24,7 @@ from happysim.trace.replay import replay
 from happysim.trace.timed.strict import replay_trace
 from properties.broken.lease import one_client_believes_to_have_the_lock
 from properties.broken.raft_leases import a_lease_outlasts_a_term
+from properties.sizes import thinned
 
 ROOT = Path(__file__).resolve().parents[2]
 # A local network, and clocks that are off by a ten-thousandth.
@@ -54,22 +55,25 @@ def happens(made: RealisedTrace, folder: Path, **options: Any) -> None:
 
 @pytest.mark.parametrize(
     ("name", "timing"),
-    [
-        # A crash of the server, and no slow message, repeats a token.
-        ("lock/two_clients_hold_under_one_token", NEAR),
-        ("lock/tokens_are_repeated_after_a_restart", NEAR),
-        ("lock/an_inner_release_frees_the_outer_hold", NEAR),
-        # A grant that travels for the length of a lease: two rounds of 10 s.
-        ("lock/a_stale_write_is_accepted", Timing(latency=("0.001", 20))),
-        # A read from a leader that was deposed; an old answer that confirms one.
-        ("raft_reads/a_deposed_leader_answers", NEAR),
-        ("raft_reads/an_old_answer_confirms_a_read", NEAR),
-        # The follower stands while its answer is on its way: that takes an election timeout.
-        ("raft_reads/a_new_leader_misses_a_write", Timing(latency=("0.001", "0.31"))),
-        ("raft/same_term_double_vote", NEAR),
-        ("raft/stale_tail_counted", NEAR),
-        ("swim/an_incarnation_is_forgotten", NEAR),
-    ],
+    thinned(
+        [
+            # A crash of the server, and no slow message, repeats a token.
+            ("lock/two_clients_hold_under_one_token", NEAR),
+            ("lock/tokens_are_repeated_after_a_restart", NEAR),
+            ("lock/an_inner_release_frees_the_outer_hold", NEAR),
+            # A grant that travels for the length of a lease: two rounds of 10 s.
+            ("lock/a_stale_write_is_accepted", Timing(latency=("0.001", 20))),
+            # A read from a leader that was deposed; an old answer that confirms one.
+            ("raft_reads/a_deposed_leader_answers", NEAR),
+            ("raft_reads/an_old_answer_confirms_a_read", NEAR),
+            # The follower stands while its answer is on its way: that takes an election timeout.
+            ("raft_reads/a_new_leader_misses_a_write", Timing(latency=("0.001", "0.31"))),
+            ("raft/same_term_double_vote", NEAR),
+            ("raft/stale_tail_counted", NEAR),
+            ("swim/an_incarnation_is_forgotten", NEAR),
+        ],
+        3,
+    ),
 )
 def test_a_saved_counterexample_happens_in_time(name: str, timing: Timing, tmp_path: Path) -> None:
     happens(realise_trace(saved(name), ROOT, timing), tmp_path)

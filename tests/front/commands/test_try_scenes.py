@@ -12,6 +12,7 @@ from happysim.front.commands.try_app import budget
 from happysim.front.commands.try_app.answers import Volatile
 from happysim.front.commands.try_app.examples import Examples, Style
 from happysim.programs.http_clients import Request
+from properties.sizes import sized
 
 pytest.importorskip("fastapi")
 
@@ -210,7 +211,11 @@ def tried(tmp_path, monkeypatch, capsys):
     [
         (SHOP, r'POST /orders .*, twice at once:\n  after POST /products {"code": "\w\w-\d{3}"'),
         (LOGIN, r"POST /points, twice at once:\n  after POST /users .*\n  after POST /login"),
-        (TABLE, r"PUT /birthday/77, twice at once:(.|\n)*,21\]\], and not 200 .*,22\]\]"),
+        pytest.param(
+            TABLE,
+            r"PUT /birthday/77, twice at once:(.|\n)*,21\]\], and not 200 .*,22\]\]",
+            marks=sized(pytest.mark.slow, ()),
+        ),
         (STEPS, r"POST /ship, twice at once:\n  after POST /pay\n"),
         (FIELDS, r'/notes/n7 {"title": "."} and PATCH /notes/n7 {"colour": "."}, at once'),
     ],

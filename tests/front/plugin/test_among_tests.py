@@ -76,9 +76,12 @@ COLLECTED = {
 @pytest.mark.parametrize(("rest", "wanted"), COLLECTED.values(), ids=COLLECTED)
 def test_what_is_collected(project, run, rest, wanted):
     project.count("test_p.py", f"{HEAD}{BROKEN}\n{rest}\n")
-    assert [each for each in names(run) if each != "test_a"] == wanted
+    result = run()
+    items = result.reprec.getcall("pytest_collection_finish").session.items
+    found = [each.nodeid.partition("::")[2] for each in items]
+    assert [each for each in found if each not in ("test_a", "test_other")] == wanted
     failed = sum(each != "caught" for each in wanted)
-    assert run().parseoutcomes().get("failed", 0) == failed
+    assert result.parseoutcomes().get("failed", 0) == failed
 
 
 USES = {

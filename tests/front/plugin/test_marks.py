@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from properties.sizes import thinned
 from tests.front.plugin.conftest import Runner
 from tests.support.project import COUNTER, Project
 
@@ -34,19 +35,22 @@ def marked(mark: str) -> str:
 
 @pytest.mark.parametrize(
     ("mark", "outcomes"),
-    [
-        ("", {"passed": 1, "failed": 2}),
-        ("@pytest.mark.slow", {"passed": 1, "failed": 2}),
-        ("@pytest.mark.skip", {"passed": 1, "skipped": 2}),
-        ("@pytest.mark.skip(reason='later')", {"passed": 1, "skipped": 2}),
-        ("@pytest.mark.skipif(True, reason='here')", {"passed": 1, "skipped": 2}),
-        ("@pytest.mark.skipif('1 > 0', reason='here')", {"passed": 1, "skipped": 2}),
-        ("@pytest.mark.skipif(False, reason='here')", {"passed": 1, "failed": 2}),
-        ("@pytest.mark.xfail", {"passed": 1, "xfailed": 2}),
-        ("@pytest.mark.xfail(raises=AssertionError)", {"passed": 1, "xfailed": 2}),
-        ("@pytest.mark.xfail(raises=KeyError)", {"passed": 1, "failed": 2}),
-        ("@pytest.mark.xfail(run=False)", {"passed": 1, "xfailed": 2}),
-    ],
+    thinned(
+        [
+            ("", {"passed": 1, "failed": 2}),
+            ("@pytest.mark.slow", {"passed": 1, "failed": 2}),
+            ("@pytest.mark.skip", {"passed": 1, "skipped": 2}),
+            ("@pytest.mark.skip(reason='later')", {"passed": 1, "skipped": 2}),
+            ("@pytest.mark.skipif(True, reason='here')", {"passed": 1, "skipped": 2}),
+            ("@pytest.mark.skipif('1 > 0', reason='here')", {"passed": 1, "skipped": 2}),
+            ("@pytest.mark.skipif(False, reason='here')", {"passed": 1, "failed": 2}),
+            ("@pytest.mark.xfail", {"passed": 1, "xfailed": 2}),
+            ("@pytest.mark.xfail(raises=AssertionError)", {"passed": 1, "xfailed": 2}),
+            ("@pytest.mark.xfail(raises=KeyError)", {"passed": 1, "failed": 2}),
+            ("@pytest.mark.xfail(run=False)", {"passed": 1, "xfailed": 2}),
+        ],
+        2,
+    ),
 )
 def test_a_mark_does_to_a_property_what_it_does_to_a_test(
     project: Project, run: Runner, mark: str, outcomes: dict[str, int]

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from happysim.trace import searches as trace_searches
+from properties.sizes import sized
 from tests.front.plugin.conftest import Runner
 from tests.support.project import Project
 from tests.support.saved_failures import FAILURES
@@ -19,7 +20,7 @@ CHECK = "properties", "--happysim-save", "traces"
     ("name", "refactoring"),
     [
         ("double booking", "change a sleep"),
-        ("beside a node", "rename"),
+        *sized([], [("beside a node", "rename")]),
         ("paid twice, timed", "add a field"),
         ("no retry", "add a hop"),
     ],

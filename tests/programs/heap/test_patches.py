@@ -9,6 +9,7 @@ from unittest.mock import patch
 import pytest
 
 from happysim import program
+from properties.sizes import sized
 from tests.support.programs import assert_holds, verdict_on
 
 
@@ -26,6 +27,10 @@ WAYS = {
 }
 
 
+# The states grow with the factorial of the number of tasks.
+TEXTS, SHUFFLED = sized(("ab", "ba"), ("abc", "cab"))
+
+
 async def wraps(text):
     await asyncio.sleep(1)
     textwrap.wrap(text)
@@ -40,9 +45,9 @@ def collector():
 async def patches(way, patcher, wrong):
     assert textwrap.wrap("real") == ["real"]
     way(collector(), patcher)
-    await asyncio.gather(*map(wraps, "abc"))
+    await asyncio.gather(*map(wraps, TEXTS))
     order = textwrap.wrap("")
-    assert sorted(order) == ["a", "b", "c"]
+    assert sorted(order) == [*TEXTS]
     assert order != wrong
     patch.stopall()
 
@@ -50,7 +55,9 @@ async def patches(way, patcher, wrong):
 @pytest.mark.parametrize("way", WAYS)
 def test_a_patch_is_part_of_its_run_and_of_no_other(way, monkeypatch) -> None:
     assert_holds(verdict_on(program("main", patches, WAYS[way], monkeypatch, "")))
-    assert "cab" in str(verdict_on(program("main", patches, WAYS[way], monkeypatch, "cab")))
+    found = verdict_on(program("main", patches, WAYS[way], monkeypatch, SHUFFLED))
+    assert found.broken
+    assert SHUFFLED in str(found)
     assert textwrap.wrap("real") == ["real"]
     monkeypatch.undo()
     patch.stopall()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -37,7 +38,7 @@ from happysim.trace.file.storage import read, save
 from happysim.trace.replay import replay
 from happysim.trace.timed.guided import trips_of
 from happysim.trace.timed.variations import Variation
-from properties.sizes import sized
+from properties.sizes import sized, thinned
 from tests.oracles.test_naive_agrees import torn_handlers
 from tests.support.crash_points import (
     NETWORKS,
@@ -103,8 +104,11 @@ def test_a_run_without_new_outcomes_is_not_changed_by_looking_for_them(network: 
         assert timed(one) == timed(other)
 
 
-@pytest.mark.parametrize("network", NETWORKS)
-@pytest.mark.parametrize("disk", [Disk(), Disk(loses_unsynced=True, tears=True)], ids=repr)
+@pytest.mark.parametrize(
+    ("disk", "network"),
+    thinned(product([Disk(loses_unsynced=True, tears=True), Disk()], NETWORKS), 2),
+    ids=str,
+)
 def test_a_search_and_both_replays_take_the_same_steps(network: str, disk: Disk) -> None:
     faults = Faults(crashes=1, unsynced_loss=True, tears=1, partial_sends=1)
     case = torn_handlers(NETWORKS[network]())._replace(faults=faults)

@@ -14,6 +14,7 @@ from happysim.smt.local.bounded_unrolling import edges_within_reach, steps_min, 
 from happysim.smt.local.closure import RAISED, Closure, close
 from happysim.smt.local.step_bounds import EndVertices, LowerBound
 from happysim.smt.local.unrolling import UnrolledGraph
+from properties.sizes import sized, thinned
 from tests.smt.random_protocols import lively, walk
 from tests.support.nodes import Ping
 
@@ -74,7 +75,7 @@ def test_every_random_run_is_within_its_reach(
     """Also where its end is one of several, and where bounds are made coarse."""
     monkeypatch.setattr(sys.modules["happysim.smt.local.step_bounds"], "_VECTORS_MAX", vectors)
     steps_seen = left_out = 0
-    for seed in SEEDS:
+    for seed in thinned(SEEDS, 2):
         start = lively(seed, "unordered")
         slots = range(len(start.cells))
         closure = close(start)
@@ -104,8 +105,8 @@ def test_every_random_run_is_within_its_reach(
             assert is_there(closure, slot, unrolled[slot], taken), seed
             left_out += len(kept[slot]) < len(closure.graphs[slot].edges)
         steps_seen += len(taken)
-    assert steps_seen > 40
-    assert left_out > 6
+    assert steps_seen > sized(20, 40)
+    assert left_out > sized(3, 6)
 
 
 class Walker(Node):

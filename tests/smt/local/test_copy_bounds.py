@@ -13,6 +13,7 @@ from happysim.smt.local.closure import close
 from happysim.smt.local.copy_bounds import are_copies_bounded, close_with_copy_bounds
 from properties import lock
 from properties.broken.lock import TrustsStaleWriters
+from properties.sizes import sized
 from tests.smt.random_protocols import properties
 
 FENCED = lock.the_store_is_written_in_order_of_tokens
@@ -28,7 +29,7 @@ def test_random_protocols_are_judged_as_by_exhaustive_search(
 ) -> None:
     monkeypatch.setattr(sys.modules["happysim.smt.local.closures"], "close", no_plain_closure)
     decided = 0
-    for seed in range(400, 412):
+    for seed in range(400, sized(405, 412)):
         judged = properties(seed, network)
         searched = explore(judged[0].scenario, *judged, by=bfs())
         solved = explore(judged[0].scenario, *judged, by=smt())
@@ -41,7 +42,7 @@ def test_random_protocols_are_judged_as_by_exhaustive_search(
             assert type(verdict) is type(expected), (seed, prop.name, verdict, expected)
             if isinstance(verdict, Broken) and verdict.shortest and verdict.schedule is not None:
                 assert len(verdict.schedule) == len(expected.schedule)
-    assert decided >= 35
+    assert decided >= sized(14, 35)
 
 
 @pytest.mark.parametrize("network", ["unordered", "ordered"])

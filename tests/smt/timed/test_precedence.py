@@ -27,6 +27,7 @@ from happysim.smt.timed.precedence import precedence, total_order
 from happysim.smt.timed.schedule_steps import schedule_steps
 from happysim.smt.timing import Timing
 from properties.clients import asks
+from properties.sizes import sized
 from tests.smt.random_protocols import NETWORKS, protocol, walk
 
 
@@ -109,7 +110,7 @@ def orders(start: World, taken: list[Choice], end: World) -> Iterator[list[Choic
 def test_reordering_finds_times_where_some_order_has_them_and_only_there() -> None:
     start, timing = hearts(), Timing(latency=("0.1", "0.3"))
     seen: Counter[tuple[bool, bool]] = Counter()
-    for seed in range(14):
+    for seed in range(sized(8, 14)):
         taken, end = walk(start, seed, 5)
         plain = realise_schedule(start, taken, timing)
         found = realise_schedule(start, taken, timing, reorder=True)
