@@ -73,7 +73,7 @@ def _waiting() -> list[_Shim]:
         {
             # `Folder.descriptors` has their state.
             "happysim.programs.shims.files.Folder": lambda folder: None,
-            "happysim.programs.shims.files.OpenFile": lambda file: (
+            "happysim.programs.shims.inodes.OpenFile": lambda file: (
                 file.node or file.path,
                 file.flags,
                 file.pipe,
