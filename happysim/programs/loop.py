@@ -12,6 +12,7 @@ import math
 import re
 from collections import deque
 from collections.abc import Callable, Collection
+from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
 from typing import Any, NoReturn
 from weakref import ref
@@ -24,11 +25,13 @@ from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.frames import logged_stack, own_caller, place
 from happysim.programs.other_loop import OtherLoop
 from happysim.programs.pending import Pending
+from happysim.programs.scheduler import PACES, STEPWISE
 from happysim.programs.tasks import Future, Task, eager_task
 from happysim.programs.threads.executor import TransientWorkers
 from happysim.programs.threads.switching import Threads
 from happysim.programs.threads.thread import ProgramThread
 from happysim.programs.timers import TimedLoop
+from happysim.sandbox.cpython import names_in
 
 __all__ = ["OWN_LOOP", "Future", "Loop", "Pending", "Task", "settle"]
 
@@ -40,6 +43,8 @@ OWN_LOOP = (
 _ARRIVED, _FIRED = -math.inf, -1e300
 _ADDRESS = re.compile(r"\b0x[0-9a-f]{6,}\b")
 _LOGGED_MAX = 5
+# On recent versions of Python, the `await` of a job that has ended already does not suspend.
+_SEES_ENDED_JOBS = "_get_running_loop" in names_in(vars(asyncio.futures)["_chain_future"].__code__)
 
 
 class Loop(TimedLoop):
@@ -141,9 +146,18 @@ class Loop(TimedLoop):
         if type(executor).__module__ == "concurrent.futures.process":
             self.note(f"jobs for a process pool of program {self.start.name} ran in its threads")
             executor = None
-        if executor is None and vars(self)["_default_executor"] is None and not self.keeps_workers:
-            vars(self)["_default_executor"] = TransientWorkers()
-        future = super().run_in_executor(executor, function, *args)
+        if executor is None:
+            self._check_default_executor()  # type: ignore[attr-defined]
+            if vars(self)["_default_executor"] is None:
+                vars(self)["_default_executor"] = (
+                    ThreadPoolExecutor(thread_name_prefix="asyncio")
+                    if self.keeps_workers
+                    else TransientWorkers()
+                )
+        job = (executor or vars(self)["_default_executor"]).submit(function, *args)
+        if _SEES_ENDED_JOBS and self.yields and self.scheduler.choose(PACES) == STEPWISE:
+            self.threads.switch()
+        future = asyncio.wrap_future(job, loop=self)
         self.threads.switch_after_submit()
         return future
 

@@ -16,6 +16,9 @@ from typing import Protocol, TypeVar
 from happysim.programs.packets import End, Port
 
 _T = TypeVar("_T")
+# Whether what an event sets off is left alone. So a run in which nothing overlaps is the shorter.
+TO_ITS_END, STEPWISE = "to its end", "turn by turn"
+PACES = TO_ITS_END, STEPWISE
 
 
 class Scheduler(Protocol):

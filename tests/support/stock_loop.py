@@ -6,6 +6,7 @@ import asyncio
 import selectors
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 
 
 class _Jobs(ThreadPoolExecutor):
@@ -42,12 +43,17 @@ class SkippingLoop(asyncio.SelectorEventLoop):
 
     def __init__(self, settle, overshoot):
         self.settle, self.overshoot, self.skipped, self.jobs = settle, overshoot, 0.0, _Jobs()
+        self.tasks = []
         selector = _Selector()
         selector.loop = self
         super().__init__(selector)
 
     def time(self):
         return time.monotonic() + self.skipped
+
+    def create_task(self, *args, **how):
+        self.tasks.append(super().create_task(*args, **how))
+        return self.tasks[-1]
 
     def run_in_executor(self, executor, function, *args):
         job = self.jobs.submit(function, *args)
@@ -56,12 +62,18 @@ class SkippingLoop(asyncio.SelectorEventLoop):
         return future
 
     def finish(self):
-        """Cancel what is left, however often it ignores that, and close."""
+        """Cancel what is left, and close. A task that is deadlocked may ignore that for ever."""
         self.set_exception_handler(lambda loop, context: None)
-        while left := asyncio.all_tasks(self):
+        for _ in range(30):
+            left = [each for each in self.tasks if not each.done()]
+            if not left:
+                break
             for each in left:
                 each.cancel()
             self.run_until_complete(asyncio.sleep(0))
+        for each in left * 5:
+            with suppress(Exception):
+                each.get_coro().close()
         self.run_until_complete(asyncio.sleep(0))
         self.jobs.shutdown()
         self.close()

@@ -15,7 +15,7 @@ from happysim.programs.config import US_PER_S, seconds
 from happysim.programs.net import rules
 from happysim.programs.net.connections import Numbering, renumbered
 from happysim.programs.packets import End, Packet, Port
-from happysim.programs.scheduler import Scheduler
+from happysim.programs.scheduler import PACES, STEPWISE, Scheduler
 from happysim.programs.schedulers import zone
 from happysim.programs.schedulers.global_state import (
     EPOCH,
@@ -34,8 +34,6 @@ from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
 from happysim.programs.states.transition_cache import States, Step
 
 _T = TypeVar("_T")
-# Whether what an event sets off is left alone. So a run in which nothing overlaps is the shorter.
-TO_ITS_END, STEPWISE = "to its end", "turn by turn"
 # A segment of no more bytes than these is cut at every place.
 CUT_EVERYWHERE_MAX = 32
 # How long it was, where a clock is read after a fault that may last for ever.
@@ -242,7 +240,7 @@ class Change(Scheduler):
                 or (may_arrive and not after.has_rung)
                 or (may_cancel and after.cancellable)
             ):
-                if self.burst.is_stepwise or self.choose((TO_ITS_END, STEPWISE)) == STEPWISE:
+                if self.burst.is_stepwise or self.choose(PACES) == STEPWISE:
                     self.burst = Burst(*self.burst[:2], True)
                     return
                 may_overlap = may_cancel = False

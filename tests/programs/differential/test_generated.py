@@ -22,8 +22,8 @@ from tests.support.stock_loop import SkippingLoop
 
 PROGRAMS = int(os.environ.get("HAPPYSIM_PROGRAMS") or sized(70, 1400))
 # Percent of the programs. A search of threads or sockets costs ten times one of tasks.
-SHARES = {"tasks": 35, "tasks without ties": 30, "one task": 7, "jobs": 10, "stores": 3}
-SHARES |= {"sockets": 9, "threads": 6}
+SHARES = {"tasks": 40, "tasks without ties": 33, "one task": 6, "jobs": 5, "stores": 2}
+SHARES |= {"sockets": 10, "threads": 4}
 STOCK_RUNS = 4
 
 
