@@ -12,3 +12,5 @@ class Pending(NamedTuple):
     least: int
     most: int
     is_timer: bool
+    # Whether a thread can go on. Random runs often let it do so at once, or no two would overlap.
+    is_thread: bool = False

@@ -42,7 +42,7 @@ from happysim.worlds.world import World
 
 _UNSUPPORTED = (ProgramError, DeterminismError, NotReproduced)
 # Once the budget of worlds is used up: how many random runs follow, and their longest virtual time.
-_RUNS, _UNTIL_S = 10, 86_400
+_RUNS, _UNTIL_S = 30, 86_400
 # The examples of a Hypothesis test get this part of the flag's budget each.
 _SHARE_OF_EXAMPLE = 10
 

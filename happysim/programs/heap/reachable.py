@@ -342,6 +342,8 @@ def _hides(kind: type) -> bool:
     """True for a class in C whose objects may change: those that are hashed by value do not."""
     made_by: Any = next(each for each in kind.__mro__ if is_in_c(each))
     is_plain = made_by in _PLAIN or issubclass(kind, BaseException)
+    # An enum of a library in Rust has its members as attributes of their class.
+    is_plain |= sum(type(each) is kind for each in vars(kind).values()) > 1
     return not is_plain and made_by.__hash__ in (None, object.__hash__)
 
 

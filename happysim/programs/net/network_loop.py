@@ -223,8 +223,8 @@ class SocketMethods(asyncio.BaseEventLoop):
         if "processes" not in self.network.loop.start.allows:
             self.network.loop.refuse(
                 "waits for a signal",
-                "none ever comes: an asyncio.Event stands for one. To let it wait in vain, write "
-                'World.of(..., allows=["processes"])',
+                "none ever comes: an asyncio.Event stands for one. To let it set a handler, write "
+                'allows=["processes"] in World.of, the every_order mark or --every-order-option',
             )
 
     def remove_signal_handler(self, *args: Any) -> bool:

@@ -218,7 +218,8 @@ class _Turn(Scheduler):
         ]
         for place, pending in enumerate(self.local.pending):
             if origins[place] < 0:
-                self.plan(pending.least, pending.most, DUE, place)
+                is_prompt = pending.is_thread and self.sample(4)
+                self.plan(pending.least, pending.least if is_prompt else pending.most, DUE, place)
 
     def _has(self, name: str, budget: float) -> bool:
         return self.node.spent.split().count(name) < budget

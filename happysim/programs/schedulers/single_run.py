@@ -130,7 +130,8 @@ class _Run(Scheduler):
             raise error
         for key in range(first + 1, loop.expected + 1):
             if key in loop.pending:
-                _, least, most, is_timer = loop.pending[key][0]
+                _, least, most, is_timer, is_thread = loop.pending[key][0]
+                most = least if is_thread and self.sample(4) else most
                 at, tie = self._when(least, most)
                 tie *= run.start.reorders_timers or not is_timer
                 heapq.heappush(agenda, (at, tie, next(self.numbers), run, key))

@@ -105,6 +105,7 @@ class Running:
             self.surroundings.locks.on_use = self._check_lock
         # The key of the timer that a loop waits for after it has spun for long; see `_spin_on`.
         self._spinning = 0
+        self._outer_task: Any = None
 
     def __enter__(self) -> Running:
         hooks = sys.get_asyncgen_hooks()
@@ -114,6 +115,7 @@ class Running:
         self._changed = self.isolation.swap(self._changed)
         self.surroundings.patches.swap()
         sys.set_asyncgen_hooks(None, self._finalizer)
+        self._outer_task = _swap_task(self._outer[1], None)
         events._set_running_loop(self.loop)
         self._origins = mark_coroutines()
         SCHEDULED.__enter__()
@@ -128,6 +130,8 @@ class Running:
         sys.set_coroutine_origin_tracking_depth(self._origins)
         self.loop.is_entered, self.loop.scheduler = False, UNSCHEDULED
         events._set_running_loop(loop)
+        _swap_task(loop, self._outer_task)
+        self._outer_task = None
         sys.set_asyncgen_hooks(*hooks)
         self.surroundings.patches.swap()
         self._changed = self.isolation.swap(self._changed)
@@ -410,6 +414,13 @@ class Running:
                     task.cancel()
             with suppress(SystemExit):
                 loop.turn()
+
+
+def _swap_task(loop: Any, task: Any) -> Any:
+    """From Python 3.14 on, a thread has one current task, which a nested run must set aside."""
+    if loop is None or sys.version_info < (3, 14):
+        return None
+    return vars(asyncio.tasks)["_swap_current_task"](loop, task)
 
 
 def _is_busy(task: Any) -> bool:

@@ -33,12 +33,16 @@ from happysim.programs.threads.thread import ProgramThread, Wait, ident_of, job_
 from happysim.sandbox.cpython import awaits_next, local_values
 from happysim.sandbox.intercept import here
 from happysim.sandbox.ownership import Owner, Ownership
+from happysim.sandbox.refusal import is_free
 
 # How a step says whether a thread is preempted before a line.
 NEXT_LINE, PREEMPTED = "next line", "preempted"
 # A thread that is preempted so often in a row may be polling, so time may pass. The same goes for
 # one that runs a line so often, if lines are traced.
 _POLLING_AFTER = 16
+# Lines in the rest of the standard library are not traced, because its caches change which run.
+_CONTAINERS = frozenset({"collections", "collections.abc", "weakref", "_weakrefset"})
+_CACHED_PROPERTY = "functools", "cached_property.__get__"
 _ACTIVE: dict[int, threading.Thread] = vars(threading)["_active"]
 
 
@@ -208,7 +212,7 @@ class Threads:
                 if each.why is Wait.SIGNAL:
                     self._forget(each)
                     delay = self._delay
-                each.wake = self.loop.expect(Pending(each.text, *delay, False), each)
+                each.wake = self.loop.expect(Pending(each.text, *delay, False, True), each)
             elif each.wake and not is_ready:
                 self.loop.pending.pop(each.wake, None)
                 each.wake = 0
@@ -358,7 +362,7 @@ class Threads:
     # -- preemption between lines ----------------------------------------------------------------
 
     def _trace_call(self, frame: FrameType, event: str, argument: object) -> Any:
-        is_traced = is_own(self.loop.start.ownership, frame)
+        is_traced = is_own(self.loop.start.ownership, frame) or _is_container_method(frame)
         return self._trace_line if is_traced else None
 
     def _trace_line(self, frame: FrameType, event: str, argument: object) -> Any:
@@ -371,7 +375,9 @@ class Threads:
 
     def _preemption(self, frame: FrameType) -> Wait | None:
         """Decide whether the running thread is preempted before its next line."""
-        if self.loop.is_over or not self._has_rivals() or is_aside():
+        if self.loop.is_over or not self._has_rivals():
+            return None
+        if any(is_free(each) and not _is_container_method(each) for each in callers()):
             return None
         line = frame.f_code, frame.f_lineno
         self._lines[line] += 1
@@ -387,7 +393,8 @@ class Threads:
     def _note(self) -> None:
         start = self.loop.start
         lines = (
-            f"and up to {start.preemptions} times between lines"
+            f"and up to {start.preemptions} times between lines, but in the standard library only "
+            "in its containers"
             if start.preemptions
             else "but not between other lines, which preemptions=1 adds"
         )
@@ -404,6 +411,14 @@ def _put(objects: list[threading.local], values: list[dict[str, Any]]) -> None:
             space = threading.local.__getattribute__(each, "__dict__")
             space.clear()
             space.update(held)
+
+
+def _is_container_method(frame: FrameType) -> bool:
+    """Return whether traced code has called a container of Python's that is written in Python."""
+    module, name = frame.f_globals.get("__name__"), frame.f_code.co_qualname
+    is_container = module in _CONTAINERS or (module, name) == _CACHED_PROPERTY
+    # The callbacks of weak references are nested functions.
+    return is_container and "<" not in name and bool(frame.f_back and frame.f_back.f_trace)
 
 
 def is_own(ownership: Ownership, frame: FrameType) -> bool:

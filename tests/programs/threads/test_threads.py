@@ -11,6 +11,7 @@ import queue
 import sqlite3
 import threading
 import time
+import weakref
 from concurrent import futures
 from contextlib import closing, suppress
 
@@ -20,6 +21,7 @@ from happysim import World, always, check, program, run_programs, show
 from happysim.errors import ProtocolError
 from happysim.programs.errors import ProgramError
 from happysim.programs.threads import strand, switching
+from properties.sizes import sized
 from tests.support.programs import assert_holds, outcomes_of, verdict_on
 
 
@@ -131,6 +133,31 @@ def count_without_lock():
 def test_preemptions_find_a_race_between_lines() -> None:
     assert outcomes_of(count_without_lock) == {2}
     assert outcomes_of(count_without_lock, preemptions=1) == {1, 2}
+
+
+class Entry:
+    pass
+
+
+def intern_twice():
+    entries, found = weakref.WeakValueDictionary(), []
+
+    def intern():
+        found.append(entries.setdefault("key", Entry()))
+
+    threading.Thread(target=intern).start()
+    intern()
+    time.sleep(1)
+    return found[0] is found[1]
+
+
+def test_preemptions_also_strike_inside_the_containers_of_the_standard_library() -> None:
+    assert outcomes_of(intern_twice, preemptions=1) == {True, False}
+
+
+def test_random_runs_overlap_threads() -> None:
+    counting = program("main", count, False)
+    assert {run_programs(counting, seed=seed)["main"] for seed in range(30)} == {1, 2}
 
 
 def poll(has_event):
@@ -472,7 +499,7 @@ def test_a_job_may_run_before_the_turn_that_submitted_it_ends(function) -> None:
 
 async def two_jobs(has_pool):
     order, pool = [], futures.ThreadPoolExecutor(2) if has_pool else None
-    for _ in range(2):  # The second time, the pool's workers are idle.
+    for _ in range(sized(1, 2)):  # The second time, the pool's workers are idle.
         order.clear()
         jobs = [asyncio.get_running_loop().run_in_executor(pool, order.append, n) for n in "ab"]
         await asyncio.gather(*jobs)
