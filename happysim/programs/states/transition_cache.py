@@ -218,8 +218,8 @@ class States:
         except StartAgain:
             raise
         except Exception as error:  # `Opaque`, or what an object raises when it is asked
-            at = "; ".join(task_texts(content.running.loop.tasks))
-            self._note_unmerged(f"holds an object without content ({error}; {at})")
+            cause = "; ".join([str(error), *task_texts(content.running.loop.tasks)])
+            self._note_unmerged(f"holds an object without content ({cause})")
             return by_history(before, happened, answers)
         return name if self._may_merge else by_history(before, happened, answers)
 
