@@ -74,6 +74,7 @@ class SkippingLoop(asyncio.SelectorEventLoop):
         for each in left * 5:
             with suppress(Exception):
                 each.get_coro().close()
-        self.run_until_complete(asyncio.sleep(0))
+        while self.jobs.open:  # A job may need the loop.
+            self.run_until_complete(asyncio.sleep(0))
         self.jobs.shutdown()
         self.close()

@@ -39,6 +39,8 @@ def _close_runs(of_all: bool = True) -> None:
         if of_all or node() is None:
             system.close()
             del _SYSTEMS[system]
+        elif any(each.has_threads for each in system.states.values()):
+            system.close()  # Its paused runs are only a cache, and hold threads of the system.
 
 
 def _of_the_only(name: str) -> property:

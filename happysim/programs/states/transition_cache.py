@@ -86,6 +86,7 @@ class States:
         self.taken: list[Recorded] | None = None
         self._may_merge, self._has_ended = True, False
         self._named = self._merge_count = 0
+        self.has_threads = False
         self._spare, self._shown = SpareRuns(_LIVE_SMALL_MAX), SpareRuns(_LIVE_MAX)
 
     @cached_property
@@ -183,6 +184,7 @@ class States:
             if not 0 < content.size_bytes <= _SMALL_BYTES or running.loop.lists_tasks:
                 self._spare.most = self._shown.most
             if threads := len(running.loop.threads.all):
+                self.has_threads = True
                 self._shown.most = min(self._shown.most, max(1, _THREADS_MAX // threads))
                 self._spare.most = self._shown.most
             if (folder := running.surroundings.folder) and (most := folder.runs_max()):

@@ -9,8 +9,10 @@ import logging.handlers
 import multiprocessing
 import queue
 import sqlite3
+import sys
 import threading
 import time
+import traceback
 import weakref
 from concurrent import futures
 from contextlib import closing, suppress
@@ -219,6 +221,14 @@ def test_locks_queues_and_locals_from_import_time_are_private_to_each_run() -> N
     assert_holds(verdict_on(program("main", remember_in_a_local)))
     assert IMPORT_TIME_QUEUE.empty()
     assert type(threading.Lock().acquire).__name__ == "builtin_function_or_method"
+
+
+def test_the_threads_of_earlier_searches_do_not_pile_up() -> None:
+    verdicts = [verdict_on(program("main", count, True)) for _ in range(2)]
+    assert verdict_on(program("main", asyncio.sleep, 1)).holds
+    assert all(each.holds for each in verdicts)
+    stacks = (traceback.walk_stack(top) for top in sys._current_frames().values())
+    assert not [each for stack in stacks for each, _ in stack if each.f_code is count.__code__]
 
 
 # -- deadlocks -----------------------------------------------------------------------------------
