@@ -27,13 +27,14 @@ from happysim.programs.shims.libraries import lead_libraries
 from happysim.programs.shims.time_and_random import ProgramSurroundings
 from happysim.programs.states.cancellation import cancellable
 from happysim.programs.states.isolation import Isolation
-from happysim.programs.states.leftovers import mark_coroutines
+from happysim.programs.states.leftovers import close_unstarted, mark_coroutines
 from happysim.programs.states.main_function import run_main
 from happysim.programs.threads.executor import TELLS_WORKERS_APART, TransientWorkers
 from happysim.programs.threads.locks import SCHEDULED
 from happysim.programs.threads.strand import Gone
 from happysim.programs.threads.switching import NeedsThread
 from happysim.sandbox.intercept import here, surrounded
+from happysim.sandbox.stacks import variables_of
 
 _T = TypeVar("_T")
 # What happens to a program, and what comes with it: its disk; the key of what is due; a packet;
@@ -390,7 +391,12 @@ class Running:
         loop.note, loop.yields = lambda text: None, False
         with warnings.catch_warnings(action="ignore"):
             self._cancel_all()
+            frames = [frame for each in loop.threads.all for frame in each.strand.frames()]
+            held = [each for frame in frames for each in variables_of(frame).values()]
+            del frames
             loop.threads.close()
+            close_unstarted([*held, *loop._ready])
+            del held
             for task in [each for each in loop.tasks if isinstance(each, asyncio.Task)]:
                 for _ in range(_CLOSINGS_MAX):  # once more for each `await` in a `finally` block
                     with suppress(Exception, Gone):

@@ -5,14 +5,19 @@ Such a run stops wherever the search has left it, so the warning would blame cor
 
 from __future__ import annotations
 
+import asyncio
+import gc
 import sys
 import warnings
+from types import CellType, CoroutineType, FunctionType
 from typing import Any
 
 from happysim.sandbox.intercept import here
 
 # How many frames of its origin a coroutine of a run records. asyncio's debug mode records ten.
 _MARK = 1
+# From a handle to a coroutine in the closure of its callback, as `run_coroutine_threadsafe` has it.
+_HOLDERS, _DEPTH = (asyncio.Handle, FunctionType, tuple, CellType), 5
 _warn = vars(warnings)["_warn_unawaited_coroutine"]
 
 
@@ -21,6 +26,19 @@ def mark_coroutines() -> int:
     before = sys.get_coroutine_origin_tracking_depth()
     sys.set_coroutine_origin_tracking_depth(_MARK)
     return before
+
+
+def close_unstarted(roots: list[Any]) -> None:
+    """Close the coroutines of runs that `roots` hold closely, and that have not started.
+
+    Python fails to even look up its warning if it collects one inside a named tuple's constructor.
+    """
+    for _ in range(_DEPTH):
+        for each in roots:
+            is_marked = type(each) is CoroutineType and len(each.cr_origin or ()) == _MARK
+            if is_marked and not (each.cr_suspended or each.cr_running):
+                each.close()
+        roots = gc.get_referents(*(each for each in roots if type(each) in _HOLDERS))
 
 
 def _warn_unless_left_over(coroutine: Any) -> None:
