@@ -21,6 +21,7 @@ from types import BuiltinFunctionType, FrameType, MethodType
 from typing import Any
 from weakref import WeakKeyDictionary
 
+from happysim.programs.frames import callers
 from happysim.programs.heap.reachable import is_followed
 from happysim.programs.threads.switching import Threads
 from happysim.programs.threads.thread import Wait
@@ -167,7 +168,7 @@ class Locks:
             raise queue.Empty
         item = items[place]
         del items[place]
-        if items and sys._getframe(2).f_globals.get("__name__") == "concurrent.futures.thread":
+        if items and _caller_module() == "concurrent.futures.thread":
             self.threads.switch()  # The next job may overtake this one.
         return item
 
@@ -182,6 +183,11 @@ def real_items(box: Any) -> deque[Any]:
     for each in items:
         _SIMPLE_QUEUE["put"](box, each)
     return items
+
+
+def _caller_module() -> str:
+    names = (str(each.f_globals.get("__name__")) for each in callers())
+    return next((each for each in names if not each.startswith("happysim.")), "")
 
 
 def _has_item(items: deque[Any], waiting: list[int], number: int) -> bool:
