@@ -28,6 +28,7 @@ from happysim.programs.frames import callers, is_aside, nearest_own, own_caller,
 from happysim.programs.heap.reachable import is_followed
 from happysim.programs.pending import Pending
 from happysim.programs.scheduler import UNSCHEDULED
+from happysim.programs.tasks import eager_task
 from happysim.programs.threads.strand import HANG_SECONDS, Gone, Hangs
 from happysim.programs.threads.thread import ProgramThread, Wait, ident_of, job_name
 from happysim.sandbox.cpython import awaits_next, local_values
@@ -297,9 +298,14 @@ class Threads:
             self.switch()
 
     def switch_after_submit(self) -> None:
-        """Switch after `run_in_executor`, unless its caller awaits the result straight away."""
-        caller = sys._getframe(2)
-        if is_own(self.loop.start.ownership, caller) and not awaits_next(caller):
+        """Switch after `run_in_executor`, unless the callback ends by awaiting the result.
+
+        It does more if that `await` delivers a cancellation, or returns to an eager task's creator.
+        """
+        loop, caller = self.loop, sys._getframe(2)
+        is_eager = eager_task is not None and loop.get_task_factory() is eager_task
+        does_more = is_eager or getattr(asyncio.current_task(loop), "_must_cancel", False)
+        if does_more or (is_own(loop.start.ownership, caller) and not awaits_next(caller)):
             self.switch()
 
     def _has_rivals(self) -> bool:

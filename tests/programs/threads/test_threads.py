@@ -19,7 +19,7 @@ from contextlib import closing, suppress
 
 import pytest
 
-from happysim import World, always, check, program, run_programs, show
+from happysim import World, always, check, program, run_programs, show, unlimited
 from happysim.errors import ProtocolError
 from happysim.programs.errors import ProgramError
 from happysim.programs.threads import strand, switching
@@ -505,6 +505,18 @@ async def job_beside_its_caller():
 @pytest.mark.parametrize("function", [job_beside_a_task, job_beside_its_caller])
 def test_a_job_may_run_before_the_turn_that_submitted_it_ends(function) -> None:
     assert outcomes_of(function) == {("job", "task"), ("task", "job")}
+
+
+async def job_of_a_cancelled_task():
+    loop, order = asyncio.get_running_loop(), []
+    asyncio.current_task().cancel()
+    with suppress(asyncio.CancelledError):
+        await asyncio.to_thread(loop.call_soon_threadsafe, order.append, "job")
+    return tuple(order)
+
+
+def test_a_job_may_run_before_a_pending_cancellation_reaches_its_await() -> None:
+    assert outcomes_of(job_of_a_cancelled_task, overlaps=unlimited) == {(), ("job",)}
 
 
 async def two_jobs(has_pool):
