@@ -30,6 +30,8 @@ ATOMS = FIELD_ATOMS | {complex, types.EllipsisType}
 # Py_TPFLAGS_HEAPTYPE and Py_TPFLAGS_BASETYPE, which every `class` statement sets.
 _CLASS_STATEMENT = 1 << 9 | 1 << 10
 _IMMUTABLE_TYPE = 1 << 8
+# Of `tp_flags` in a class, in bytes.
+_FLAGS_OFFSET = 21 * ctypes.sizeof(ctypes.c_void_p)
 _METHODS_IN_C = (types.WrapperDescriptorType, types.MethodDescriptorType)
 _OF_CALL = (dis.opmap["CACHE"], dis.opmap["EXTENDED_ARG"])
 
@@ -202,6 +204,12 @@ class ClassPatches:
 
     def __init__(self, by_class: Mapping[type, Mapping[str, Any]]) -> None:
         self._depth = 0
+        for kind in by_class if sys.version_info[:2] == (3, 12) else ():
+            # Each change costs a version tag. Immutable classes share only 65,535 of these, and
+            # when they run out, Python 3.12 confuses the classes.
+            flags = ctypes.c_ulong.from_address(id(kind) + _FLAGS_OFFSET)
+            if flags.value == kind.__flags__:
+                flags.value &= ~_IMMUTABLE_TYPE
         # Each class, its real namespace, and the attributes that it does not have at the moment.
         self._swapped = [
             (ctypes.py_object(kind), gc.get_referents(kind.__dict__)[0], dict(attributes))
