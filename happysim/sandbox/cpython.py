@@ -205,7 +205,7 @@ class ClassPatches:
     def __init__(self, by_class: Mapping[type, Mapping[str, Any]]) -> None:
         self._depth = 0
         for kind in by_class if sys.version_info[:2] == (3, 12) else ():
-            # Each change costs a version tag. Immutable classes share only 65,535 of these, and
+            # Each change costs a version tag. Immutable classes share only 131,071 of these, and
             # when they run out, Python 3.12 confuses the classes.
             flags = ctypes.c_ulong.from_address(id(kind) + _FLAGS_OFFSET)
             if flags.value == kind.__flags__:

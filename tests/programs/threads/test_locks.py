@@ -25,13 +25,14 @@ for _ in range(int(sys.argv[1])):
 with SCHEDULED:
     for lock in [locks[1]] * 100 + [locks[0]] * 100:
         use(lock)
-# Python 3.12 has 65,535 version tags for all immutable classes, and confuses those without one.
+use(locks[0])
+# Python 3.12 has 131,071 version tags for all immutable classes, and confuses those without one.
 assert sys.version_info[:2] != (3, 12) or type(locks[0]).__flags__ & 1 << 19
 """
 
 
 def test_locks_still_work_after_many_steps() -> None:
-    steps = 20_000 if sys.version_info[:2] == (3, 12) else sized(2000, 20_000)
+    steps = 40_000 if sys.version_info[:2] == (3, 12) else sized(2000, 40_000)
     command = [sys.executable, "-c", SCRIPT, str(steps)]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert not done.returncode, done.stderr
