@@ -512,6 +512,7 @@ async def job_of_a_cancelled_task():
     asyncio.current_task().cancel()
     with suppress(asyncio.CancelledError):
         await asyncio.to_thread(loop.call_soon_threadsafe, order.append, "job")
+        await asyncio.sleep(0)  # On Python 3.14, awaiting a job that has ended does not suspend.
     return tuple(order)
 
 
