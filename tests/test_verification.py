@@ -49,4 +49,4 @@ def test_a_row_tells_of_a_search_and_its_verdicts(
     *_, row = capsys.readouterr().out.splitlines()
     assert row.startswith("counting(limit=4)  crashes 1, restarts 1, duplicating  within=lambda")
     assert "1 Holds (exhaustive within" in row
-    assert "1 Broken (in 2 choices, shortest)" in row
+    assert "1 Broken (in 2 steps, shortest)" in row

@@ -72,7 +72,7 @@ class Holds(Verdict):
 
     def __str__(self) -> str:
         if self.schedule is not None:
-            return f"Holds (reached in {_choices(self.schedule)})"
+            return f"Holds (reached in {_steps(self.schedule)})"
         how = "proved" if self.proved else "exhaustive"
         within = f" within {self.bounds}" if self.bounds else ""
         reduction = f", {self.reduction}" if self.reduction else ""
@@ -131,7 +131,7 @@ class Broken(Verdict):
         how = ", shortest" if self.shortest else ", 1-minimal" if self.minimal else ""
         reason = f": {self.reason}" if self.reason else ""
         cycle = f", with a cycle of {self.cycle}" if self.cycle else ""
-        return f"Broken (in {_choices(self.schedule)}{cycle}{how}){reason}"
+        return f"Broken (in {_steps(self.schedule)}{cycle}{how}){reason}"
 
 
 @dataclass(frozen=True, repr=False)
@@ -149,5 +149,5 @@ class Unknown(Verdict):
         return f"Unknown ({self.reason})"
 
 
-def _choices(schedule: tuple[Choice, ...]) -> str:
-    return f"{len(schedule)} choice{'s' * (len(schedule) != 1)}"
+def _steps(schedule: tuple[Choice, ...]) -> str:
+    return f"{len(schedule)} step{'s' * (len(schedule) != 1)}"

@@ -352,7 +352,7 @@ def test_one_scenario_that_raises_does_not_hide_the_others(project: Project) -> 
     project.count("b.py", HOLDS)
     said = project.run("check", "a.py", "b.py")
     assert re.search(r"small +Holds \(exhaustive\)", said.out)
-    assert "1 hold or are caught, 0 broken, 0 unknown; 1 not searched, see below" in said.out
+    assert "1 passed, 0 failed, 0 inconclusive; 1 not checked, see below" in said.out
     assert "happysim: a.py, s(): ZeroDivisionError" in said.err
 
 
@@ -399,7 +399,7 @@ def test_a_handler_that_raises_is_drawn_where_another_mistake_should_be_caught(
     said = project.run("check", "p.py")
     assert said.code == 1
     assert "should be broken, but a handler raises: Bad.go on a raised KeyError: 0" in said.out
-    assert "no_handler_raises: Broken (in 1 choice, shortest)" in said.out
+    assert "no_handler_raises: Broken (in 1 step, shortest)" in said.out
 
 
 def test_what_is_unknown_and_may_be_is_not_told_to_hold(project: Project) -> None:
@@ -407,7 +407,7 @@ def test_what_is_unknown_and_may_be_is_not_told_to_hold(project: Project) -> Non
     project.count("p.py", f"from happysim import bounded\n{HOLDS}{loose}part = small.over(s)\n")
     said = project.run("check", "p.py")
     assert said.code == 0
-    assert "\n1 hold or are caught, 0 broken, 1 unknown, 1 of them let pass (" in said.out
+    assert "\n1 passed, 0 failed, 1 inconclusive (1 allowed) (" in said.out
 
 
 def test_a_random_find_is_shrunk_and_says_from_what(lock: Project) -> None:
@@ -451,7 +451,7 @@ def test_of_a_long_reason_the_table_has_the_first_line_and_the_picture_all(
     project: Project,
 ) -> None:
     project.count("p.py", BREAKS.replace("it is 2", "it is 2\\nand more"))
-    table, _, picture = project.run("check", "p.py").out.partition("unknown")
+    table, _, picture = project.run("check", "p.py").out.partition("inconclusive")
     assert "it is 2" in table
     assert "and more" not in table
     assert "and more" in picture
@@ -539,9 +539,9 @@ def test_ctrl_c_ends_a_check_with_what_is_known(
     said = project.run("check", "p.py")
     assert said.code == 1  # something is broken, whatever else is unknown
     assert re.search(r"later +Unknown \(interrupted after [\d,]+ worlds; a scen", said.out)
-    assert re.search(r"soon +Broken \(in 1 choice, shortest\)", said.out)
+    assert re.search(r"soon +Broken \(in 1 step, shortest\)", said.out)
     assert "never_judged" not in said.out
-    assert "interrupted, the rest was not judged" in said.out
+    assert "interrupted, the rest was not checked" in said.out
     assert project.run("check", "p.py::later").code == 3
 
 
@@ -555,7 +555,7 @@ def test_ctrl_c_ends_a_check_in_time_and_not_one_scenario_of_it(
     assert said.code == 3
     assert "Unknown (no violation in 1 simulated run; interrupted)" in said.out
     assert "never_judged" not in said.out
-    assert "interrupted, the rest was not judged" in said.out
+    assert "interrupted, the rest was not checked" in said.out
 
 
 def test_ctrl_c_while_shrinking_keeps_the_smallest_so_far(

@@ -57,7 +57,7 @@ def test_neither_an_undecided_property_nor_an_endless_scenario_holds_it_back(
     project.write("p.py", ENDLESS + more)
     said = project.run("check", "p.py", "--seconds", "1")
     assert said.code == 1
-    assert said.out.count("broken: Broken (in 1 choice, shortest)\n") == 1
+    assert said.out.count("broken: Broken (in 1 step, shortest)\n") == 1
     assert said.out.index("broken: Broken (in 1 ") < said.out.index("property ")
     assert said.err.count("p.py, endless(): Clock.ticks has grown to ") == 1
     assert "@bounded(within=lambda world: all(each.ticks <= 5 " in said.err
@@ -69,4 +69,4 @@ def test_verdicts_are_told_as_they_are_known_where_all_takes_long(
     monkeypatch.setattr(check_command, "_LONG", 0.0)
     project.write("p.py", ENDLESS + AFTER)
     said = project.run("check", "p.py", "--seconds", "0.3").err
-    assert said.index("p.py::broken: Broken (in 1 choice") < said.index("p.py::fine: Unknown (")
+    assert said.index("p.py::broken: Broken (in 1 step") < said.index("p.py::fine: Unknown (")

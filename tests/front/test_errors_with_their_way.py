@@ -58,7 +58,7 @@ def test_what_a_handler_does_wrong_is_a_counterexample(
     checked = project.run("check", "p.py", "--by", by, "--save", "traces")
     assert checked.code == 2
     assert WAY.format(last="╳   act go") in checked.out
-    assert "0 hold or are caught, 0 broken, 0 unknown; 1 not searched, see below" in checked.out
+    assert "0 passed, 0 failed, 0 inconclusive; 1 not checked, see below" in checked.out
     assert "happysim: p.py, counting(wrong=True): Counter.go on a" in checked.err
     assert said in checked.err
     (path,) = project.root.glob("traces/p/no_handler_raises--*.trace")
@@ -129,7 +129,7 @@ def test_an_error_does_not_keep_others_from_being_judged(project: Project) -> No
     project.write("p.py", WRONG.format(handler="pass") + raises + small + tiny)
     checked = project.run("check", "p.py")
     assert checked.code == 1
-    assert "1 hold or are caught, 1 broken, 0 unknown; 1 not searched" in checked.out
+    assert "1 passed, 1 failed, 0 inconclusive; 1 not checked" in checked.out
     assert "tiny: Broken (in 2 " in checked.out
     assert "p: Broken (in 3 " in checked.out
 
@@ -139,8 +139,8 @@ def test_what_a_handler_raises_is_shown_beside_what_is_broken(project: Project) 
     project.write("p.py", WRONG.format(handler="raise KeyError(7)") + tiny)
     checked = project.run("check", "p.py")
     assert checked.code == 1
-    assert "1 broken, 0 unknown (" in checked.out
-    assert "\ntiny: Broken (in 3 choices, shortest)\n" in checked.out
+    assert "1 failed, 0 inconclusive (" in checked.out
+    assert "\ntiny: Broken (in 3 steps, shortest)\n" in checked.out
     assert WAY.format(last="╳   act go") in checked.out
     assert "× broken: Counter.go on a raised KeyError: 7" in checked.out
     # A mistake that is caught is what was wanted, whatever else it does.
@@ -219,7 +219,7 @@ def test_an_error_in_time_is_a_counterexample_without_needless_faults(
     assert said in checked.out.partition("× broken")[2]
     (path,) = project.root.glob("traces/p/*.trace")
     # Three times the timer rings and its message arrives.
-    assert "Broken (in 6 choices" in checked.out
+    assert "Broken (in 6 steps" in checked.out
     replayed = project.run("replay", str(path))
     assert replayed.code == (2 if "reachable" in judged else 1)
     assert said in replayed.out + replayed.err
@@ -251,4 +251,4 @@ def test_a_long_way_in_time_is_shown(
     monkeypatch.setattr(short_run, "_LONG", 5)
     project.write("p.py", IN_TIME.format(handler=handler) + TRUE)
     checked = project.run("check", "p.py", "--by", "simulated")
-    assert (checked.code, "Broken (in 6 choices" in checked.out) == (code, True), checked.err
+    assert (checked.code, "Broken (in 6 steps" in checked.out) == (code, True), checked.err

@@ -41,7 +41,7 @@ def test_a_vote_that_a_crash_loses_replays_under_another_hash_seed(tmp_path):
 
     # Two elections of three steps, a crash and a restart.
     found = said("1", "check", "raft.py::one_leader_despite_a_crash", "--save", "traces")
-    assert "Broken (in 8 choices, shortest)" in found
+    assert "Broken (in 8 steps, shortest)" in found
     (trace,) = tmp_path.rglob("*.trace")
     assert "b.raft.__votedForNodeId = 'c'" in trace.read_text()
     again = said("2", "replay", str(trace))

@@ -49,7 +49,7 @@ def test_a_class_attribute_that_changed_counts(monkeypatch: pytest.MonkeyPatch) 
     assert check(nobody_leads).holds
     monkeypatch.setattr(Candidate, "quorum", 1)
     verdict = check(nobody_leads)
-    assert str(shrink(verdict)) == "Broken (in 1 choice, shortest)"
+    assert str(shrink(verdict)) == "Broken (in 1 step, shortest)"
 
 
 def test_a_handler_that_changed_counts(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -253,7 +253,7 @@ def nobody_falls_asleep(before: World, after: World) -> bool:
 
 def test_a_message_that_does_nothing_yet_is_not_dead() -> None:
     verdict = check(nothing_is_heard, by=bfs(reduce=True))
-    assert str(verdict) == "Broken (in 2 choices, shortest)"
+    assert str(verdict) == "Broken (in 2 steps, shortest)"
     report = explore(sleeper, by=bfs(reduce=True))
     assert report.reduction == "without dead messages: 3 worlds (5 in 2 searches)"
 

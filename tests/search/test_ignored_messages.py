@@ -135,7 +135,7 @@ def test_what_reads_messages_in_flight_sees_them_used_up() -> None:
         return asked + served + granted >= 2
 
     verdict = check(both_were_heard_or_wait)
-    assert str(verdict) == "Broken (in 2 choices, shortest)"
+    assert str(verdict) == "Broken (in 2 steps, shortest)"
 
 
 def test_that_a_message_is_ignored_is_no_step_for_properties_of_steps() -> None:
@@ -218,7 +218,7 @@ def test_a_message_may_be_ignored_by_choice_in_each_of_several_ways() -> None:
     def it_is_heard(world: World) -> bool:
         return world["moody"].heard
 
-    assert str(check(it_is_heard)) == "Broken (in 1 choice, shortest)"
+    assert str(check(it_is_heard)) == "Broken (in 1 step, shortest)"
     for mood in ("'no'", "'never'"):
         run = replay([f"deliver asker -> moody Ask() choosing {mood}"])
         assert check(it_is_heard, by=run).broken

@@ -132,7 +132,7 @@ def test_a_search_up_to_symmetry_stays_one() -> None:
     right, wrong = (always(world)(lambda w, most=most: turns(w) <= most) for most in (28, 23))
     report = explore(world, right, by=EAGER)
     assert (report.worlds, report.in_full, report.runs > 0) == (330, 8**4, True)  # C(11, 4)
-    assert str(check(wrong, by=EAGER)) == "Broken (in 24 choices)"
+    assert str(check(wrong, by=EAGER)) == "Broken (in 24 steps)"
 
 
 def test_what_grows_is_named_though_runs_went_ahead() -> None:

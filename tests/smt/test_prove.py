@@ -245,7 +245,7 @@ def test_two_copies_that_are_in_flight_at_first_may_both_be_taken(network: Any) 
         return world.after("act giver give", "act giver give")
 
     verdict = check(always(given)(not_twice), by=smt())
-    assert str(verdict) == "Broken (in 2 choices, shortest)"
+    assert str(verdict) == "Broken (in 2 steps, shortest)"
 
 
 def test_copies_are_counted_of_what_can_be_sent_twice() -> None:

@@ -356,7 +356,7 @@ class _VerdictTable:
         self.table = Table(box=None, pad_edge=False, header_style="bold")
         self.table.add_column("property", no_wrap=True)
         self.table.add_column("verdict")
-        for column in ("worlds", "steps", "depth", "seconds"):
+        for column in ("states", "transitions", "depth", "seconds"):
             self.table.add_column(column, justify="right", no_wrap=True)
         self.path: Path | None = None
         self.counts = dict.fromkeys(ResultStatus, 0)
@@ -403,9 +403,9 @@ class _VerdictTable:
             self.console.print(self.table)
         passed, failed, undecided = (self.counts[each] for each in ResultStatus)
         passed, undecided = passed - self.let_pass, undecided + self.let_pass
-        summary = f"{passed} hold or are caught, {failed} broken, {undecided} unknown"
-        summary += f", {self.let_pass} of them let pass" if self.let_pass else ""
+        summary = f"{passed} passed, {failed} failed, {undecided} inconclusive"
+        summary += f" ({self.let_pass} allowed)" if self.let_pass else ""
         summary += "".join(f", {count} {what}" for what, count in self.marked.items() if count)
-        stop = f"; {errors} not searched, see below" if errors else ""
-        stop += "; interrupted, the rest was not judged" if interrupted else ""
+        stop = f"; {errors} not checked, see below" if errors else ""
+        stop += "; interrupted, the rest was not checked" if interrupted else ""
         self.console.print(f"\n{summary}{stop} ({kernel().name} kernel)")

@@ -28,7 +28,7 @@ def test_a_broken_property_fails_the_run(project, run, options):
     project.count("tests/test_p.py", HEAD + BROKEN)
     result = run(*options)
     result.assert_outcomes(passed=1, failed=1)
-    result.stdout.fnmatch_lines(["small: Broken (in 2 choices*"])
+    result.stdout.fnmatch_lines(["small: Broken (in 2 steps*"])
 
 
 def test_it_is_selected_by_its_id_and_fails_again_by_its_saved_trace(project, run):

@@ -60,7 +60,7 @@ def test_a_mark_does_to_a_property_what_it_does_to_a_test(
     checked = project.run("check")
     fails = "failed" in outcomes
     assert (checked.code, "× broken" in checked.out) == (fails, fails)  # noqa: RUF001
-    assert f"1 hold or are caught, {2 * fails} broken" in checked.out
+    assert f"1 passed, {2 * fails} failed" in checked.out
     is_skipped = "skipped" in outcomes or "run=False" in mark
     assert ("2 skipped" in checked.out) == is_skipped
     assert ("2 failed as expected" in checked.out) == (not fails and not is_skipped)

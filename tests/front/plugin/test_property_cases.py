@@ -55,9 +55,9 @@ def test_check_judges_every_case_or_the_one_that_is_named(project: Project) -> N
     project.count("p.py", HEAD + SMALL.format("'n', [0, 1, 4]"))
     checked = project.run("check", "p.py::small", "p.py::small[4]")
     assert checked.code == 1
-    assert "2 hold or are caught, 1 broken" in checked.out
+    assert "2 passed, 1 failed" in checked.out
     assert "small[4]: Broken" in checked.out
-    assert "1 hold or are caught, 0 broken" in project.run("check", "p.py::small[1]").out
+    assert "1 passed, 0 failed" in project.run("check", "p.py::small[1]").out
     assert "it has small[0], small[1], small[4]" in project.run("check", "p.py::small[2]").err
     assert "some(n=1, other=0)\n    small[1] (always)" in project.run("list", "p.py").out
 

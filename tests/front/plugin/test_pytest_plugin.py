@@ -183,13 +183,13 @@ def test_a_failure_prints_the_run_and_how_to_replay_it(project: Project, run: Ru
     place = path.relative_to(project.root)
     result.stdout.fnmatch_lines(
         [
-            "tiny: Broken (in 2 choices, shortest)",
+            "tiny: Broken (in 2 steps, shortest)",
             "*act go*n: 0 * 1",
             "*act go*n: 1 * 2",
             "*broken: it is 2",
             f"saved: {place}",
             f"replay: happysim replay {place}",
-            "FAILED properties/p.py::tiny - tiny: Broken (in 2 choices, shortest)",
+            "FAILED properties/p.py::tiny - tiny: Broken (in 2 steps, shortest)",
         ]
     )
     assert "property_items.py" not in result.stdout.str()
@@ -276,7 +276,7 @@ def test_verbose_says_what_each_verdict_rests_on(project: Project, run: Runner) 
     project.count("properties/p.py", HOLDS + BREAKS)
     lines = run("-v").outlines
     assert "properties/p.py::small: Holds (exhaustive); 4 worlds" in lines
-    assert "properties/p.py::tiny: Broken (in 2 choices, shortest): it is 2; 4 worlds" in lines
+    assert "properties/p.py::tiny: Broken (in 2 steps, shortest): it is 2; 4 worlds" in lines
     assert "verdicts" not in run().stdout.str()
 
 
@@ -293,7 +293,7 @@ def test_an_ordinary_test_may_check_a_property(project: Project, run: Runner) ->
     result.assert_outcomes(passed=1, failed=2)
     result.stdout.fnmatch_lines(
         [
-            "*AssertionError: Broken (in 2 choices, shortest): it is 2",
+            "*AssertionError: Broken (in 2 steps, shortest): it is 2",
             "*TypeError: *`verdict.holds`*",
         ]
     )
@@ -316,7 +316,7 @@ def test_a_trace_is_a_test_that_its_property_holds_now(
     result = run("traces")
     result.assert_outcomes(failed=1)
     result.stdout.fnmatch_lines(
-        ["tiny: Broken (in 2 choices)", "*broken: it is 2", f"replay: happysim replay {trace}"]
+        ["tiny: Broken (in 2 steps)", "*broken: it is 2", f"replay: happysim replay {trace}"]
     )
     project.edit("properties/p.py", ("world['a'].n < 2", "world['a'].n < 4"))
     project.edit("properties/p.py", ("    n: int = 0", "    n: int = -1"))
@@ -380,7 +380,7 @@ def test_an_error_is_shown_with_the_run_that_leads_to_it(project: Project, run: 
     result.assert_outcomes(failed=1)
     result.stdout.fnmatch_lines(
         [
-            "no_handler_raises: Broken (in 2 choices, shortest)",
+            "no_handler_raises: Broken (in 2 steps, shortest)",
             "*act go*n: 0 * 1",
             "* 2 *act go*",
             "saved: .happysim/p/no_handler_raises--*.trace",

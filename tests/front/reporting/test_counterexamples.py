@@ -27,8 +27,8 @@ from tests.front.reporting.test_results import (
 @pytest.mark.parametrize(
     ("prop", "first", "last"),
     [
-        (below_two, "below_two: Broken (in 2 choices, shortest)", "broken: n is 2"),
-        (three, "three: Holds (reached in 3 choices)", "reached"),
+        (below_two, "below_two: Broken (in 2 steps, shortest)", "broken: n is 2"),
+        (three, "three: Holds (reached in 3 steps)", "reached"),
         (below_four.over(looking), "below_four: Unknown (no violation in 3 random runs)", "runs)"),
         (nine, "nine: Broken (no world of 4 satisfies it)", "satisfies it)"),
     ],

@@ -90,8 +90,8 @@ MEANS = {
     "holds within a bound": (
         below_four, {"max_depth": 2}, ResultStatus.PASSED, "Holds (exhaustive within depth 2)"
     ),
-    "is reached": (three, {}, ResultStatus.PASSED, "Holds (reached in 3 choices)"),
-    "is broken": (below_two, {}, ResultStatus.FAILED, "Broken (in 2 choices, shortest): n is 2"),
+    "is reached": (three, {}, ResultStatus.PASSED, "Holds (reached in 3 steps)"),
+    "is broken": (below_two, {}, ResultStatus.FAILED, "Broken (in 2 steps, shortest): n is 2"),
     "is never reached": (nine, {}, ResultStatus.FAILED, "Broken (no world of 4 satisfies it)"),
     "ran out": (below_four, {"max_worlds": 2}, ResultStatus.UNDECIDED,
                 "Unknown (the budget of worlds ran out after 2 worlds)"),
@@ -109,7 +109,7 @@ MEANS = {
         nine.over(looking), {}, ResultStatus.UNDECIDED, "Unknown (not reached in 3 random runs)"
     ),
     "a mistake is caught": (must_break(below_two.over(counting)), {}, ResultStatus.PASSED,
-                            "caught: Broken (in 2 choices, shortest): n is 2"),
+                            "caught: Broken (in 2 steps, shortest): n is 2"),
     "a mistake is not caught": (must_break(below_four.over(counting)), {}, ResultStatus.FAILED,
                                 "should be broken, but: Holds (exhaustive)"),
     "a mistake is not caught in time": (
@@ -137,7 +137,7 @@ def test_a_handler_that_raises_fails_what_is_not_broken_itself(prop: Property) -
 def test_a_handler_that_raises_does_not_hide_what_is_broken_before() -> None:
     broken, other = (prop.over(counting, kind=Raiser) for prop in (below_two, below_four))
     report = explore(broken.scenario, broken, other)
-    assert result_of(broken, report).text == "Broken (in 2 choices, shortest): n is 2"
+    assert result_of(broken, report).text == "Broken (in 2 steps, shortest): n is 2"
     assert result_of(other, report).verdict.of.name == "no_handler_raises"
 
 

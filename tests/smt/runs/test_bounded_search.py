@@ -126,7 +126,7 @@ def two_in_flight(world: World) -> bool:
     ("prop", "said"),
     [
         (one_at_most_in_flight, "Holds (exhaustive)"),
-        (nothing_in_flight, "Broken (in 1 choice, shortest)"),
+        (nothing_in_flight, "Broken (in 1 step, shortest)"),
         (two_in_flight, "Broken (no world of 3 satisfies it)"),
     ],
 )
