@@ -1,6 +1,6 @@
-# Every command works from a fresh checkout: it needs make and Python 3.11 or newer, nothing else.
-# Where Rust is installed the native kernel is built too; without it everything runs, but slower.
-# PYTHON names the interpreter that makes the environment, VENV the folder that holds it.
+# Every target works on a fresh checkout and needs only make and Python 3.11 or newer.
+# If Rust is installed, the native kernel is built too. Without it, searches are slower.
+# PYTHON is the interpreter that creates the virtual environment, and VENV is its folder.
 
 PYTHON ?= python3
 VENV ?= .venv
@@ -9,108 +9,128 @@ PROPERTIES ?= properties/raft.py properties/paxos.py properties/lock.py
 
 RUN := $(VENV)/bin/python
 PIP := $(RUN) -m pip --quiet --disable-pip-version-check
-# What happysim needs is there; so is happysim, with its native kernel; so is all that tests need.
+# Stamp files for: the dependencies; happysim with its native kernel; the dev extra; the docs extra.
 NEEDS := $(VENV)/.happysim-needs
 BUILT := $(VENV)/.happysim-built
 READY := $(VENV)/.happysim-installed
+DOCS := $(VENV)/.happysim-docs
 LOCK := requirements-dev.txt
 NATIVE := happysim/kernel/native
 RUST := $(wildcard $(NATIVE)/Cargo.* $(NATIVE)/src/*.rs $(NATIVE)/src/*/*.rs)
 SOURCES := setup.py $(filter-out $(NATIVE)/src/tests%,$(RUST))
 
-# Tests start hundreds of processes; without byte code each would compile the package again.
+# The tests start hundreds of processes. Without bytecode, each would compile the package again.
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
-.PHONY: help check test test-rust lint lock bench corpus verify mutate soak clean
+.PHONY: help check test test-rust lint docs lock bench corpus verify mutate soak clean
 
-help: ## Show these commands
+help: ## List these targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-9s %s\n", $$1, $$2 }' Makefile
 
-# The bug is one of properties/broken: found at random here, so that there is much to shrink. It is
-# shown before the native kernel is built, which takes a minute or two. PROPERTIES names files or
-# folders: `make check PROPERTIES=properties` judges all there are.
-check: $(NEEDS) ## Show a bug caught and shrunk, then judge some of the protocols
+# A random search finds the bug, so that there is a long counterexample to shrink. It runs before
+# the native kernel is built, which takes a minute or two. PROPERTIES lists files or folders:
+# `make check PROPERTIES=properties` checks all of them.
+check: $(NEEDS) ## Find and shrink a bug, then check Raft, Paxos and the lock
 	@$(RUN) -m happysim check properties/broken/raft.py::same_term_double_vote \
 		--by uniform --seed 2 --show --save .happysim
 	@echo
 	@$(MAKE) --silent $(BUILT)
 	@$(VENV)/bin/happysim check $(PROPERTIES)
 
-test: $(READY) test-rust ## Run the tests, on every processor, with small random samples
+test: $(READY) test-rust ## Run the tests on all CPU cores, with small random samples
 	@$(RUN) -m compileall -q -x /native/ happysim
 	@HAPPYSIM_SAMPLES=$(SAMPLES) $(RUN) -m pytest -q -rs --numprocesses auto --dist worksteal
 
 test-rust: $(READY) ## Run the unit tests of the native kernel, if Rust is installed
 	@$(RUN) .ci/rust.py test
 
-lint: $(READY) ## Check style, formatting and types
+# The variable keeps pyright from asking PyPI for a newer release.
+lint: $(READY) ## Check style, formatting, types and (if actionlint is installed) the workflows
 	@$(RUN) -m ruff check --quiet
 	@$(RUN) -m ruff format --check --quiet
 	@$(RUN) -m mypy
+	@$(RUN) -m mypy examples tests/typing
+	@PYRIGHT_PYTHON_IGNORE_WARNINGS=1 $(RUN) -m pyright --pythonpath $(RUN)
 	@$(RUN) .ci/rust.py lint
+	@if command -v actionlint >/dev/null; then actionlint .github/workflows/*.yml; \
+	else echo "skipped the workflows: actionlint is not installed"; fi
+
+docs: $(DOCS) ## Build the manual as a website in build/docs
+	@$(RUN) -m sphinx -W --keep-going -q docs build/docs
+	@echo "open build/docs/index.html"
 
 # Existing pins are kept; `make lock UPGRADE=--upgrade` moves all of them to the newest releases.
 lock: $(NEEDS) ## Pin the development dependencies of pyproject.toml
 	@$(PIP) install uv
-	@$(RUN) -m uv pip compile --quiet --universal --python-version 3.11 --extra dev $(UPGRADE) \
-		--no-annotate --custom-compile-command "make lock" --output-file $(LOCK) pyproject.toml
+	@$(RUN) -m uv pip compile --quiet --universal --python-version 3.11 --extra dev --extra docs \
+		$(UPGRADE) --no-annotate --custom-compile-command "make lock" \
+		--output-file $(LOCK) pyproject.toml
 
-# What is measured; the rest of benchmarks/ has commands of its own.
+# The scripts left out here have their own targets.
 BENCHMARKS := $(filter-out %/verification.py %/mutation.py benchmarks/corpus%,$(wildcard benchmarks/*.py))
 
-bench: $(READY) ## Run every benchmark in turn
+bench: $(READY) ## Run all benchmarks
 	@for script in $(BENCHMARKS); do \
 		echo "== $$script"; \
 		PYTHONPATH=. $(RUN) "$$script" || exit 1; \
 	done
 
-# CORPUS takes the arguments of the script, such as the name of one package. RELEASES names a folder
+# CORPUS holds arguments for the script, such as the name of one package. RELEASES is a folder
 # of scenarios for buggy and fixed releases.
-corpus: $(BUILT) ## Run the tests of published packages on stock asyncio and in every order
+corpus: $(BUILT) ## Run the tests of published packages on stock asyncio and under happysim
 	@$(RUN) benchmarks/corpus.py $(CORPUS) $(if $(RELEASES),--releases $(RELEASES))
 
-verify: $(READY) ## Show how far each scenario is searched, and with what verdicts
+verify: $(READY) ## Show the states explored and the verdicts for each scenario
 	@PYTHONPATH=. $(RUN) benchmarks/verification.py
 
-mutate: $(READY) ## Change the protocols at random, and see which changes no property notices
+mutate: $(READY) ## Run mutation testing on the protocols and list the surviving mutants
 	@PYTHONPATH=. $(RUN) benchmarks/mutation.py
 
 soak: $(READY) ## Run the tests with full samples, then the long searches
 	@$(MAKE) --silent test SAMPLES=full
 	@$(RUN) -m pytest -q -m slow
 
-clean: ## Remove the environment and everything built or cached
+clean: ## Remove the virtual environment, build products and caches
 	@test ! -f $(VENV)/pyvenv.cfg || rm -rf $(VENV)
 	@rm -rf $(NATIVE)/target happysim/kernel/_native.*
 	@rm -rf build dist *.egg-info .hypothesis .mypy_cache .pytest_cache .ruff_cache
 	@find . -name .git -prune -o -type d -name __pycache__ -prune -exec rm -rf {} +
 
-# pip is upgraded first: an old one cannot install in place from pyproject.toml alone.
+# pip is upgraded first, because an old one cannot do an editable install from pyproject.toml.
 $(NEEDS): pyproject.toml $(LOCK)
 	@test -x $(RUN) && python=$(RUN) || python=$(PYTHON); \
 	"$$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null || { \
 		version=$$("$$python" -V 2>&1) || version=missing; \
 		echo "happysim needs Python 3.11 or newer; $$python is $$version." >&2; \
-		echo "Name another: make clean && make test PYTHON=python3.12" >&2; \
+		echo "Choose another interpreter: make clean && make test PYTHON=python3.12" >&2; \
 		exit 1; \
 	}
 	@echo "setting up $(VENV)" >&2
 	@$(RUN) -m pip --version >/dev/null 2>&1 || $(PYTHON) -m venv $(VENV)
 	@$(PIP) install --upgrade pip
-	@$(RUN) -c 'import tomllib; file = open("pyproject.toml", "rb"); \
-		print(*tomllib.load(file)["project"]["dependencies"], sep="\n")' >$(VENV)/needs.txt
-	@$(PIP) install --constraint $(LOCK) --requirement $(VENV)/needs.txt
-	@touch $@
+	$(call require,["dependencies"])
 
-# Installs in place, with the extras given. The build backend warns of every such install; only an
-# error is worth a line here.
+$(DOCS): $(NEEDS)
+	@echo "installing the documentation tools" >&2
+	$(call require,["optional-dependencies"]["docs"])
+
+# Installs one list of requirements from pyproject.toml, without building happysim.
+define require
+@$(RUN) -c 'import tomllib; file = open("pyproject.toml", "rb"); \
+	print(*tomllib.load(file)["project"]$(1), sep="\n")' >$@.txt
+@$(PIP) install --constraint $(LOCK) --requirement $@.txt
+@touch $@
+endef
+
+# Does an editable install with the given extras. Warnings are hidden, because the build backend
+# prints one for every editable install.
 define install
-@! command -v cargo >/dev/null || echo "building the native kernel: minutes, the first time" >&2
+@! command -v cargo >/dev/null || echo "building the native kernel; the first build takes minutes" >&2
 @PYTHONWARNINGS=ignore $(PIP) install --constraint $(LOCK) --editable '.$(1)'
 @$(RUN) -c 'import happysim.kernel._native' 2>/dev/null || \
-	echo "no native kernel: it needs Rust (cargo); searches run on the reference kernel" >&2
+	echo "the native kernel needs Rust (cargo); searches will use the slower reference kernel" >&2
 @touch $(BUILT) $@
 endef
 
@@ -118,5 +138,5 @@ $(BUILT): $(NEEDS) $(SOURCES)
 	$(call install,)
 
 $(READY): $(NEEDS) $(SOURCES)
-	@echo "installing what tests need" >&2
+	@echo "installing the test dependencies" >&2
 	$(call install,[dev])
