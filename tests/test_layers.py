@@ -86,7 +86,7 @@ ORDERS = {
         "scripted simulate swarm",
         "declared_swarm",
     ],
-    "trace": ["changes", "file render", "divergence fallback timed", "searches", "replay"],
+    "trace": ["changes", "file render", "divergence export fallback timed", "searches", "replay"],
     "histories": ["recording", "fields", "formats", "calls", "files", "check", "render"],
     "front": [
         "hypothesis_strategies options reporting turns",

@@ -14,6 +14,7 @@ import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
+from typing import NoReturn
 
 from rich.console import Console
 
@@ -32,6 +33,7 @@ from happysim.front.discovery.property_files import collect_properties, import_f
 from happysim.front.discovery.source_files import FOLDER, files_of
 from happysim.front.options import BAD_INPUT, UsageError
 from happysim.front.reporting.errors_as_text import error_as_text
+from happysim.front.reporting.json_output import Document, reserved_stdout
 from happysim.front.reporting.plain_console import PlainConsole
 from happysim.front.reporting.results import (
     ResultStatus,
@@ -41,15 +43,56 @@ from happysim.spec.property import Property
 
 # Where the output goes to a file or a pipe, lines are cut at no terminal's width.
 _WIDTH_OF_FILES = 160
+_JSON_COMMANDS = ("check", "replay", "try", "history check")
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run one command; returns the exit code."""
+    """Run the command in `arguments`, by default that of this process. Return the exit code."""
+    words = sys.argv[1:] if arguments is None else list(arguments)
     parser = _parser()
-    options = parser.parse_args(arguments)
+    try:
+        options = parser.parse_args(words)
+    except _BadUsage as error:
+        if "--json" in words:
+            _write_bad_usage(words, error.message)
+        raise
     if "run" not in options:
         parser.print_help(sys.stderr)
         return BAD_INPUT
+    document = getattr(options, "document", Document(""))
+    if not getattr(options, "json", False):
+        return _run(options, document)
+    with reserved_stdout(restore=arguments is not None) as stdout:
+        code = _run(options, document)
+        print(document.text(code, version_of("happysim")), file=stdout)
+    return code
+
+
+class _BadUsage(SystemExit):
+    """The exit of a parser that has rejected its arguments with `message`."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(BAD_INPUT)
+        self.message = message
+
+
+class _Parser(argparse.ArgumentParser):
+    def error(self, message: str) -> NoReturn:
+        try:
+            super().error(message)
+        except SystemExit:
+            raise _BadUsage(message) from None
+
+
+def _write_bad_usage(words: Sequence[str], message: str) -> None:
+    for command in _JSON_COMMANDS:
+        if command.split() == words[: len(command.split())]:
+            document = Document(command)
+            document.error(message)
+            print(document.text(BAD_INPUT, version_of("happysim")))
+
+
+def _run(options: argparse.Namespace, document: Document) -> int:
     if isinstance(sys.stdout, io.TextIOWrapper):
         # A character that the terminal does not have is shown by its number, and is no error.
         sys.stdout.reconfigure(errors="backslashreplace")
@@ -61,12 +104,14 @@ def main(arguments: Sequence[str] | None = None) -> int:
             code: int = options.run(options, console)
     except KeyboardInterrupt:
         print("happysim: interrupted", file=sys.stderr)
+        document.interrupted = True
         return ResultStatus.UNDECIDED.value
     except BrokenPipeError:
         console.on_broken_pipe()
         return BAD_INPUT
-    except (Exception, SystemExit) as error:  # The code under test decides on no exit code.
+    except BaseException as error:  # The code under test decides on no exit code.
         print(f"happysim: {error_as_text(error)}", file=sys.stderr)
+        document.error(error)
         return BAD_INPUT
     return code
 
@@ -95,7 +140,7 @@ def _ended_as_by_ctrl_c(number: signal.Signals) -> Iterator[None]:
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(
+    parser = _Parser(
         prog="happysim",
         description="Deterministic model checking of distributed protocols in ordinary Python.",
         epilog="Exit codes: 0 holds, 1 broken, 2 bad usage or input, 3 unknown.",

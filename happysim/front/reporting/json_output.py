@@ -1,0 +1,196 @@
+"""`--json`: one JSON document on stdout. `happysim/output.schema.json` describes it.
+
+A command prints its text as always, and adds its results to `options.document`. With `--json`,
+everything that is printed goes to stderr, and `cli.main` writes the document at the end.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import sys
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager, redirect_stdout, suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Literal, TextIO
+
+from happysim.front.reporting.errors_as_text import error_as_text, short_path
+from happysim.front.reporting.results import ResultStatus
+from happysim.search.liveness.lassos import run_of
+from happysim.search.schedule import Run
+from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.trace.export.json_text import json_text
+from happysim.trace.export.steps import step_records
+
+# Raised if a field is removed, renamed or changes its meaning; not if one is added.
+SCHEMA_VERSION = 1
+_STATUS_OF_CODE = {0: "passed", 1: "failed", 2: "error", 3: "inconclusive"}
+_STDOUT, _STDERR = 1, 2
+
+Fields = dict[str, Any]
+
+
+def add_json(command: argparse.ArgumentParser) -> None:
+    """Add `--json` to `command`, whose options then always have a `document`."""
+    command.add_argument(
+        "--json",
+        action="store_true",
+        help="write the results to stdout as one JSON document; all other output goes to stderr",
+    )
+    command.set_defaults(document=Document(command.prog.partition(" ")[2]))
+
+
+@dataclass
+class Document:
+    """The results and errors of one command. `notes` apply to all of its results."""
+
+    command: str
+    results: list[Fields] = field(default_factory=list)
+    errors: list[Fields] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+    interrupted: bool = False
+
+    def add(  # noqa: PLR0913 - each is a keyword, and a field of the result
+        self,
+        name: str,
+        status: ResultStatus | Literal["skipped"],
+        text: str,
+        *,
+        file: Path | None = None,
+        verdict: Fields | None = None,
+        counts: Mapping[str, float] | None = None,
+        run: Fields | None = None,
+        trace: Path | None = None,
+        details: Mapping[str, Any] | None = None,
+    ) -> None:
+        """Add a result. `details` are the fields that only this command has."""
+        self.results.append(
+            {
+                "name": name,
+                "file": _path(file),
+                "status": status if isinstance(status, str) else _STATUS_OF_CODE[status.value],
+                "text": text,
+                "verdict": verdict,
+                "counts": dict(counts or {}),
+                "run": run,
+                "trace": _path(trace),
+                "details": dict(details or {}),
+            }
+        )
+
+    def error(self, error: BaseException | str, file: Path | None = None) -> None:
+        """Add an error that kept something from being checked. It is not printed."""
+        message = error if isinstance(error, str) else error_as_text(error)
+        self.errors.append({"message": message, "file": _path(file)})
+
+    def text(self, exit_code: int, version: str) -> str:
+        """Return the document as JSON. `version` is that of happysim."""
+        return json_text(
+            {
+                "schema_version": SCHEMA_VERSION,
+                "happysim_version": version,
+                "command": self.command,
+                "status": _STATUS_OF_CODE[exit_code],
+                "exit_code": exit_code,
+                "interrupted": self.interrupted,
+                "results": self.results,
+                "errors": self.errors,
+                "notes": self.notes,
+            }
+        )
+
+
+def _path(path: Path | None) -> str | None:
+    return None if path is None else Path(short_path(path)).as_posix()
+
+
+def verdict_record(
+    kind: Literal["holds", "broken", "unknown"],
+    *,
+    exhaustive: bool = False,
+    bounds: str = "",
+    reason: str = "",
+    notes: Iterable[str] = (),
+) -> Fields:
+    """Return the `verdict` of a result. It is `exhaustive` if no bound cut the search short."""
+    return {
+        "kind": kind,
+        "exhaustive": exhaustive,
+        "bounds": bounds or None,
+        "reason": reason or None,
+        "notes": list(dict.fromkeys(notes)),
+    }
+
+
+def verdict_fields(verdict: Verdict, notes: Iterable[str] = ()) -> Fields:
+    """Return the `verdict` of a result for `verdict`, with further `notes`."""
+    notes = (*verdict.notes, *notes)
+    if isinstance(verdict, Holds):
+        # A search ends at its first witness.
+        exhaustive = verdict.exhaustive and verdict.schedule is None
+        return verdict_record(
+            "holds", exhaustive=exhaustive, bounds=verdict.bounds, notes=notes
+        ) | {
+            "proved": verdict.proved,
+            "reduction": verdict.reduction or None,
+            "assumed": verdict.assumed or None,
+            "blocked_states": verdict.waiting,
+            "has_endless_runs": bool(verdict.endless),
+        }
+    if isinstance(verdict, Broken):
+        return verdict_record("broken", reason=verdict.reason, notes=notes) | {
+            "shortest": verdict.shortest,
+            "minimal": verdict.minimal or verdict.shortest,
+        }
+    assert isinstance(verdict, Unknown)
+    return verdict_record("unknown", reason=verdict.reason, notes=notes)
+
+
+def run_fields(run: Run, start: str = "") -> Fields:
+    """Return the `run` of a result. `start` is the name of its initial state."""
+    return {
+        "start": start or None,
+        "steps": step_records(run),
+        "loop": None if run.cycle is None or run.hot else len(run.schedule) - run.cycle,
+    }
+
+
+def run_of_verdict(verdict: Verdict) -> Fields | None:
+    """Return the `run` of a result: the counterexample or witness of `verdict`, if it has one."""
+    if isinstance(verdict, Broken | Holds) and verdict.schedule is not None:
+        return run_fields(run_of(verdict), verdict.start)
+    return None
+
+
+@contextmanager
+def reserved_stdout(restore: bool) -> Iterator[TextIO]:
+    """Yield the only stream that still reaches stdout; anything else is sent to stderr.
+
+    That includes what child processes and C code write. Without `restore` it lasts until the process
+    ends, so that threads and `atexit` functions cannot append to the output.
+    """
+    original = sys.stdout
+    if not _is_process_stdout(original):
+        with redirect_stdout(sys.stderr):
+            yield original
+        return
+    original.flush()
+    saved = os.dup(_STDOUT)
+    os.dup2(_STDERR, _STDOUT)
+    # A reader may leave early (`| head`), which does not change the exit code.
+    with suppress(BrokenPipeError), open(saved, "w", encoding="utf-8", newline="\n") as stream:
+        try:
+            with redirect_stdout(sys.stderr):
+                yield stream
+        finally:
+            if restore:
+                original.flush()
+                os.dup2(saved, _STDOUT)
+
+
+def _is_process_stdout(stream: TextIO) -> bool:
+    try:
+        return stream.fileno() == _STDOUT
+    except (OSError, ValueError):
+        return False

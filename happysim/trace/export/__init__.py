@@ -1,0 +1,1 @@
+"""Runs and state graphs in formats that other tools read: JSON, ITF, Mermaid and DOT."""

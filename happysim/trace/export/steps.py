@@ -1,0 +1,39 @@
+"""The steps of a run as records for JSON."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from happysim.search.schedule import Run
+from happysim.trace.changes import changes, raised
+from happysim.trace.render.program_captions import program_step
+
+
+def step_records(run: Run) -> list[dict[str, Any]]:
+    """Return a record for each step of `run`: its choice, its time and the fields it changed."""
+    records = []
+    for number, choice in enumerate(run.schedule, 1):
+        before = run.worlds[number - 1]
+        after = run.worlds[number] if number < len(run.worlds) else None
+        # The fields of a program's node are happysim's own; its tasks are what the user knows.
+        program = program_step(choice, before, after)
+        drawn = choice if program is None else program.drawn
+        changed = () if program or after is None else changes(before, after)
+        records.append(
+            {
+                "number": number,
+                "choice": str(choice),
+                "kind": drawn.kind.value,
+                "node": drawn.node or None,
+                "source": drawn.source or None,
+                "event": choice.what if program is None else program.event,
+                "time_ns": choice.at,
+                "changes": [
+                    {"node": node, "field": field, "before": was, "after": now}
+                    for node, field, was, now in changed
+                ],
+                "notes": [] if program is None else list(program.notes),
+                "raised": raised(run) if after is None else None,
+            }
+        )
+    return records
