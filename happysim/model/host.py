@@ -238,12 +238,13 @@ class Host:
         self._delays[timer] = self._site.delays[timer] = seconds_pair(seconds, where)
         self._timers.add(timer)
 
-    # What tools show of it: its first form, which most calls have.
+    # `inspect` has no overloads: this is the first form, with `data` as a keyword for the second.
     set_timer.__signature__ = inspect.Signature(  # type: ignore[attr-defined]
         [
             inspect.Parameter("self", inspect.Parameter.POSITIONAL_OR_KEYWORD),
             inspect.Parameter("name", inspect.Parameter.POSITIONAL_OR_KEYWORD),
             inspect.Parameter("seconds", inspect.Parameter.POSITIONAL_OR_KEYWORD, default=1.0),
+            inspect.Parameter("data", inspect.Parameter.KEYWORD_ONLY, default=...),
         ]
     )
 

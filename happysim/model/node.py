@@ -10,7 +10,7 @@ import dataclasses
 import inspect
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, ClassVar, TypeVar, dataclass_transform, get_origin
+from typing import TYPE_CHECKING, Any, ClassVar, TypeVar, dataclass_transform, get_origin, overload
 
 from happysim.content.freeze import freeze, refuse_kind, thaw
 from happysim.errors import ProtocolError
@@ -22,7 +22,14 @@ from happysim.model.raised import Raised
 if TYPE_CHECKING:
     from happysim.model.host import Host
 
+_T = TypeVar("_T")
 _F = TypeVar("_F", bound=Callable[..., Any])
+_OnMessage = TypeVar("_OnMessage", bound="Callable[[Any, Host, str, Any], object]")
+_OnTimer = TypeVar(
+    "_OnTimer", bound="Callable[[Any, Host], object] | Callable[[Any, Host, Any], object]"
+)
+_Action = TypeVar("_Action", bound="Callable[[Any, Host], object]")
+Guard = Callable[[Any], object]
 # How programs become nodes: for a search, for a run in time, or all as one whatever is beside them.
 SEARCHED, IN_TIME, ONE_NODE = "searched", "in time", "one node"
 _TAKEN = {
@@ -33,6 +40,12 @@ _TAKEN = {
 }
 
 
+@overload
+def durable() -> Any: ...
+@overload
+def durable(default: _T) -> _T: ...
+@overload
+def durable(*, factory: Callable[[], _T]) -> _T: ...
 def durable(default: Any = dataclasses.MISSING, *, factory: Any = dataclasses.MISSING) -> Any:
     """Declare a field that survives a crash: `term: int = durable(0)`.
 
@@ -69,7 +82,7 @@ def _copier(default: Any) -> Callable[[], Any]:
 class _On:
     """`@on(Message)` marks the handler of a message, `@on.timer(name)` that of a timer."""
 
-    def __call__(self, *messages: type) -> Callable[[_F], _F]:
+    def __call__(self, *messages: type) -> Callable[[_OnMessage], _OnMessage]:
         """The method below handles these messages: `handler(self, host, sender, message)`."""
         for kind in messages:
             if not (isinstance(kind, type) and dataclasses.is_dataclass(kind)):
@@ -81,7 +94,7 @@ class _On:
             raise ProtocolError("@on() names no message class; write @on(SomeMessage)")
         return _marker("message", messages)
 
-    def timer(self, *names: str) -> Callable[[_F], _F]:
+    def timer(self, *names: str) -> Callable[[_OnTimer], _OnTimer]:
         """The method below runs when a timer of that name fires: `handler(self, host)`.
 
         Where the timer was set with data, it is called as `handler(self, host, data)`.
@@ -90,7 +103,7 @@ class _On:
             raise ProtocolError('@on.timer takes names of timers: @on.timer("election")')
         return _marker("timer", names)
 
-    def foreign(self, method: _F) -> _F:
+    def foreign(self, method: _OnMessage) -> _OnMessage:
         """The method below takes whatever no other handler does: a dict, bytes, any object.
 
         It is called as `handler(self, host, sender, copy)`, with a copy of what was sent.
@@ -101,13 +114,17 @@ class _On:
 on = _On()
 
 
-def action(method: Any = None, *, when: Callable[[Any], bool] | None = None) -> Any:
+@overload
+def action(method: _Action, *, when: Guard | None = None) -> _Action: ...
+@overload
+def action(method: None = None, *, when: Guard | None = None) -> Callable[[_Action], _Action]: ...
+def action(method: Any = None, *, when: Guard | None = None) -> Any:
     """Mark a method that may run at any moment at which `when(self)` holds: `method(self, host)`.
 
     `@action` alone may always run. An action is how a node acts by itself: a client's next request,
     an internal step, a transition of a raw transition system.
     """
-    mark = _marker("action", (when,))
+    mark: Callable[[Any], Any] = _marker("action", (when,))
     return mark if method is None else mark(method)
 
 
@@ -136,7 +153,9 @@ class Handlers:
         return {**self.messages, HostPing: "_answer_host_ping"}
 
 
-@dataclass_transform(field_specifiers=(durable, field))
+# `durable` is not a field specifier: type checkers would see its default only as a keyword.
+@dataclass_transform(eq_default=False, field_specifiers=(field,))
+@dataclass(eq=False)
 class Node:
     """One process of a protocol: typed fields and handlers; deterministic; no I/O of its own.
 
@@ -166,6 +185,13 @@ class Node:
     # Of a node that runs several programs: their names, each with how its fields begin.
     happysim_members: ClassVar[dict[str, str]] = {}
 
+    if TYPE_CHECKING:
+        # Only the views from `world.nodes(Store)` have these, but they are typed as the node class.
+        @property
+        def is_up(self) -> bool: ...
+        @property
+        def timers(self) -> tuple[str, ...]: ...
+
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
         refuse_kind(cls, "a node's state is its own, so keep the other node's name")
@@ -175,7 +201,7 @@ class Node:
         # Each check makes a class for its programs, which mostly inherits all fields.
         if not cls.happysim_is_program or inspect.get_annotations(cls):
             dataclass(eq=False)(cls)
-        declared = dataclasses.fields(cls)  # type: ignore[arg-type]
+        declared = dataclasses.fields(cls)
         cls.happysim_fields = tuple(each.name for each in declared if each.name != "name")
         cls.happysim_durable = tuple(
             bool(each.metadata.get("durable")) for each in declared if each.name != "name"
@@ -234,9 +260,6 @@ class Node:
 
     def _answer_host_ping(self, host: Host, sender: str, ping: HostPing) -> None:
         host.send(sender, HostPong(ping.sequence, ping.origin))
-
-
-dataclass(eq=False)(Node)
 
 
 def _own_defaults(cls: type) -> None:

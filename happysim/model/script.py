@@ -12,14 +12,14 @@ from __future__ import annotations
 
 import ast
 import inspect
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache
 from math import isfinite
 from textwrap import dedent
 from types import CodeType
-from typing import Any
+from typing import Any, TypeVarTuple
 
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.errors import ProtocolError
@@ -27,8 +27,9 @@ from happysim.model.awaited import Awaited
 from happysim.model.latency import NS_PER_S
 
 _CLOSINGS_MAX = 16
+_Arguments = TypeVarTuple("_Arguments")
 
-ScriptFunction = Callable[..., Generator["Request | Post | Sleep", Any, Any]]
+ScriptFunction = Callable[..., Any]
 
 
 @dataclass(frozen=True)
@@ -142,7 +143,12 @@ class Script:
     request: `yield grant.release()`.
     """
 
-    def __init__(self, name: str, function: ScriptFunction, *arguments: Any) -> None:
+    def __init__(
+        self,
+        name: str,
+        function: Callable[[*_Arguments], Iterator[object]],
+        *arguments: *_Arguments,
+    ) -> None:
         if not callable(function):
             what = "a generator" if isinstance(function, Generator) else repr(function)
             raise ProtocolError(
@@ -151,7 +157,7 @@ class Script:
             )
         _check_yields(name, function)
         self.name = name
-        self.function = function
+        self.function: ScriptFunction = function
         self.arguments: Frozen = freeze(arguments, f"arguments of script {name}")
 
 

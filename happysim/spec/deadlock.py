@@ -9,7 +9,8 @@ from typing import Any
 from happysim.content.describe import describe
 from happysim.content.freeze import freeze
 from happysim.model.raised import Raised, RaisedReason
-from happysim.spec.property import Property, PropertyError, always, quiescent
+from happysim.spec.property import Answer, Property, PropertyError, always, quiescent
+from happysim.spec.scenario import ScenarioLike
 from happysim.worlds.world import World
 
 _NO_END = (
@@ -26,10 +27,10 @@ _MESSAGES_MAX = 5
 
 
 def no_deadlock(
-    scenario: Any,
+    scenario: ScenarioLike,
     name: str = "",
     *,
-    done: Callable[[World], Any] | None = None,
+    done: Callable[[World], Answer] | None = None,
     **arguments: Any,
 ) -> Property:
     """No run stops before its work is done: `never_stuck = no_deadlock(philosophers)`.

@@ -6,7 +6,7 @@ fault has to happen. Rules change that for the steps that they name; the last th
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal
 
@@ -14,6 +14,7 @@ from happysim.errors import ScenarioError
 from happysim.worlds.world import World
 
 View = Callable[[World], Hashable]
+Strength = Literal["weak", "strong"]
 
 
 @dataclass(frozen=True)
@@ -27,6 +28,10 @@ class Fairness:
     def __str__(self) -> str:
         awaits = [] if self.awaits is None else [f"awaits=[{', '.join(self.awaits)}]"]
         return f"{self.how}({', '.join([*map(repr, self.steps), *awaits])})"
+
+
+# What `fair=` accepts.
+Fair = Strength | Fairness | Sequence[Strength | Fairness]
 
 
 @dataclass(frozen=True)

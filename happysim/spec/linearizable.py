@@ -9,12 +9,12 @@ from happysim.spec.linearizability.frontier import Frontiers
 from happysim.spec.linearizability.timeouts import LastMoments
 from happysim.spec.objects import SequentialObject, as_object
 from happysim.spec.property import Property, Sort
-from happysim.spec.scenario import scenario_of
+from happysim.spec.scenario import ScenarioLike, scenario_of
 from happysim.worlds.world import World
 
 
 def linearizable(
-    scenario: Any,
+    scenario: ScenarioLike,
     object: SequentialObject,
     name: str = "",
     *,

@@ -8,19 +8,20 @@ from functools import wraps
 from typing import Any
 
 from happysim.spec.calm_runs import CalmRuns
-from happysim.spec.fairness import Liveness, View
-from happysim.spec.property import Property, PropertyError, always, eventually
+from happysim.spec.fairness import Fair, Liveness, View
+from happysim.spec.property import Answer, Property, PropertyError, always, eventually
+from happysim.spec.scenario import ScenarioLike
 from happysim.worlds.world import World
 
 
 def leads_to(
-    scenario: Any,
+    scenario: ScenarioLike,
     when: Callable[[World], bool],
     *,
-    fair: Any = "weak",
+    fair: Fair = "weak",
     view: View | None = None,
     **arguments: Any,
-) -> Callable[[Callable[[World], Any]], Property]:
+) -> Callable[[Callable[[World], Answer]], Property]:
     """`@leads_to(scenario, when=...)`: whenever `when(world)`, the function is true then or later.
 
     On every fair run of a search; `fair` and `view` are those of `eventually`.
@@ -36,11 +37,11 @@ def leads_to(
 
 
 def every_call_is_answered(
-    scenario: Any,
+    scenario: ScenarioLike,
     name: str = "",
     *,
     may_give_up: bool = False,
-    fair: Any = "weak",
+    fair: Fair = "weak",
     view: View | None = None,
     **arguments: Any,
 ) -> Property:
@@ -68,8 +69,8 @@ def every_call_is_answered(
 
 
 def recovers(
-    scenario: Any, *, calm_worlds: int = 2000, **arguments: Any
-) -> Callable[[Callable[[World], Any]], Property]:
+    scenario: ScenarioLike, *, calm_worlds: int = 2000, **arguments: Any
+) -> Callable[[Callable[[World], Answer]], Property]:
     """`@recovers(scenario)`: from every world some calm run leads to where the function is true.
 
     In a calm run nodes restart and partitions heal, as far as their budgets go, and no fault
@@ -80,7 +81,7 @@ def recovers(
         raise PropertyError(f"recovers(calm_worlds={calm_worlds!r}): give a whole number above 0")
     stated = always(scenario, **arguments)
 
-    def recovering(function: Callable[[World], Any]) -> Property:
+    def recovering(function: Callable[[World], Answer]) -> Property:
         runs = CalmRuns(stated(function), calm_worlds)
 
         @wraps(function)

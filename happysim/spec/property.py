@@ -22,12 +22,14 @@ from happysim.sandbox.refusal import refusal_of_judges
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.spec.assertion_text import explain
 from happysim.spec.assertions import is_failed_assertion, may_return_none, only_asserts
-from happysim.spec.fairness import Liveness
-from happysim.spec.scenario import Scenario, scenario_of
+from happysim.spec.fairness import Fairness, Liveness, Strength
+from happysim.spec.scenario import Scenario, ScenarioLike, scenario_of
 from happysim.worlds.nodes_by_name import NodesByName
 from happysim.worlds.world import World
 
 NO_RAISE = "no_handler_raises"
+# What a property returns: True, False, a failure message, or None if it uses `assert`.
+Answer = bool | str | None
 
 
 class PropertyError(HappysimError):
@@ -104,12 +106,12 @@ class Property:
         self.prepare()
         return self.function(*worlds)
 
-    def over(self, scenario: Any, name: str = "", **arguments: Any) -> Property:
+    def over(self, scenario: ScenarioLike, name: str = "", **arguments: Any) -> Property:
         """The same judgement over another scenario, for instance one with a broken variant."""
         made = scenario_of(scenario, arguments)
         return Property(self.sort, made, self.function, name or self.name, liveness=self.liveness)
 
-    def assuming(self, *fair: Any) -> Property:
+    def assuming(self, *fair: Fairness | Strength) -> Property:
         """The same property under other fairness: `chosen.assuming(patient("retry"))`."""
         if not self.sort.is_of_runs:
             raise PropertyError(
@@ -256,7 +258,7 @@ def check_property(prop: object) -> None:
 
 
 def _decorator(
-    sort: Sort, scenario: Any, arguments: dict[str, Any]
+    sort: Sort, scenario: ScenarioLike, arguments: dict[str, Any]
 ) -> Callable[[Callable[..., Any]], Property]:
     liveness = Liveness()
     if sort.is_of_runs and (given := arguments.keys() & {"fair", "view"}):
@@ -272,7 +274,9 @@ def _decorator(
     return stated
 
 
-def always(scenario: Any, **arguments: Any) -> Callable[[Callable[[World], Any]], Property]:
+def always(
+    scenario: ScenarioLike, **arguments: Any
+) -> Callable[[Callable[[World], Answer]], Property]:
     """`@always(scenario)`: the function below is true of every world.
 
     Keyword arguments are passed to the scenario.
@@ -281,18 +285,22 @@ def always(scenario: Any, **arguments: Any) -> Callable[[Callable[[World], Any]]
 
 
 def step_always(
-    scenario: Any, **arguments: Any
-) -> Callable[[Callable[[World, World], Any]], Property]:
+    scenario: ScenarioLike, **arguments: Any
+) -> Callable[[Callable[[World, World], Answer]], Property]:
     """`@step_always(scenario)`: `function(before, after)` is true of every single step."""
     return _decorator(Sort.STEP_ALWAYS, scenario, arguments)
 
 
-def reachable(scenario: Any, **arguments: Any) -> Callable[[Callable[[World], bool]], Property]:
+def reachable(
+    scenario: ScenarioLike, **arguments: Any
+) -> Callable[[Callable[[World], bool | None]], Property]:
     """`@reachable(scenario)`: some world satisfies the function. Keeps other properties honest."""
     return _decorator(Sort.REACHABLE, scenario, arguments)
 
 
-def quiescent(scenario: Any, **arguments: Any) -> Callable[[Callable[[World], Any]], Property]:
+def quiescent(
+    scenario: ScenarioLike, **arguments: Any
+) -> Callable[[Callable[[World], Answer]], Property]:
     """`@quiescent(scenario)`: true of every world in which nothing is left to happen.
 
     That is: no message in flight that would change anything, no timer set or action enabled, and
@@ -301,7 +309,9 @@ def quiescent(scenario: Any, **arguments: Any) -> Callable[[Callable[[World], An
     return _decorator(Sort.QUIESCENT, scenario, arguments)
 
 
-def eventually(scenario: Any, **arguments: Any) -> Callable[[Callable[[World], Any]], Property]:
+def eventually(
+    scenario: ScenarioLike, **arguments: Any
+) -> Callable[[Callable[[World], Answer]], Property]:
     """`@eventually(scenario)`: becomes true, and is found true, once faults have stopped.
 
     A demand on liveness. A simulation judges it after a quorum was healed and left alone. A search
@@ -312,7 +322,7 @@ def eventually(scenario: Any, **arguments: Any) -> Callable[[Callable[[World], A
     return _decorator(Sort.EVENTUALLY, scenario, arguments)
 
 
-def monitor(scenario: Any, **arguments: Any) -> Callable[[type], Property]:
+def monitor(scenario: ScenarioLike, **arguments: Any) -> Callable[[type], Property]:
     """`@monitor(scenario)` on a class: its instances watch one run each, with a memory.
 
     An instance is made without arguments where a run begins. Its `__call__(self, world, name)` is
@@ -336,7 +346,9 @@ def monitor(scenario: Any, **arguments: Any) -> Callable[[type], Property]:
     return watching
 
 
-def together(scenario: Any, *props: Property, name: str = "", **arguments: Any) -> Property:
+def together(
+    scenario: ScenarioLike, *props: Property, name: str = "", **arguments: Any
+) -> Property:
     """Several properties as one, which is broken where one of them is, and says which.
 
     `every_theorem = together(rough_seas, agreement, validity)`. They are judged in this order over

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.node import IN_TIME
@@ -16,6 +16,9 @@ from happysim.sandbox.intercept import Reach, Surroundings, surrounded, watch
 from happysim.worlds.program_forms import in_form
 from happysim.worlds.renumber import loosened, renumber, with_faults
 from happysim.worlds.world import World
+
+if TYPE_CHECKING:
+    from happysim.spec.policy import Policy
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 
@@ -48,7 +51,7 @@ class Bounds:
 
 def bounded(
     *,
-    by: Any = None,
+    by: Policy | None = None,
     max_depth: int | None = None,
     max_worlds: int | None = None,
     seconds: float | None = None,
@@ -202,6 +205,9 @@ class Scenario:
             str(name): world if world.tables is tables else renumber(world, tables, self.loose)
             for name, world in worlds.items()
         }
+
+
+ScenarioLike = Callable[..., World | Mapping[str, World]] | World | Scenario
 
 
 def scenario_of(what: object, arguments: Mapping[str, Any] | None = None) -> Scenario:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from happysim.model.choice import Choice
 from happysim.model.unexplored import Sampled
@@ -34,6 +34,28 @@ class Verdict:
     def unknown(self) -> bool:
         return isinstance(self, Unknown)
 
+    if TYPE_CHECKING:
+        # `if verdict.broken` does not narrow a type, so the usual attributes of the subclasses are
+        # declared here. `| Any` stands for None where few callers can meet it, as in typeshed.
+        @property
+        def reason(self) -> str: ...
+        @property
+        def schedule(self) -> tuple[Choice, ...] | Any: ...
+        @property
+        def start(self) -> str: ...
+        @property
+        def shortest(self) -> bool: ...
+        @property
+        def minimal(self) -> bool: ...
+        @property
+        def cycle(self) -> int | Any: ...
+        @property
+        def bounds(self) -> str: ...
+        @property
+        def exhaustive(self) -> bool: ...
+        @property
+        def proved(self) -> bool: ...
+
     def __repr__(self) -> str:
         return f"<{self.of.name}: {self}>"
 
@@ -57,7 +79,7 @@ class Holds(Verdict):
     """
 
     bounds: str = ""
-    schedule: tuple[Choice, ...] | None = None
+    schedule: tuple[Choice, ...] | Any = None
     start: str = ""
     proved: bool = False
     reduction: str = ""
@@ -114,7 +136,7 @@ class Broken(Verdict):
     """
 
     reason: str = ""
-    schedule: tuple[Choice, ...] | None = None
+    schedule: tuple[Choice, ...] | Any = None
     start: str = ""
     shortest: bool = False
     minimal: bool = False

@@ -11,18 +11,26 @@ import inspect
 from abc import ABCMeta
 from collections.abc import Mapping
 from functools import cached_property
-from typing import Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from happysim.content.freeze import refuse_kind
 from happysim.errors import ProtocolError
 from happysim.model.node import Node
 from happysim.sandbox.type_calls import View, redirect_type_calls
 
+if TYPE_CHECKING:
+    from happysim.worlds.field_type import FieldValue
+
+    # A view is an instance of its node's class, so `store: Store = world["store"]` is correct.
+    class _View(View, Any): ...  # type: ignore[misc]
+else:
+    _View = View
+
 # Special methods of a view that give way to those that are written in the node's class.
 _OVERRIDABLE = ("__eq__", "__hash__", "__repr__", "__copy__", "__deepcopy__")
 
 
-class NodeView(View):
+class NodeView(_View):
     """A node of a world, read-only: an instance of the node's class, with `is_up` and `timers`.
 
     Assigning raises. In a search, a mutable field is a fresh copy each time it is read. Unless the
@@ -55,7 +63,7 @@ class NodeView(View):
         """Names of the timers that are set, sorted."""
         raise NotImplementedError
 
-    def __getattr__(self, name: str) -> Any:
+    def __getattr__(self, name: str) -> FieldValue:
         kind: Any = self.__class__
         if (fallback := getattr(kind, "__getattr__", None)) is not None:
             return fallback(self, name)

@@ -24,7 +24,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from functools import cache, partial
-from typing import Any
+from typing import Any, TypeVar, overload
 
 from happysim.content.describe import digest
 from happysim.content.freeze import Frozen
@@ -46,6 +46,8 @@ from happysim.worlds.tables import Tables
 from happysim.worlds.view import Message, NodeView, views_of
 from happysim.worlds.world_lines import lines_of
 from happysim.worlds.world_parts import Log, WorldParts
+
+_N = TypeVar("_N", bound=Node)
 
 
 class World(WorldParts, NodesByName):
@@ -224,7 +226,11 @@ class World(WorldParts, NodesByName):
             if isinstance(each, NodeProcess)
         }
 
-    def nodes(self, kind: type[Node] = Node) -> tuple[NodeView, ...]:
+    @overload
+    def nodes(self) -> tuple[NodeView, ...]: ...
+    @overload
+    def nodes(self, kind: type[_N]) -> tuple[_N, ...]: ...
+    def nodes(self, kind: type[Node] = Node) -> tuple[Any, ...]:
         """The nodes that run a class now, or a subclass of it, in the order of the world."""
         fixed = self.tables.slots_of(kind)
         if fixed is not None and not self.tables.has_programs:
