@@ -248,13 +248,14 @@ def noted(error: PropertyError, world: World) -> str:
     return str(error)
 
 
-def check_property(prop: object) -> None:
-    """Raise `PropertyError` for what is no property."""
+def check_property(prop: object) -> Property:
+    """Return `prop`, or raise `PropertyError` if it is not a property."""
     if not isinstance(prop, Property):
         raise PropertyError(
             f"a {type(prop).__name__} is no property; decorate the function with "
             "@always(scenario), @reachable(scenario) or another sort of property"
         )
+    return prop
 
 
 def _decorator(
@@ -376,13 +377,12 @@ def together(
     return Property(props[0].sort, made, hold_together, name)
 
 
-def must_break(prop: Property) -> Property:
+def must_break(prop: Property | type) -> Property:
     """Expect the property to be broken: its scenario holds a mistake that it has to catch.
 
     A test of it passes where the verdict is `Broken`, and fails on anything else.
     """
-    check_property(prop)
-    return replace(prop, must_break=True)
+    return replace(check_property(prop), must_break=True)
 
 
 def no_handler_raises(scenario: Scenario) -> Property:

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, Protocol, TypeVar
 
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.node import IN_TIME
@@ -17,10 +17,14 @@ from happysim.worlds.program_forms import in_form
 from happysim.worlds.renumber import loosened, renumber, with_faults
 from happysim.worlds.world import World
 
-if TYPE_CHECKING:
-    from happysim.spec.policy import Policy
-
 _F = TypeVar("_F", bound=Callable[..., Any])
+
+
+class _Policy(Protocol):
+    """Stands for `Policy`, whose module imports this one."""
+
+    @property
+    def explore(self) -> Callable[..., Any]: ...
 
 
 class Turn(float):
@@ -51,7 +55,7 @@ class Bounds:
 
 def bounded(
     *,
-    by: Policy | None = None,
+    by: _Policy | None = None,
     max_depth: int | None = None,
     max_worlds: int | None = None,
     seconds: float | None = None,

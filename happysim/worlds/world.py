@@ -298,7 +298,7 @@ class World(WorldParts, NodesByName):
         kind, *others = self.tables.fixed_kinds
         if others or not hasattr(kind, "happysim_faults"):
             return {}, None
-        return self.own_nodes()[0].happysim_faults()  # type: ignore[no-any-return]
+        return self.own_nodes()[0].happysim_faults()
 
     @property
     def is_quiescent(self) -> bool:

@@ -46,14 +46,13 @@ def views(world: World) -> None:
         assert_type(store, Store)
         assert_type(store.is_up, bool)
         assert_type(store.timers, tuple[str, ...])
-        print(store.wirtes)  # type: ignore[attr-defined]
+        _ = store.wirtes  # type: ignore[attr-defined]
     for node in world.nodes():
         assert_type(node.name, str)
-        if isinstance(node, Store):
-            node.term.no_such_method()  # type: ignore[attr-defined]
     typed: Store = world["a"]
     terms: set[int] = {node.term for node in world.nodes()}
-    print(typed, terms, sorted(world["a"].writes), max(1, world["a"].term))
+    assert typed.term in terms
+    assert sorted(world["a"].writes)[0] < max(1, world["a"].term)
     assert world["a"].holder is None
     # Still checked, so the line above has not made it unreachable.
     world.nodes(int)  # type: ignore[type-var]
@@ -121,7 +120,7 @@ def verdicts() -> None:
     if verdict.broken:
         assert_type(verdict.reason, str)
         stores().after(*verdict.schedule)
-        print(verdict.shedule)  # type: ignore[attr-defined]
+        _ = verdict.shedule  # type: ignore[attr-defined]
     if isinstance(verdict, Broken):
         assert_type(len(verdict.schedule), int)
     report = explore(stores, grows, max_depth=3)

@@ -22,4 +22,4 @@ def aliases(crash: AliasedCrash) -> None:
     assert_type(happysimulator.World.of(Voter("a"), network=aliased_ordered()), World)
     happysimulator.smt()
     Voter("a", term="one")  # type: ignore[arg-type]
-    print(happysimulator.Nod)  # type: ignore[attr-defined]
+    happysimulator.Nod()  # type: ignore[attr-defined]

@@ -57,7 +57,7 @@ class Store(Node):
         host.set_timer("lease", request)  # type: ignore[call-overload]
         host.set_timer("tick", seconds="soon")  # type: ignore[call-overload]
         host.send(request, sender)  # type: ignore[arg-type]
-        self.trem = 1  # type: ignore[attr-defined]
+        self.term = self.trem  # type: ignore[attr-defined]
         request.token = 2  # type: ignore[misc]
 
     @on.timer("tick")
@@ -92,7 +92,7 @@ class CountingRaft(RaftNode):
 
 
 class Wrong(Node):
-    term: int = durable("zero")  # type: ignore[arg-type]
+    term: int = durable("zero")  # type: ignore[assignment]
     log: list[int] = durable(factory=dict)  # type: ignore[arg-type]
 
     @on(Write)  # type: ignore[type-var]

@@ -1,1 +1,0 @@
-from happysim.faults import *  # noqa: F403 - that is what an alias is for

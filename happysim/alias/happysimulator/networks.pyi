@@ -1,1 +1,0 @@
-from happysim.networks import *  # noqa: F403 - that is what an alias is for
