@@ -119,6 +119,8 @@ class Course:
     ends: tuple[Choice, ...] = ()
     calm: int | None = None
     is_free: bool = field(default=False, compare=False)
+    # The `at` and `randomly` plans that the run's faults came from; None if they are not known.
+    plans: tuple[Any, ...] | None = field(default=None, compare=False, repr=False)
 
 
 @dataclass(frozen=True, repr=False)
