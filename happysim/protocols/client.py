@@ -17,6 +17,7 @@ from collections.abc import Generator, Iterable
 from typing import Any
 
 from happysim.errors import ProtocolError
+from happysim.model.commands import CommandRejected, Rejected, SessionExpired
 from happysim.model.host import Host
 from happysim.model.node import Node, durable, on, optional
 from happysim.model.script import TimedOut, call, sleep
@@ -54,14 +55,22 @@ class ClusterClient:
         self._doublings_left = _DOUBLINGS_MAX
 
     def ask(self, command: Any) -> Generator[Any, Any, Any]:
-        """The result of a command, which takes effect once, however often it is asked for."""
+        """Submit `command`, retry until it is answered, and return its result.
+
+        The command takes effect once, however often it is retried.
+
+        Raises:
+            CommandRejected: The state machine raised an exception for the command, which had no
+                effect. The client can go on with other commands.
+            ProtocolError: Under `spawn`, the servers have evicted this client's session.
+        """
         request = self.numbered(command)
         self._in_vain = 0
         while True:
             answer = yield call(self.leader, request, timeout=self.timeout)
             self._fit_timeout(answer)
             if not isinstance(answer, TimedOut | Refusal):
-                return answer
+                return result_in(answer, command)
             self.leader = self.next_after(answer)
             if not isinstance(answer, TimedOut):
                 yield sleep(self.pause)
@@ -135,7 +144,10 @@ class ClientNode(Node):
             self.ask_first(host)
 
     def take_result(self, host: Host, command: Any, result: Any) -> None:
-        """The command has been done. Here nothing comes of it."""
+        """Handle the `result` of `command`. The default does nothing.
+
+        If the state machine raised an exception for the command, `result` is a `Rejected`.
+        """
 
     @on.timer("ask again")
     def ask_first(self, host: Host) -> None:
@@ -184,6 +196,18 @@ class ClientNode(Node):
         if self.asked_in_vain is not None and is_trusting(self.servers, self.asked_in_vain):
             self.asked_in_vain += 1
         self.leader = next_server(self.servers, self.leader, refusal, self.asked_in_vain or 0)
+
+
+def result_in(answer: Any, command: Any) -> Any:
+    """Return a server's final `answer` to `command`, or raise the error that it stands for."""
+    if isinstance(answer, Rejected):
+        raise CommandRejected(command, answer.error, answer.message)
+    if isinstance(answer, SessionExpired):
+        raise ProtocolError(
+            f"the servers no longer keep this client's session, so {command!r:.200} may or may "
+            "not have taken effect; go on with a new client, and check that its clock is right"
+        )
+    return answer
 
 
 def names_of(asking: str, servers: Iterable[str]) -> tuple[str, ...]:

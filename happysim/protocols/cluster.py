@@ -5,14 +5,17 @@ from __future__ import annotations
 import enum
 import re
 import warnings
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, TypeVar
 
+from happysim.content.freeze import element_text
 from happysim.errors import ProtocolError
 from happysim.model.node import Node
 
 _Option = TypeVar("_Option", bound=enum.StrEnum)
 _Server = TypeVar("_Server", bound=Node)
+_K = TypeVar("_K")
+_V = TypeVar("_V")
 
 # The fewest servers of which a majority outlives a crash.
 _CLUSTER_MIN = 3
@@ -84,6 +87,21 @@ def option(name: str, setting: str, kind: type[_Option], value: str) -> _Option:
     except ValueError:
         known = ", ".join(f"{kind.__name__}.{each.name}" for each in kind)
         raise ProtocolError(f"{name}: {setting}={value!r}; give one of {known}") from None
+
+
+def by_key(keys: Iterable[_K]) -> list[_K]:
+    """Sort `keys`, which clients choose and which therefore need not be comparable."""
+    listed: list[Any] = list(keys)
+    try:
+        return sorted(listed)
+    except TypeError:
+        return sorted(listed, key=element_text)
+
+
+def with_key(table: Mapping[_K, _V], key: _K, value: _V) -> dict[_K, _V]:
+    """Return `table` with `value` at `key`, sorted so that the order of arrival is not state."""
+    made = {**table, key: value}
+    return made if key in table else {each: made[each] for each in by_key(made)}
 
 
 def check_peers(name: str, peers: tuple[str, ...] | None) -> None:

@@ -17,12 +17,14 @@ from dataclasses import dataclass, replace
 from reprlib import repr as short
 from typing import Any, Protocol, TypeAlias, TypeGuard
 
-from happysim.content.freeze import freeze
+from happysim.content.freeze import freeze, thaw
 from happysim.errors import ProtocolError, ScenarioError
+from happysim.model.commands import Rejected, SessionExpired, attempt
 from happysim.model.host import check_immutable
 from happysim.model.script import Operation
 from happysim.protocols.cluster import warn_of_two_clusters
 from happysim.protocols.requests import NodeOperation, OldSerial
+from happysim.protocols.session_table import is_expired, remember
 
 
 class Machine(Protocol):
@@ -32,13 +34,33 @@ class Machine(Protocol):
     snapshots.
     """
 
-    initial: Any
+    @property
+    def initial(self) -> Any:
+        """The state before the first command."""
 
-    def apply(self, state: Any, command: Any) -> tuple[Any, Any]:
+    def apply(self, state: Any, command: Any, /) -> tuple[Any, Any]:
         """The next state and the result of `command` in `state`, and a function of these alone.
 
-        A command that only reads returns `state` itself as the next state.
+        A command that only reads returns `state` itself as the next state. Raise an exception to
+        reject a command: the state stays as it was, and the client is answered `Rejected`.
         """
+
+
+def apply_command(machine: Machine, state: Any, command: Any) -> tuple[Any, Any]:
+    """Return the next state and the result; `state` and `Rejected` if `machine` raises.
+
+    Replicas apply a command after they have stored it, and again after each restart. An exception
+    that escaped from here would therefore stop all of them for good.
+    """
+    is_mutable = type(state).__hash__ is None
+    made = attempt(_applied, machine, thaw(freeze(state)) if is_mutable else state, command)
+    return (state, made) if isinstance(made, Rejected) else made
+
+
+def _applied(machine: Machine, state: Any, command: Any) -> tuple[Any, Any]:
+    after, result = machine.apply(state, command)
+    check_immutable(result, "the result")
+    return after, result
 
 
 def check_same_cluster(node: Any, peers: Sequence[Any]) -> None:
@@ -78,7 +100,7 @@ def check_machine(name: str, machine: object) -> None:
 class KeyedMachine(Machine, Protocol):
     """A machine whose state may have parts, so that one part can be read while others change."""
 
-    def key(self, command: Any) -> Hashable:
+    def key(self, command: Any, /) -> Hashable:
         """The part that `command` reads and changes; None where it may be all of the state."""
 
 
@@ -119,9 +141,11 @@ class Service(Machine, Protocol):
     So time passes by way of the log: at the same place for every server.
     """
 
-    round_seconds: float
+    @property
+    def round_seconds(self) -> float:
+        """The length of a round."""
 
-    def round_over(self, state: Any) -> Any:
+    def round_over(self, state: Any, /) -> Any:
         """The command for the end of a round; None where nothing here depends on time.
 
         One of an earlier leader may be applied late, behind others: it should say which round.
@@ -158,6 +182,8 @@ def recall(
     node may have forgotten its number in a crash, and is told (Ongaro, section 6.3). To repeat one
     that has no answer yet is news of where the answer is to go.
     """
+    if is_expired(sessions, operation.client):
+        return False, ((operation, SessionExpired()),)
     last, result = sessions.get(operation.client, (0, None))
     if serial == last and isinstance(result, Unanswered):
         return operation.number > result.awaited.number, ()
@@ -179,20 +205,21 @@ def execute(
     `sessions` (per client, the number of its last command and the result) is brought up to date.
     """
     if not is_service(machine):
-        state, result = machine.apply(state, command)
+        state, result = apply_command(machine, state, command)
         if operation is None:
             return state, ()
-        sessions[operation.client] = (serial, result)
+        remember(sessions, operation.client, (serial, result))
         return state, ((operation, result),)
     if operation is not None:
         last, kept = sessions.get(operation.client, (0, None))
         if serial == last and isinstance(kept, Unanswered):
             sessions[operation.client] = (last, replace(kept, repeated=operation))
             return state, ()
-        sessions[operation.client] = (serial, Unanswered(operation))
+        remember(sessions, operation.client, (serial, Unanswered(operation)))
         command = Addressed(command, operation)
-    due: Answers
-    state, due = machine.apply(state, command)
+    state, due = apply_command(machine, state, command)
+    if isinstance(due, Rejected):
+        due = () if operation is None else ((operation, due),)
     answers = []
     for done, result in due:
         to = done

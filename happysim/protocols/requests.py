@@ -15,14 +15,17 @@ from dataclasses import dataclass
 from typing import Any
 
 from happysim.errors import ProtocolError
+from happysim.model.commands import CommandRequest, NoResult
 from happysim.model.host import Host
 from happysim.model.message import message
 from happysim.model.script import Operation
 
 
 @message
-class ClientRequest:
+class ClientRequest(CommandRequest):
     """A client script asks for `command`; the answer is its result, or one of the next two.
+
+    If the state machine raises an exception for the command, the answer is `Rejected`.
 
     A client that repeats a command, because an answer is late, numbers its commands itself: each
     has a larger `serial` than the one before, from 1 on, and a repetition has the same. It then is
@@ -50,7 +53,7 @@ def check_serial(request: Any) -> None:
         )
 
 
-class Refusal:
+class Refusal(NoResult):
     """An answer that is no result: ask again, under the same serial. `better` may be who to ask."""
 
     @property

@@ -56,7 +56,7 @@ class ChainMaster(Node, TellsStatus):
     spares: tuple[str, ...] = ()
     check_seconds: float | None = None
 
-    chain: Chain = durable(default=None)  # the newest
+    chain: Chain = durable(default=None)  # type: ignore[assignment]  # the newest
     heard: set[str] = set()  # who has answered in this round
     apart: list[tuple[str, str]] = []  # who has complained of whom, and not reached it since
     refused: set[str] = set()  # who gets no lease any more, and is taken out when it has none

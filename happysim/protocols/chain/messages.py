@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from happysim.errors import ProtocolError
+from happysim.model.commands import CommandRequest
 from happysim.model.message import message
 from happysim.model.script import Operation
 from happysim.protocols.requests import Refusal
@@ -73,7 +74,7 @@ def first_chain(*servers: str) -> Chain:
 
 
 @message
-class Update:
+class Update(CommandRequest):
     """A client script asks the head for a command; the tail answers with its result.
 
     One that may ask again for the same, or is a node, sends a `ClientRequest`, which has a serial.
@@ -83,7 +84,7 @@ class Update:
 
 
 @message
-class Query:
+class Query(CommandRequest):
     """A client script asks the tail (CRAQ: any server) for a command that changes nothing."""
 
     command: Any

@@ -29,6 +29,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from happysim.model.commands import SessionExpired
 from happysim.model.host import Host
 from happysim.model.host_ping import HostPing, HostPong
 from happysim.model.node import on
@@ -56,7 +57,9 @@ from happysim.protocols.chain.messages import (
 )
 from happysim.protocols.chain.state import UNKNOWN, ChainState
 from happysim.protocols.links import RESENDS, Reached, TryLink, Unreachable, clock_of
+from happysim.protocols.machine import apply_command
 from happysim.protocols.requests import ClientRequest, answer, operation_of_script
+from happysim.protocols.session_table import is_expired
 
 
 class ChainServer(ChainState):
@@ -150,6 +153,8 @@ class ChainServer(ChainState):
         session, serial = self.sessions.get(asked.client), sessions.serial_of(asked)
         if not (self.is_head and self.is_full):
             answer(host, Redirect(self.chain.head), asked)
+        elif is_expired(self.sessions, asked.client):
+            answer(host, SessionExpired(), asked)
         elif session is None or session.operation < serial:
             self.apply(Entry(self.last + 1, command, asked))
             self.pass_on(host, self.last - 1)
@@ -213,7 +218,7 @@ class ChainServer(ChainState):
         ]
         while self.sent and self.sent[0].number <= number:
             entry = self.sent.pop(0)
-            self.stable_state, _ = self.machine.apply(self.stable_state, entry.command)
+            self.stable_state, _ = apply_command(self.machine, self.stable_state, entry.command)
         self.stable = max(self.stable, number)
         self.persist(host)
         for operation, result in answers if self.is_tail else ():
@@ -351,7 +356,7 @@ class ChainServer(ChainState):
 
     def answer_clean(self, host: Host, asked: Operation, command: Any) -> None:
         """Answer with the newest version: the tail has it."""
-        host.respond(self.machine.apply(self.state, command)[1], to=asked)
+        host.respond(apply_command(self.machine, self.state, command)[1], to=asked)
 
     @on(AskVersion)
     def tell_version(self, host: Host, server: str, request: AskVersion) -> None:
@@ -364,6 +369,6 @@ class ChainServer(ChainState):
     def answer_version(self, host: Host, tail: str, version: Version) -> None:
         """CRAQ: answer with the version that the tail named, or a newer one that it has by now."""
         if self.has_lease(host) and self.asking.pop(version.operation, None) is not None:
-            _, result = self.machine.apply(self.state_at(version.number), version.command)
+            _, result = apply_command(self.machine, self.state_at(version.number), version.command)
             host.respond(result, to=version.operation)
         self.advance(host)

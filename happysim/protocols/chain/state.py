@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from happysim.model.commands import Rejected, attempt
 from happysim.model.host import Host
 from happysim.model.node import Node, durable
 from happysim.model.script import Operation
@@ -19,7 +20,8 @@ from happysim.protocols.chain.messages import (
     Session,
 )
 from happysim.protocols.cluster import option
-from happysim.protocols.machine import Journal, KeyedMachine
+from happysim.protocols.machine import Journal, KeyedMachine, apply_command
+from happysim.protocols.session_table import with_session
 from happysim.protocols.status import ServerStatus, TellsStatus
 
 UNKNOWN = -1
@@ -94,10 +96,9 @@ class ChainState(Node, TellsStatus):
 
     def apply(self, entry: Entry) -> None:
         """Take the next update on."""
-        self.state, result = self.machine.apply(self.state, entry.command)
+        self.state, result = apply_command(self.machine, self.state, entry.command)
         session = sessions.session_of(entry.operation, entry.number, result)
-        # By client: in which order clients came first is no part of the state.
-        self.sessions = dict(sorted({**self.sessions, entry.operation.client: session}.items()))
+        self.sessions = with_session(self.sessions, entry.operation.client, session)
         self.last = entry.number
         self.sent.append(entry)
 
@@ -113,14 +114,18 @@ class ChainState(Node, TellsStatus):
 
     def is_dirty(self, command: Any) -> bool:
         """CRAQ: whether there is a version here that the tail is not known to have."""
-        key = self.machine.key(command)
-        changed = (self.machine.key(each.command) for each in self.sent)
+        key = self._key(command)
+        changed = (self._key(each.command) for each in self.sent)
         return any(other == key or None in (other, key) for other in changed)
+
+    def _key(self, command: Any) -> Any:
+        key = attempt(self.machine.key, command)
+        return None if isinstance(key, Rejected) else key
 
     def state_at(self, number: int) -> Any:
         """The state after an update; after the last stable one, where that is newer."""
         state = self.stable_state
         for entry in self.sent:
             if entry.number <= number:
-                state, _ = self.machine.apply(state, entry.command)
+                state, _ = apply_command(self.machine, state, entry.command)
         return state

@@ -33,13 +33,14 @@ from typing import Any, ClassVar
 from happysim.content.describe import digest
 from happysim.errors import ProtocolError
 from happysim.model import map_operations
+from happysim.model.commands import Rejected, SessionExpired, attempt
 from happysim.model.host import Host
 from happysim.model.map_operations import Put
 from happysim.model.node import Node, durable, on, optional
 from happysim.model.script import Operation
 from happysim.model.topology import Network
 from happysim.protocols import sessions
-from happysim.protocols.cluster import check_peers
+from happysim.protocols.cluster import by_key, check_peers, with_key
 from happysim.protocols.crdt.lww_register import LWWRegister
 from happysim.protocols.crdt.messages import (
     COUNTER,
@@ -68,6 +69,7 @@ from happysim.protocols.crdt.pncounter import PNCounter
 from happysim.protocols.crdt.replica import Replica, State
 from happysim.protocols.requests import ClientRequest, answer
 from happysim.protocols.roll_call import CallsTheRoll, RollCall, check_roll_call
+from happysim.protocols.session_table import is_expired, with_session
 
 # Its messages are had from here, too.
 __all__ = [
@@ -194,11 +196,10 @@ class CRDTStore(Node, CallsTheRoll):
 
     @on(Get)
     def get(self, host: Host, sender: str, request: Get) -> None:
-        value = self._read(request)
-        if host.operation is None:
-            host.reply(Value(request.kind, request.key, value))
-        else:
-            host.respond(value)
+        value = attempt(self._read, request)
+        if host.operation is None and not isinstance(value, Rejected):
+            value = Value(request.kind, request.key, value)
+        host.reply(value)
 
     @on(map_operations.Get)
     def get_register(self, host: Host, sender: str, request: map_operations.Get) -> None:
@@ -208,7 +209,7 @@ class CRDTStore(Node, CallsTheRoll):
     def _read(self, request: Get) -> Any:
         if request.kind not in self.KINDS:
             known = ", ".join(map(repr, self.KINDS))
-            raise ProtocolError(f"Get(kind={request.kind!r}) on {self.name}: kinds are {known}")
+            raise ProtocolError(f"Get(kind={request.kind!r}): kinds are {known}")
         return self.value(request.kind, request.key)
 
     @on(ClientRequest)
@@ -219,7 +220,7 @@ class CRDTStore(Node, CallsTheRoll):
             case map_operations.Get(key):
                 answer(host, self.value(REGISTER, key), asked)
             case Get():
-                answer(host, self._read(request.command), asked)
+                answer(host, attempt(self._read, request.command), asked)
             case update:
                 self._update(host, asked, update)
 
@@ -239,28 +240,44 @@ class CRDTStore(Node, CallsTheRoll):
             case Remove():
                 return SET, lambda it: it.discard(update.element)
         raise ProtocolError(
-            f"{self.name}: {update!r} in a ClientRequest is no update; those are Increment, "
-            "Decrement, Put, Assign, Add and Remove"
+            f"{update!r} is not an update; the updates are Increment, Decrement, Put, Assign, Add "
+            "and Remove"
         )
 
     def _update(self, host: Host, asked: Operation | None, update: Any) -> None:
         """Change an entry, unless this is a copy of what was served, or asked for again."""
-        kind, change = self._change_of(update)
+        if asked is not None and is_expired(self.served, asked.client):
+            answer(host, SessionExpired(), asked)
+            return
+        if asked is not None and self._is_served(asked):
+            self._answer_again(host, asked)
+            return
+        changed = attempt(self._apply, update)
+        if isinstance(changed, Rejected):
+            # It is not noted as served: the update alone decides this, so a retry is rejected too.
+            if asked is None:
+                host.reply(changed)
+            else:
+                answer(host, changed, asked)
+            return
         if asked is not None:
-            if self._is_served(asked):
-                self._answer_again(host, asked)
-                return
-            serial = sessions.serial_of(asked)
-            self.served = dict(sorted({**self.served, asked.client: serial}.items()))
-        entry = self._entry(kind, update.key)
-        before = entry.state()
-        change(entry)
-        if entry.state() != before:
-            self._store((kind, update.key), entry)
-            self._may_lack(host, self._peers(host), [(kind, update.key)])
+            self.served = with_session(self.served, asked.client, sessions.serial_of(asked))
+        if changed is not None:
+            self._may_lack(host, self._peers(host), [changed])
         host.sync()
         if asked is not None:
             answer(host, None, asked)
+
+    def _apply(self, update: Any) -> Key | None:
+        """Return the key that `update` changes, if any. Replicas check their arguments first."""
+        kind, change = self._change_of(update)
+        entry = self._entry(kind, update.key)
+        before = entry.state()
+        change(entry)
+        if entry.state() == before:
+            return None
+        self._store((kind, update.key), entry)
+        return kind, update.key
 
     def _answer_again(self, host: Host, asked: Operation) -> None:
         """Without a number it is a copy, and was answered."""
@@ -280,7 +297,7 @@ class CRDTStore(Node, CallsTheRoll):
     def gossip(self, host: Host) -> None:
         """Tell each peer what it may lack, again and again until it has acknowledged it."""
         for peer in self._peers(host):
-            keys = sorted(key for whose, key in self.lacking if whose == peer)
+            keys = by_key(key for whose, key in self.lacking if whose == peer)
             if keys and self.digests:
                 host.send(peer, Offer(self._digests(keys)))
             elif keys:
@@ -294,7 +311,7 @@ class CRDTStore(Node, CallsTheRoll):
         same = tuple(each for each in offer.digests if mine.get(each[0]) == each[1])
         for key, _ in same:
             self._lacks_nothing(host, sender, key)
-        others = sorted(mine.keys() - {key for key, _ in same})
+        others = by_key(mine.keys() - {key for key, _ in same})
         host.reply(Differs(same, self._states(others)))
 
     @on(Differs)
@@ -304,7 +321,7 @@ class CRDTStore(Node, CallsTheRoll):
         for key, theirs in answer.same:
             if dict(self._digests([key]))[key] == theirs:
                 self._lacks_nothing(host, sender, key)
-        keys = sorted(key for whose, key in self.lacking if whose == sender)
+        keys = by_key(key for whose, key in self.lacking if whose == sender)
         if keys:
             host.reply(Gossip(self._states(keys)))
 
@@ -346,8 +363,7 @@ class CRDTStore(Node, CallsTheRoll):
         return self.KINDS[key[0]].from_state(self.replica_id, state)
 
     def _store(self, key: Key, entry: Replica) -> None:
-        # By key: in which order keys were first heard of is no part of the state.
-        self.entries = dict(sorted({**self.entries, key: entry}.items()))
+        self.entries = with_key(self.entries, key, entry)
 
     def _states(self, keys: Iterable[Key]) -> Entries:
         return tuple((key, self.entries[key].state()) for key in keys)

@@ -29,6 +29,7 @@ from typing import Any
 from happysim.model.host import Host
 from happysim.model.node import Node, durable, on
 from happysim.model.script import Operation
+from happysim.protocols.cluster import with_key
 from happysim.protocols.lock.messages import (
     Acquire,
     LockGrant,
@@ -156,8 +157,7 @@ class LockServer(Node, TellsStatus):
         if not self.leases:
             self._start_round(host)
         lease = Lease(token, queue[0].client, {waiter.hold for waiter in granted})
-        # By name: in which order locks were granted is no part of the state.
-        self.leases = dict(sorted({**self.leases, lock: lease}.items()))
+        self.leases = with_key(self.leases, lock, lease)
         for waiter in granted:
             _answer(host, waiter, LockGrant(lock, token, waiter.hold))
 

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from happysim.model.commands import Rejected, attempt
 from happysim.model.host import Host
 from happysim.model.node import Node, durable, on
 from happysim.protocols.lock.messages import FencedWrite, WriteAccepted, WriteRefused
@@ -32,7 +33,11 @@ class FencedStore(Node):
 
     @on(FencedWrite)
     def write(self, host: Host, sender: str, request: FencedWrite) -> None:
-        if self._is_stale(request.token):
+        is_stale = attempt(self._is_stale, request.token)
+        if isinstance(is_stale, Rejected):
+            host.reply(is_stale)
+            return
+        if is_stale:
             host.reply(WriteRefused(request.token, self.token))
             return
         self.token, self.value = request.token, request.value

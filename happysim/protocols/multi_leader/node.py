@@ -28,9 +28,10 @@ from happysim.content.describe import describe
 from happysim.content.freeze import freeze
 from happysim.errors import ProtocolError
 from happysim.model import map_operations
-from happysim.model.host import Host
+from happysim.model.commands import Rejected, SessionExpired, attempt
+from happysim.model.host import Host, check_immutable
 from happysim.model.node import Node, durable, on, optional
-from happysim.protocols.cluster import check_peers
+from happysim.protocols.cluster import check_peers, with_key
 from happysim.protocols.crdt.hybrid_clock import after
 from happysim.protocols.multi_leader.merkle import ROOT, leaf_of, tree_of
 from happysim.protocols.multi_leader.messages import (
@@ -58,6 +59,7 @@ from happysim.protocols.multi_leader.records import (
 )
 from happysim.protocols.multi_leader.resolvers import Resolver, Siblings
 from happysim.protocols.roll_call import CallsTheRoll, RollCall, check_roll_call
+from happysim.protocols.session_table import is_expired, with_session
 
 
 class MultiLeaderNode(Node, CallsTheRoll):
@@ -120,11 +122,18 @@ class MultiLeaderNode(Node, CallsTheRoll):
 
     @on(Get)
     def get(self, host: Host, sender: str, request: Get) -> None:
+        host.reply(attempt(self._read, request))
+
+    def _read(self, request: Get) -> Found | NotYet:
         record = self.records.get(request.key, NOTHING)
         if self.is_behind(record, request.after):
-            host.reply(NotYet())
-        else:
-            host.reply(Found(self.resolver.read(record.versions), record.seen))
+            return NotYet()
+        return Found(self._resolved(record.versions), record.seen)
+
+    def _resolved(self, versions: tuple[Version, ...]) -> Any:
+        value = self.resolver.read(versions)
+        check_immutable(value, "the result")
+        return value
 
     @on(map_operations.Get, map_operations.Put, map_operations.Set, map_operations.Delete)
     def serve_without_context(self, host: Host, sender: str, request: Any) -> None:
@@ -152,12 +161,33 @@ class MultiLeaderNode(Node, CallsTheRoll):
         """Serve a request to write: once, however often it comes."""
         asked = host.operation
         if asked:
+            if is_expired(self.served, asked.client):
+                host.respond(SessionExpired())
+                return
             if asked.number <= self.served.get(asked.client, 0):
                 return
-            self.served = dict(sorted({**self.served, asked.client: asked.number}.items()))
+            self.served = with_session(self.served, asked.client, asked.number)
+        rejected = attempt(self._check_write, key, value, context, is_deleted)
+        if isinstance(rejected, Rejected):
+            # A duplicate of the request must not succeed later, in another state.
+            self.persist(host)
+            host.reply(rejected)
+            return
         self.replace(host, key, value, context, is_deleted)
         if asked:
             self.answer(host, self.records[key])
+
+    def _check_write(self, key: str, value: Any, context: Context | None, is_deleted: bool) -> None:
+        """Raise if the write is malformed or the resolver rejects it. Changes nothing."""
+        if not isinstance(key, str):
+            raise TypeError(f"a key must be a str, not {key!r}")
+        leaf_of(key, self.tree_depth)
+        record = self.records.get(key, NOTHING)
+        read = record.seen if context is None else context
+        if not all(isinstance(leader, str) and type(time) is int for leader, time in read):
+            raise TypeError(f"{context!r} is not a context; pass that of an earlier answer")
+        version = Version((self.name, max(self.clock, newest(read)) + 1), value, is_deleted)
+        self._resolved(self.resolver.keep(self.overwrite(record, version, read).versions))
 
     def replace(
         self, host: Host, key: str, value: Any, context: Context | None, is_deleted: bool
@@ -188,8 +218,7 @@ class MultiLeaderNode(Node, CallsTheRoll):
     def store(self, key: str, record: Record) -> None:
         """Keep a record, with those of its siblings that the resolver lets stay."""
         kept = Record(record.seen, self.resolver.keep(record.versions))
-        # By key: in which order keys were first heard of is no part of the state.
-        self.records = dict(sorted({**self.records, key: kept}.items()))
+        self.records = with_key(self.records, key, kept)
 
     def persist(self, host: Host) -> None:
         """A leader that forgot its writes would give their dots to others."""

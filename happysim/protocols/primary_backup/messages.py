@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Any, TypeAlias
 
 from happysim.errors import ProtocolError
+from happysim.model.commands import CommandRequest
 from happysim.model.message import message
 from happysim.model.script import Operation
 from happysim.protocols.requests import Refusal
@@ -67,7 +68,7 @@ def first_view(*servers: str) -> View:
 
 
 @message
-class ClientRequest:
+class ClientRequest(CommandRequest):
     """A client script asks for `command`; the answer is its result, or `NotPrimary`.
 
     One that may ask again for the same, or is a node, sends that of `happysim`, which has a serial.

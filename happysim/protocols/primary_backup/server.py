@@ -32,6 +32,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from happysim.model.commands import SessionExpired
 from happysim.model.host import Host
 from happysim.model.host_ping import HostPing, HostPong
 from happysim.model.node import on
@@ -56,6 +57,7 @@ from happysim.protocols.primary_backup.messages import (
 )
 from happysim.protocols.primary_backup.state import START, PrimaryBackupState
 from happysim.protocols.requests import operation_of_script
+from happysim.protocols.session_table import is_expired
 
 
 class PrimaryBackupServer(PrimaryBackupState):
@@ -91,6 +93,8 @@ class PrimaryBackupServer(PrimaryBackupState):
         if not self.is_primary:
             primary = None if self.view.primary == self.name else self.view.primary
             requests.answer(host, NotPrimary(primary), asked)
+        elif is_expired(self.sessions, asked.client):
+            requests.answer(host, SessionExpired(), asked)
         elif session is None or session.operation < serial:
             previous = self.last
             entry = Entry((self.epoch, self.number + 1), command, asked)

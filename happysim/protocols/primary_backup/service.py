@@ -39,8 +39,9 @@ class ViewService(Node, TellsStatus):
     check_seconds: float | None = 1.0
 
     epoch: int = durable(default=1)  # sealed, or being sealed
-    view: View = durable(default=None)  # the newest
-    settled: View = durable(default=None)  # the newest that has begun to answer clients
+    # The newest view, and the newest that has begun to answer clients.
+    view: View = durable(default=None)  # type: ignore[assignment]
+    settled: View = durable(default=None)  # type: ignore[assignment]
     sealed: dict[str, Sealed] = {}  # who has sealed `epoch`, and what it said
     heard: set[str] = set()  # who has answered since the last ping
     apart: list[tuple[str, str]] = []  # which primary does not reach which server

@@ -11,7 +11,7 @@ from happysim.errors import ProtocolError
 from happysim.model.node import Node, durable
 from happysim.protocols import sessions
 from happysim.protocols.cluster import option
-from happysim.protocols.machine import Journal, Machine
+from happysim.protocols.machine import Journal, Machine, apply_command
 from happysim.protocols.primary_backup.messages import (
     Entry,
     Mode,
@@ -19,6 +19,7 @@ from happysim.protocols.primary_backup.messages import (
     Session,
     View,
 )
+from happysim.protocols.session_table import with_session
 from happysim.protocols.status import ServerStatus, TellsStatus
 
 START: Place = (0, 0)
@@ -78,10 +79,9 @@ class PrimaryBackupState(Node, TellsStatus):
 
     def apply(self, entry: Entry) -> None:
         """Apply the next entry. Its result is kept for the client, which may ask again."""
-        self.state, result = self.machine.apply(self.state, entry.command)
+        self.state, result = apply_command(self.machine, self.state, entry.command)
         session = sessions.session_of(entry.operation, entry.place[1], result)
-        # By client: in which order clients came first is no part of the state.
-        self.sessions = dict(sorted({**self.sessions, entry.operation.client: session}.items()))
+        self.sessions = with_session(self.sessions, entry.operation.client, session)
         self.last = entry.place
         self.log.append(entry)
         while len(self.log) > self.log_max:

@@ -15,6 +15,7 @@ from happysim.model.host import Host
 from happysim.protocols import machine
 from happysim.protocols.raft import clients, membership, reads, snapshots
 from happysim.protocols.raft.configuration import Configuration, quorum_index
+from happysim.protocols.session_table import remember
 
 if TYPE_CHECKING:
     from happysim.protocols.raft.server import RaftNode
@@ -69,7 +70,7 @@ def execute(node: RaftNode, host: Host, index: int) -> None:
     entry = node.log.entry(index)
     if isinstance(entry.command, Configuration):
         if entry.operation is not None:
-            node.sessions[entry.operation.client] = (entry.serial, entry.command)
+            remember(node.sessions, entry.operation.client, (entry.serial, entry.command))
             node.answer(host, index, entry.operation, entry.command)
         return
     node.state, answers = machine.execute(

@@ -4,11 +4,11 @@
 
 **Assumes**: see `server.py`.
 
-**Deviates**: sessions are not opened and do not expire: a client is known by its name, and of each
-the last command is kept. An operation that is in the log already is not appended again. A patient
-server keeps what it cannot serve, and passes it on to each leader that it hears of, until it has
-applied it; the dissertation leaves it to the client to ask again. A client that awaits no answer
-has no number, so its command may take effect more than once.
+**Deviates**: sessions are not opened: a client is known by its name, and of each the last command
+is kept (see `session_table.py` for expiry). An operation that is in the log already is not appended
+again. A patient server keeps what it cannot serve, and passes it on to each leader that it hears
+of, until it has applied it; the dissertation leaves it to the client to ask again. A client that
+awaits no answer has no number, so its command may take effect more than once.
 """
 
 from __future__ import annotations

@@ -59,4 +59,6 @@ def _put(
 ) -> tuple[tuple[str, Any], ...]:
     """The pairs with `pair` at the place `at`, instead of the one that was `found` there."""
     kept = () if pair[1] is None else (pair,)
-    return (*state[:at], *kept, *state[at + found :])
+    pairs = list(state)
+    pairs[at : at + found] = kept
+    return tuple(pairs)

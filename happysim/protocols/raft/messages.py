@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from happysim.errors import ProtocolError
+from happysim.model.commands import CommandRequest
 from happysim.model.message import message
 from happysim.model.script import Operation
 from happysim.protocols.raft.configuration import Configuration
@@ -17,7 +18,7 @@ from happysim.protocols.requests import check_serial
 
 
 @message
-class ReadRequest:
+class ReadRequest(CommandRequest):
     """A client script asks for the result of a command that changes nothing.
 
     The answer is the result, or NotLeader. It costs no place in the log and no write to disk.

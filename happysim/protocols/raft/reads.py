@@ -23,9 +23,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from happysim.errors import ProtocolError
+from happysim.model.commands import InvalidRequest, Rejected
 from happysim.model.host import Host
 from happysim.model.script import Operation
-from happysim.protocols.machine import Addressed, is_service
+from happysim.protocols.machine import Addressed, apply_command, is_service
 from happysim.protocols.raft.configuration import quorum_index
 from happysim.protocols.raft.messages import Probe
 from happysim.protocols.requests import NotLeader
@@ -123,16 +124,17 @@ def confirmed(node: RaftNode) -> int:
 
 
 def result_of(node: RaftNode, operation: Operation, command: Any) -> Any:
-    """What the machine says to a command that only reads. Raises `ProtocolError` for another."""
+    """Return the result of a command that only reads, and `InvalidRequest` for any other."""
     if is_service(node.machine):
-        after, answers = node.machine.apply(node.state, Addressed(command, operation))
-        result = dict(answers).get(operation)  # Who waits for an answer is in the state.
+        after, result = apply_command(node.machine, node.state, Addressed(command, operation))
+        if not isinstance(result, Rejected):
+            result = dict(result).get(operation)  # Who waits for an answer is in the state.
     else:
-        after, result = node.machine.apply(node.state, command)
+        after, result = apply_command(node.machine, node.state, command)
     if after is not node.state and after != node.state:
-        raise ProtocolError(
-            f"{node.name}: {command!r} changes the state, so it is no read; "
-            "send it in a ClientRequest"
+        return InvalidRequest(
+            ProtocolError.__name__,
+            f"{command!r} changes the state, so it is not a read; send it in a ClientRequest",
         )
     return result
 

@@ -17,6 +17,7 @@ from happysim.model.host import Host
 from happysim.protocols.raft import clients, membership
 from happysim.protocols.raft.log import Log
 from happysim.protocols.raft.messages import InstallSnapshot, Snapshot
+from happysim.protocols.session_table import in_order
 
 if TYPE_CHECKING:
     from happysim.protocols.raft.server import RaftNode
@@ -24,7 +25,7 @@ if TYPE_CHECKING:
 
 def make(node: RaftNode, host: Host) -> Snapshot:
     """Section 5.1: all that was applied, and what tells a repeated command from a new one."""
-    sessions = tuple((client, *last) for client, last in sorted(node.sessions.items()))
+    sessions = tuple((client, *last) for client, last in in_order(node.sessions).items())
     index = node.commit_index
     configuration = membership.committed(node, host)
     return Snapshot(index, node.log.term_at(index), node.state, sessions, configuration)

@@ -200,10 +200,8 @@ def test_a_node_is_answered_with_messages_and_to_reads_only() -> None:
 
 def test_a_read_of_an_unknown_kind_says_which_there_are() -> None:
     world = take(world_of(a=(Get("bag", "k"),)), "invoke at_a")
-    with pytest.raises(
-        ProtocolError, match=r"'bag'.* kinds are 'counter', 'register', 'values', 'set'"
-    ):
-        world.choices()
+    (answered,) = take(world, "deliver at_a -> a", "deliver a -> at_a").history.completed
+    assert "kinds are 'counter', 'register', 'values', 'set'" in answered.result.message
 
 
 def test_a_store_joins_its_network_and_does_not_keep_it() -> None:

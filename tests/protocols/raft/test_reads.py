@@ -6,7 +6,7 @@ from typing import Any, cast
 
 import pytest
 
-from happysim import Faults, Host, ProtocolError, Script, World, Write, call
+from happysim import Faults, Host, Script, World, Write, call
 from happysim.model.script import Operation
 from happysim.protocols.lock import AcquireLock, LockLost, Locks, LockTable, RenewLock
 from happysim.protocols.raft import Configuration, NotLeader, Probe, RaftNode, ReadRequest
@@ -107,8 +107,7 @@ def test_a_service_is_told_who_reads_and_says_what() -> None:
     node = RaftNode("n1", machine=LockTable(), **PLAIN)
     node.state = Locks()
     assert result_of(node, Operation("c1", 1), RenewLock("mutex", 1, 1)) == LockLost("mutex", 1)
-    with pytest.raises(ProtocolError, match="changes the state, so it is no read"):
-        result_of(node, Operation("c1", 1), AcquireLock("mutex"))
+    assert "changes the state" in result_of(node, Operation("c1", 1), AcquireLock("mutex")).message
 
 
 def test_a_lease_counts_from_the_question_and_is_never_shortened() -> None:
@@ -138,5 +137,5 @@ def test_a_read_that_would_change_something_is_an_error() -> None:
         yield call("n1", ReadRequest(Write(1)))
 
     world = along(cluster(1, Script("c1", wrong), no_op=True), "fire n1", "invoke c1")
-    with pytest.raises(ProtocolError, match=r"Write\(value=1\) changes the state"):
-        along(world, "deliver c1 -> n1")
+    (answered,) = along(world, "deliver c1 -> n1", "deliver n1 -> c1").history.completed
+    assert "Write(value=1) changes the state" in answered.result.message
