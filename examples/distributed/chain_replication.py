@@ -1,0 +1,57 @@
+"""Chain replication: the middle server crashes during a write, and the chain closes the gap."""
+
+import sys
+from collections.abc import Generator
+from typing import Any
+
+from happysim import ClusterClient, Script, Simulation, World, linearizable
+from happysim.objects import Get, KeyValue, Put
+from happysim.protocols.chain import ChainMaster, ChainServer, first_chain
+
+NAMES = ("head", "middle", "tail")
+
+
+def client() -> Generator[Any, Any, None]:
+    servers = ClusterClient(NAMES)  # writes enter at the head, and the tail answers
+    for value in (1, 2):
+        yield from servers.ask(Put("x", value))
+        yield from servers.ask(Get("x"))
+
+
+def cluster() -> World:
+    chain = first_chain(*NAMES)
+    servers = [ChainServer(name, chain, machine=KeyValue(), has_leases=True) for name in NAMES]
+    master = ChainMaster("master", NAMES, check_seconds=1.0)  # removes unresponsive servers
+    return World.of(*servers, master, Script("client", client))
+
+
+def advance(run: Simulation, seconds: float) -> None:
+    """Advance virtual time, and print the chain with each server's data."""
+    run.run(seconds)
+    if run.broken:
+        sys.exit(f"invariant violated at {run.seconds} s: {run.broken[1]}")
+    chain = [f"{name} {dict(run.world[name].state)}" for name in run.world["master"].chain.servers]
+    print(f"{run.world.now_seconds:.1f} s:", " -> ".join(chain))
+
+
+def main() -> None:
+    run = Simulation(cluster(), seed=1, properties=[linearizable(cluster, KeyValue())])
+    run.run_until(lambda world: dict(world["head"].state) == {"x": 2}, within=5)
+    advance(run, 0)
+
+    print("fault: middle crashes while the write x=2 is on its way to it")
+    run.crash("middle")
+    advance(run, 5)
+
+    print("middle restarts, and rejoins at the end of the chain")
+    run.restart("middle")
+    advance(run, 5)
+
+    read = run.world.history.of("client")[-1].result
+    if read != 2 or any(dict(node.state) != {"x": 2} for node in run.world.nodes(ChainServer)):
+        sys.exit("the interrupted write was lost")
+    print("ok: the client read x=2, every server has it, and the history is linearizable")
+
+
+if __name__ == "__main__":
+    main()

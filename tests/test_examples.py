@@ -1,0 +1,248 @@
+"""Every example runs, prints its story, and fails if the code that it demonstrates has a bug."""
+
+from __future__ import annotations
+
+import os
+import re
+import runpy
+import shutil
+import subprocess
+import sys
+from collections.abc import Collection, Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+from happysim import FencedStore, Host, LeaderElection, PaxosNode, RaftNode
+from happysim.protocols.election import BullyStrategy
+from happysim.protocols.multi_leader import LastWriterWins
+from properties.broken.chain import AnyoneAnswers
+from properties.broken.crdt import CopiesReplicaIds
+from properties.broken.multi_paxos import RestartsEmpty
+from tests.support.commands import Command, commands
+
+EXAMPLES = Path(__file__).parents[1] / "examples"
+ENVIRONMENT = os.environ | {"COLUMNS": "100", "NO_COLOR": "1", "PYTHONDONTWRITEBYTECODE": "1"}
+
+
+class EveryoneWins(RaftNode):
+    def is_quorum(self, servers: Collection[str]) -> bool:
+        return True
+
+
+class TwoAreEnough(PaxosNode):
+    def is_quorum(self, host: Host, acceptors: Collection[str]) -> bool:
+        return len(acceptors) >= 2
+
+
+class OneTerm(BullyStrategy):
+    def next_term(self, member: LeaderElection, host: Host) -> int:
+        return 1
+
+
+class Unfenced(FencedStore):
+    def _is_stale(self, token: int) -> bool:
+        return False
+
+
+BUGS = {
+    each.__name__: each
+    for each in (
+        *(EveryoneWins, TwoAreEnough, OneTerm, Unfenced),
+        *(AnyoneAnswers, CopiesReplicaIds, LastWriterWins, RestartsEmpty),
+    )
+}
+
+
+class Example(NamedTuple):
+    """Lines that a script prints, in order, and an edit that makes it exit with `failure`."""
+
+    prints: list[str]
+    edit: tuple[str, str]
+    failure: str
+
+
+VIOLATED = "invariant violated at .*"
+DISTRIBUTED = {
+    "raft_leader_election.py": Example(
+        ["n2 leader (term 1)", "the leader n2 is partitioned", "n3 leader (term 2)", "n3 replaced"],
+        ("RaftNode(name)", "EveryoneWins(name, election_seconds=(0.2, 0.2))"),
+        VIOLATED + "two leaders share a term",
+    ),
+    "paxos_consensus.py": Example(
+        ["n1=None, n2=None, n3=blue", "n1=blue, n2=blue, n3=blue"],
+        ("PaxosNode(name,", "TwoAreEnough(name,"),
+        VIOLATED + "two values were chosen",
+    ),
+    "multi_paxos_log.py": Example(
+        ["n2 leads; n1=ab,", "the leader n2 crashes", "n1 leads", "n2=abcdef"],
+        ("MultiPaxosNode(name)", "RestartsEmpty(name)"),
+        VIOLATED + "applied",
+    ),
+    "flexible_paxos_quorums.py": Example(
+        ["5 up; n2 leads, log=ab\n", "2 up; n2 leads, log=abcd\n", "4 up; n5 leads, log=abcdef\n"],
+        ("phase_1=4, phase_2=2", "phase_1=3, phase_2=3"),
+        "nothing was committed while the majority was down",
+    ),
+    "leader_election.py": Example(
+        ["Bully", "n5 crashes", "n4 leads", "n5 leads", "Ring", "n4 leads", "Random", "n3 leads"],
+        ("[BullyStrategy(),", "[OneTerm(),"),
+        VIOLATED + "two leaders share a term",
+    ),
+    "distributed_lock_fencing.py": Example(
+        ["w2 gets the lock and pauses", "w1: token 2, write accepted", "token 1, write rejected"],
+        ('FencedStore("store")', 'Unfenced("store")'),
+        VIOLATED + "w2 overwrote w1",
+    ),
+    "phi_accrual_detection.py": Example(
+        ["11.15 s: phi =   3.0, alive", "11.5 s: phi =   0.0, alive", "17 s: phi =  11.4, dead"],
+        ("THRESHOLD = 8.0", "THRESHOLD = 2.0"),
+        "invariant violated at 11.* for a live server",
+    ),
+    "swim_membership.py": Example(
+        ["10 s: m1 suspects [], dead []", "m1 suspects ['m5']", "m1 suspects [], dead ['m5']"],
+        ("delegates=3", "delegates=0"),
+        VIOLATED + "m[12] suspects m[12], which is running",
+    ),
+    "crdt_convergence.py": Example(
+        ["paris has likes=2", "tokyo has likes=3, cart=['cup']", "likes=5, cart=['cup', 'tea']"],
+        ('CRDTStore("', 'CopiesReplicaIds("'),
+        "did not converge",
+    ),
+    "primary_backup_replication.py": Example(
+        ["primary is n1; n1={'x': 2}, n2={'x': 1}", "primary is n2; n1={'x': 2}, n2={'x': 2}"],
+        ("view, Mode.SYNC", "view, Mode.ASYNC"),
+        VIOLATED + "Get",
+    ),
+    "chain_replication.py": Example(
+        ["middle {'x': 1}", "head {'x': 2} -> tail {'x': 2}\n", "tail {'x': 2} -> middle {'x': 2}"],
+        ("ChainServer(name,", "AnyoneAnswers(name,"),
+        VIOLATED + "Get",
+    ),
+    "multi_leader_replication.py": Example(
+        ["east has ['apple'], west has ['bread']", "west has ['apple', 'bread']"],
+        ("resolver=Siblings()", "resolver=LastWriterWins()"),
+        VIOLATED + "east acknowledged apple",
+    ),
+}
+OTHERS = {
+    "asyncio_race.py": "python asyncio_race.py",
+    "custom_protocol": "pytest custom_protocol",
+    "fastapi_app.py": "happysim try fastapi_app:app",
+    "stale_read.edn": "happysim history check stale_read.edn",
+}
+
+
+@pytest.fixture(scope="module")
+def happysim_command() -> Iterator[Command]:
+    with commands(ENVIRONMENT, 120) as run:
+        yield run
+
+
+def python(folder: Path, *arguments: str) -> str:
+    done = subprocess.run(
+        [sys.executable, *arguments],
+        cwd=folder,
+        env=ENVIRONMENT,
+        capture_output=True,
+        encoding="utf-8",
+        timeout=120,
+        check=False,
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def arguments_of(name: str) -> list[str]:
+    return OTHERS[name].split()[1:]
+
+
+def edited(source: Path, old: str, new: str, folder: Path) -> Path:
+    text = source.read_text()
+    assert old in text
+    (folder / source.name).write_text(text.replace(old, new))
+    return folder / source.name
+
+
+def assert_in_order(output: str, parts: list[str]) -> None:
+    assert re.search(".*".join(map(re.escape, parts)), output, re.DOTALL), output
+
+
+def test_every_example_is_tested_here_and_listed_in_the_readme() -> None:
+    def names(folder: Path) -> set[str]:
+        return {each.name for each in folder.iterdir() if each.name[0] not in "._"}
+
+    advice = "add the example to this file and to examples/README.md"
+    assert names(EXAMPLES / "distributed") == set(DISTRIBUTED), advice
+    assert names(EXAMPLES) == {*OTHERS, "distributed", "README.md"}, advice
+    readme = (EXAMPLES / "README.md").read_text()
+    assert [each for each in (*DISTRIBUTED, *OTHERS.values()) if f"`{each}`" not in readme] == []
+
+
+def test_examples_import_only_public_modules_and_ignore_no_check() -> None:
+    public = re.compile(r"happysim(\.faults|\.networks|\.objects|\.protocols\.\w+)?")
+    for file in EXAMPLES.rglob("*.py"):
+        text = file.read_text()
+        for module in re.findall(
+            r"^(?:from|import) ((?:happysim|properties|tests)\S*)", text, re.M
+        ):
+            assert public.fullmatch(module), file
+        assert not re.search("type: ignore|pyright: |noqa", text), file
+
+
+@pytest.mark.parametrize("name", DISTRIBUTED)
+def test_a_pattern_survives_its_fault(name: str, capsys: pytest.CaptureFixture[str]) -> None:
+    runpy.run_path(str(EXAMPLES / "distributed" / name), run_name="__main__")
+    output = capsys.readouterr().out
+    assert_in_order(output, DISTRIBUTED[name].prints)
+    assert_in_order(output, ["fault: ", "\nok: "])
+
+
+@pytest.mark.parametrize("name", DISTRIBUTED)
+def test_the_check_of_a_pattern_catches_a_bug(name: str, tmp_path: Path) -> None:
+    example = DISTRIBUTED[name]
+    script = edited(EXAMPLES / "distributed" / name, *example.edit, tmp_path)
+    with pytest.raises(SystemExit, match=f"(?s){example.failure}"):
+        runpy.run_path(str(script), BUGS, run_name="__main__")
+
+
+def test_a_script_runs_from_another_folder_and_under_the_alias(tmp_path: Path) -> None:
+    pytest.importorskip("happysimulator", reason="the alias exists once happysim is installed")
+    source = EXAMPLES / "distributed" / "raft_leader_election.py"
+    script = edited(source, "from happysim import", "from happysimulator import", tmp_path)
+    assert_in_order(python(tmp_path, script.name), DISTRIBUTED[source.name].prints)
+
+
+def test_the_asyncio_race_is_found_and_the_lock_fixes_it() -> None:
+    output = python(EXAMPLES, *arguments_of("asyncio_race.py"))
+    assert_in_order(output, ["Broken", "the balance is -60", "With the lock: Holds (exhaustive"])
+
+
+def test_the_custom_protocol_passes_its_tests_and_its_saved_trace(tmp_path: Path) -> None:
+    shutil.copytree(EXAMPLES / "custom_protocol", tmp_path / "custom_protocol")
+    output = python(tmp_path, "-m", "pytest", "-v", *arguments_of("custom_protocol"))
+    assert_in_order(output, ["test_bank.py", ".trace", "3 passed"])
+
+
+def test_the_saved_trace_fails_if_the_bug_returns(
+    happysim_command: Command, tmp_path: Path
+) -> None:
+    edited(EXAMPLES / "custom_protocol" / "bank.py", "durable(())", "()", tmp_path)
+    (trace,) = (EXAMPLES / "custom_protocol").rglob("*.trace")
+    shutil.copy(trace, tmp_path)
+    code, output = happysim_command(tmp_path, ["replay", trace.name])
+    assert code == 1, output
+    assert_in_order(output, ["as recorded", "crash", "the balance is 200"])
+
+
+def test_try_finds_the_seat_that_is_sold_twice(happysim_command: Command) -> None:
+    code, output = happysim_command(EXAMPLES, arguments_of("fastapi_app.py"))
+    assert code == 1, output
+    assert_in_order(output, ["POST /seats/a", "sold = ['a', 'a']", "already sold"])
+
+
+def test_the_history_has_a_stale_read(happysim_command: Command) -> None:
+    code, output = happysim_command(EXAMPLES, arguments_of("stale_read.edn"))
+    assert code == 1, output
+    assert_in_order(output, ["not linearizable", "cas 1 2", "line 10"])
