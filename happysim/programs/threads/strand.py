@@ -104,6 +104,7 @@ class Strand:
                 frames = [each for each, _ in traceback.walk_stack(top)] if top else []
                 if not any(each.f_globals.get("__name__") == "bdb" for each in frames):
                     raise Hangs(frames)
+                waited = 0.0  # Time at a debugger's prompt is not a hang.
 
     def _interrupt(self) -> None:
         """Stop the body, because its caller will not wait for it any longer."""
