@@ -10,15 +10,14 @@ import subprocess
 import sys
 from collections.abc import Collection, Iterator
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import pytest
 
-from happysim import FencedStore, Host, LeaderElection, PaxosNode, RaftNode
+from happysim import ChainServer, FencedStore, Host, LeaderElection, PaxosNode, RaftNode
 from happysim.protocols.election import BullyStrategy
 from happysim.protocols.multi_leader import LastWriterWins
-from properties.broken.chain import AnyoneAnswers
-from properties.broken.crdt import CopiesReplicaIds
+from properties.broken.crdt import GossipsOnce
 from properties.broken.multi_paxos import RestartsEmpty
 from tests.support.commands import Command, commands
 
@@ -46,11 +45,19 @@ class Unfenced(FencedStore):
         return False
 
 
+class ReadsItsFirstValue(ChainServer):
+    cached: Any = None
+
+    def query(self, host: Host, client: str, request: Any) -> None:
+        self.cached = self.cached or self.machine.apply(self.state, request.command)[1]
+        host.respond(self.cached)
+
+
 BUGS = {
     each.__name__: each
     for each in (
         *(EveryoneWins, TwoAreEnough, OneTerm, Unfenced),
-        *(AnyoneAnswers, CopiesReplicaIds, LastWriterWins, RestartsEmpty),
+        *(ReadsItsFirstValue, GossipsOnce, LastWriterWins, RestartsEmpty),
     )
 }
 
@@ -107,7 +114,7 @@ DISTRIBUTED = {
     ),
     "crdt_convergence.py": Example(
         ["paris has likes=2", "tokyo has likes=3, cart=['cup']", "likes=5, cart=['cup', 'tea']"],
-        ('CRDTStore("', 'CopiesReplicaIds("'),
+        ('CRDTStore("', 'GossipsOnce("'),
         "did not converge",
     ),
     "primary_backup_replication.py": Example(
@@ -117,7 +124,7 @@ DISTRIBUTED = {
     ),
     "chain_replication.py": Example(
         ["middle {'x': 1}", "head {'x': 2} -> tail {'x': 2}\n", "tail {'x': 2} -> middle {'x': 2}"],
-        ("ChainServer(name,", "AnyoneAnswers(name,"),
+        ("ChainServer(name,", "ReadsItsFirstValue(name,"),
         VIOLATED + "Get",
     ),
     "multi_leader_replication.py": Example(

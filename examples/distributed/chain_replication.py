@@ -28,6 +28,7 @@ def cluster() -> World:
 def advance(run: Simulation, seconds: float) -> None:
     """Advance virtual time, and print the chain with each server's data."""
     run.run(seconds)
+    run.finish()  # checks linearizability, which is a property of the whole history
     if run.broken:
         sys.exit(f"invariant violated at {run.seconds} s: {run.broken[1]}")
     chain = [f"{name} {dict(run.world[name].state)}" for name in run.world["master"].chain.servers]

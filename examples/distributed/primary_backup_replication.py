@@ -37,6 +37,7 @@ def cluster() -> World:
 def advance(run: Simulation, seconds: float) -> None:
     """Advance virtual time, and print the current view and each server's data."""
     run.run(seconds)
+    run.finish()  # checks linearizability, which is a property of the whole history
     if run.broken:
         sys.exit(f"invariant violated at {run.seconds} s: {run.broken[1]}")
     data = [f"{node.name}={dict(node.state)}" for node in run.world.nodes(PrimaryBackupServer)]
