@@ -10,7 +10,7 @@ import subprocess
 import sys
 from collections.abc import Collection, Iterator
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import pytest
 
@@ -45,19 +45,17 @@ class Unfenced(FencedStore):
         return False
 
 
-class ReadsItsFirstValue(ChainServer):
-    cached: Any = None
-
-    def query(self, host: Host, client: str, request: Any) -> None:
-        self.cached = self.cached or self.machine.apply(self.state, request.command)[1]
-        host.respond(self.cached)
+class AcknowledgesAtOnce(ChainServer):
+    @property
+    def is_tail(self) -> bool:
+        return True
 
 
 BUGS = {
     each.__name__: each
     for each in (
         *(EveryoneWins, TwoAreEnough, OneTerm, Unfenced),
-        *(ReadsItsFirstValue, GossipsOnce, LastWriterWins, RestartsEmpty),
+        *(AcknowledgesAtOnce, GossipsOnce, LastWriterWins, RestartsEmpty),
     )
 }
 
@@ -120,12 +118,12 @@ DISTRIBUTED = {
     "primary_backup_replication.py": Example(
         ["primary is n1; n1={'x': 2}, n2={'x': 1}", "primary is n2; n1={'x': 2}, n2={'x': 2}"],
         ("view, Mode.SYNC", "view, Mode.ASYNC"),
-        VIOLATED + "Get",
+        VIOLATED + "x=2 was acknowledged, but the primary n2 lacks it",
     ),
     "chain_replication.py": Example(
         ["middle {'x': 1}", "head {'x': 2} -> tail {'x': 2}\n", "tail {'x': 2} -> middle {'x': 2}"],
-        ("ChainServer(name,", "ReadsItsFirstValue(name,"),
-        VIOLATED + "Get",
+        ("ChainServer(name,", "AcknowledgesAtOnce(name,"),
+        VIOLATED + "was acknowledged, but middle lacks it",
     ),
     "multi_leader_replication.py": Example(
         ["east has ['apple'], west has ['bread']", "west has ['apple', 'bread']"],

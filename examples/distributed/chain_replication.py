@@ -4,7 +4,7 @@ import sys
 from collections.abc import Generator
 from typing import Any
 
-from happysim import ClusterClient, Script, Simulation, World, linearizable
+from happysim import ClusterClient, Script, Simulation, World, always
 from happysim.objects import Get, KeyValue, Put
 from happysim.protocols.chain import ChainMaster, ChainServer, first_chain
 
@@ -15,7 +15,7 @@ def client() -> Generator[Any, Any, None]:
     servers = ClusterClient(NAMES)  # writes enter at the head, and the tail answers
     for value in (1, 2):
         yield from servers.ask(Put("x", value))
-        yield from servers.ask(Get("x"))
+    yield from servers.ask(Get("x"))
 
 
 def cluster() -> World:
@@ -25,10 +25,19 @@ def cluster() -> World:
     return World.of(*servers, master, Script("client", client))
 
 
+@always(cluster)
+def acknowledged_writes_are_everywhere(world: World) -> bool | str:
+    commands = [call.operation.command for call in world.history.completed if call.result is None]
+    newest = max((each.value for each in commands if isinstance(each, Put)), default=0)
+    for server in world.nodes(ChainServer):
+        if server.is_up and server.may_answer and dict(server.state).get("x", 0) < newest:
+            return f"x={newest} was acknowledged, but {server.name} lacks it"
+    return True
+
+
 def advance(run: Simulation, seconds: float) -> None:
     """Advance virtual time, and print the chain with each server's data."""
     run.run(seconds)
-    run.finish()  # checks linearizability, which is a property of the whole history
     if run.broken:
         sys.exit(f"invariant violated at {run.seconds} s: {run.broken[1]}")
     chain = [f"{name} {dict(run.world[name].state)}" for name in run.world["master"].chain.servers]
@@ -36,7 +45,7 @@ def advance(run: Simulation, seconds: float) -> None:
 
 
 def main() -> None:
-    run = Simulation(cluster(), seed=1, properties=[linearizable(cluster, KeyValue())])
+    run = Simulation(cluster(), seed=1, properties=[acknowledged_writes_are_everywhere])
     run.run_until(lambda world: dict(world["head"].state) == {"x": 2}, within=5)
     advance(run, 0)
 
@@ -51,7 +60,7 @@ def main() -> None:
     read = run.world.history.of("client")[-1].result
     if read != 2 or any(dict(node.state) != {"x": 2} for node in run.world.nodes(ChainServer)):
         sys.exit("the interrupted write was lost")
-    print("ok: the client read x=2, every server has it, and the history is linearizable")
+    print("ok: the client read x=2, and no write was acknowledged before the whole chain had it")
 
 
 if __name__ == "__main__":

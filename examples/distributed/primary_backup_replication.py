@@ -7,37 +7,39 @@ import sys
 from collections.abc import Generator
 from typing import Any
 
-from happysim import ClusterClient, Script, Simulation, World, linearizable, sleep
-from happysim.faults import Partition, at
-from happysim.objects import Get, KeyValue, Put
+from happysim import ClusterClient, Partition, Script, Simulation, World, always, at, sleep
+from happysim.objects import KeyValue, Put
 from happysim.protocols.primary_backup import Mode, PrimaryBackupServer, ViewService, first_view
 
 NAMES = ("n1", "n2", "n3")
 
 
-def writer() -> Generator[Any, Any, None]:
+def client() -> Generator[Any, Any, None]:
     servers = ClusterClient(NAMES)  # finds the primary, and retries after a timeout
     yield from servers.ask(Put("x", 1))
     yield sleep(1.5)
     yield from servers.ask(Put("x", 2))
 
 
-def reader() -> Generator[Any, Any, None]:
-    yield sleep(9)
-    yield from ClusterClient(["n2", "n3"]).ask(Get("x"))
-
-
 def cluster() -> World:
     view = first_view(*NAMES)
     servers = [PrimaryBackupServer(name, view, Mode.SYNC, machine=KeyValue()) for name in NAMES]
-    clients = Script("writer", writer), Script("reader", reader)
-    return World.of(*servers, ViewService("views", NAMES), *clients)
+    return World.of(*servers, ViewService("views", NAMES), Script("client", client))
+
+
+@always(cluster)
+def primary_has_acknowledged_writes(world: World) -> bool | str:
+    primary = world[world["views"].view.primary]
+    for call in world.history.completed:
+        value = call.operation.command.value
+        if call.result is None and dict(primary.state).get("x", 0) < value:  # None: success
+            return f"x={value} was acknowledged, but the primary {primary.name} lacks it"
+    return True
 
 
 def advance(run: Simulation, seconds: float) -> None:
     """Advance virtual time, and print the current view and each server's data."""
     run.run(seconds)
-    run.finish()  # checks linearizability, which is a property of the whole history
     if run.broken:
         sys.exit(f"invariant violated at {run.seconds} s: {run.broken[1]}")
     data = [f"{node.name}={dict(node.state)}" for node in run.world.nodes(PrimaryBackupServer)]
@@ -45,10 +47,9 @@ def advance(run: Simulation, seconds: float) -> None:
 
 
 def main() -> None:
-    # The clients can still reach n1, and n1 does not know that it is being replaced.
+    # The client can still reach n1, and n1 does not know that it is being replaced.
     faults = [at(1, Partition(["n1"], ["n2", "n3", "views"]), lasting=9)]
-    properties = [linearizable(cluster, KeyValue())]
-    run = Simulation(cluster(), seed=1, properties=properties, faults=faults)
+    run = Simulation(cluster(), seed=1, properties=[primary_has_acknowledged_writes], faults=faults)
     advance(run, 1)
 
     print("fault: n1 is partitioned from its backups and the view service")
@@ -58,10 +59,9 @@ def main() -> None:
     print("the partition heals")
     advance(run, 5)
 
-    read = run.world.history.of("reader")[-1].result
-    if read != 2:
-        sys.exit(f"the reader got {read!r} instead of the last write")
-    print("ok: the reader got x=2 from the new primary, and the history is linearizable")
+    if any(dict(node.state) != {"x": 2} for node in run.world.nodes(PrimaryBackupServer)):
+        sys.exit("the last write did not reach every server")
+    print("ok: the client retried x=2 at the new primary, and no acknowledged write was lost")
 
 
 if __name__ == "__main__":
