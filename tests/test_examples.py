@@ -123,7 +123,7 @@ DISTRIBUTED = {
     "chain_replication.py": Example(
         ["middle {'x': 1}", "head {'x': 2} -> tail {'x': 2}\n", "tail {'x': 2} -> middle {'x': 2}"],
         ("ChainServer(name,", "AcknowledgesAtOnce(name,"),
-        VIOLATED + "was acknowledged, but middle lacks it",
+        VIOLATED + "was acknowledged, but tail lacks it",
     ),
     "multi_leader_replication.py": Example(
         ["east has ['apple'], west has ['bread']", "west has ['apple', 'bread']"],
