@@ -23,6 +23,7 @@ from happysim.front.commands.diff import add_diff
 from happysim.front.commands.doctor import report as examination
 from happysim.front.commands.doctor import version_of
 from happysim.front.commands.explore import add_explore
+from happysim.front.commands.graph import add_graph
 from happysim.front.commands.hazards import hazards_in, show_hazards
 from happysim.front.commands.history.command import add_history
 from happysim.front.commands.mutate.command import add_mutate
@@ -49,22 +50,25 @@ _JSON_COMMANDS = ("check", "replay", "try", "history check")
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the command in `arguments`, by default that of this process. Return the exit code."""
     words = sys.argv[1:] if arguments is None else list(arguments)
-    parser = _parser()
+    top = parser()
     try:
-        options = parser.parse_args(words)
+        options = top.parse_args(words)
     except _BadUsage as error:
         if "--json" in words:
             _write_bad_usage(words, error.message)
         raise
     if "run" not in options:
-        parser.print_help(sys.stderr)
+        top.print_help(sys.stderr)
         return BAD_INPUT
     document = getattr(options, "document", Document(""))
-    if not getattr(options, "json", False):
+    is_json = getattr(options, "json", False)
+    if not (is_json or getattr(options, "exports", False)):
         return _run(options, document)
-    with reserved_stdout(restore=arguments is not None) as stdout:
+    # A command whose output another program reads writes it to `options.stdout`.
+    with reserved_stdout(restore=arguments is not None) as options.stdout:
         code = _run(options, document)
-        print(document.text(code, version_of("happysim")), file=stdout)
+        if is_json:
+            print(document.text(code, version_of("happysim")), file=options.stdout)
     return code
 
 
@@ -139,20 +143,22 @@ def _ended_as_by_ctrl_c(number: signal.Signals) -> Iterator[None]:
         signal.signal(number, signal.SIG_DFL)
 
 
-def _parser() -> argparse.ArgumentParser:
-    parser = _Parser(
+def parser() -> argparse.ArgumentParser:
+    """Return the parser of all commands."""
+    top = _Parser(
         prog="happysim",
         description="Deterministic model checking of distributed protocols in ordinary Python.",
         epilog="Exit codes: 0 holds, 1 broken, 2 bad usage or input, 3 unknown.",
     )
-    parser.add_argument("--version", action="version", version=f"%(prog)s {version_of('happysim')}")
-    commands = parser.add_subparsers(metavar="COMMAND")
+    top.add_argument("--version", action="version", version=f"%(prog)s {version_of('happysim')}")
+    commands = top.add_subparsers(metavar="COMMAND")
 
     add_check(commands)
     add_traces(commands)
     add_realise(commands)
     add_explore(commands)
     add_diff(commands)
+    add_graph(commands)
     add_mutate(commands)
     add_history(commands)
     add_try(commands)
@@ -166,7 +172,7 @@ def _parser() -> argparse.ArgumentParser:
 
     doctor = commands.add_parser("doctor", help="what is installed, what is missing, how to get it")
     doctor.set_defaults(run=_doctor)
-    return parser
+    return top
 
 
 def _doctor(options: argparse.Namespace, console: Console) -> int:

@@ -11,6 +11,7 @@ from happysim.worlds.world import World
 
 # The exit code of what cannot be done: never 1, which says that something is broken.
 BAD_INPUT = 2
+EXIT_CODES = "Exit codes: 0 passed, 1 failed, 2 bad usage or input, 3 inconclusive."
 
 Range = tuple[Fraction, Fraction | None]
 

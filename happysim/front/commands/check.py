@@ -12,27 +12,26 @@ from pathlib import Path
 from typing import Any
 
 from rich.console import Console
-from rich.table import Table
 
 from happysim.content.plain_text import plain
+from happysim.front.commands.check_json import add_result, add_unchecked
 from happysim.front.commands.doctor import slower_kernel
+from happysim.front.commands.scenario_search import ScenarioSearch
 from happysim.front.discovery.marks import Expectation
 from happysim.front.discovery.property_files import collect_properties, expectations, parse_target
 from happysim.front.discovery.source_files import FOLDER
-from happysim.front.options import BAD_INPUT
+from happysim.front.options import BAD_INPUT, EXIT_CODES
 from happysim.front.policies import (
     PolicyOptions,
     add_search,
     budgets_of,
     check_shared,
     group_by_policy,
-    loses_faults,
-    policy_text,
 )
 from happysim.front.reporting.coverage_text import coverage_text, never_ran
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.growth import growth_in
-from happysim.front.reporting.plain_console import cell
+from happysim.front.reporting.json_output import add_json
 from happysim.front.reporting.progress import Progress
 from happysim.front.reporting.results import (
     PropertyResult,
@@ -40,34 +39,74 @@ from happysim.front.reporting.results import (
     error_behind,
     result_of,
 )
-from happysim.front.reporting.terminal import print_counterexample, shrink_on_terminal
-from happysim.front.turns import for_each_property, in_turn, in_turns
+from happysim.front.reporting.terminal import (
+    Printed,
+    print_counterexample,
+    print_run,
+    shrink_on_terminal,
+)
+from happysim.front.reporting.verdict_table import VerdictTable
+from happysim.front.turns import in_turns
 from happysim.kernel.contract import Exploration
-from happysim.kernel.switch import kernel
-from happysim.search.check import explore
-from happysim.spec.policy import Policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
-from happysim.spec.verdict import Broken, Unknown, Verdict
+from happysim.spec.verdict import Broken, Holds, Verdict
 
 # Seconds after which a counterexample is shown at once, and not below the table of all verdicts;
 # after which verdicts are told one by one; and after which a search has to say why it goes on.
 _PATIENCE, _LONG, _GROWTH_AFTER = 1.5, 5.0, 5.0
 # The budgets that end a search which would have gone on.
 _BUDGETS = ("seconds", "memory", "worlds")
-_XFAILED, _XPASSED, _SKIPPED = "failed as expected", "passed unexpectedly", "skipped"
 
 
 def add_check(commands: Any) -> None:
-    """The command `check`."""
-    check = commands.add_parser("check", help="judge properties")
-    check.add_argument("targets", nargs="*", default=[FOLDER], metavar="FILE[::PROPERTY]")
+    """Add the command `check`."""
+    check = commands.add_parser(
+        "check",
+        help="check properties",
+        description="Check properties, and print a shrunk counterexample for each violation. "
+        "Properties of the same scenario share one search.",
+        epilog=EXIT_CODES,
+    )
+    add = check.add_argument
+    add(
+        "targets",
+        nargs="*",
+        default=[FOLDER],
+        metavar="FILE[::PROPERTY]",
+        help=f"files, folders or single properties to check (default: the folder {FOLDER})",
+    )
+    add(
+        "--show",
+        action="store_true",
+        help="also print expected failures, and the witness of each reachable property",
+    )
+    add(
+        "--save",
+        type=Path,
+        metavar="FOLDER",
+        help="print counterexamples and witnesses, and save them in FOLDER as replayable traces",
+    )
+    add(
+        "--summary",
+        action="store_true",
+        help="end with one row per file, and list only the properties that failed, are "
+        "inconclusive, or have a mark or a warning",
+    )
+    add(
+        "--strict",
+        action="store_true",
+        help="treat a pass as inconclusive if it is vacuous, such as when a declared fault never "
+        "happened, or if some behavior of a program was not explored",
+    )
+    add(
+        "--coverage",
+        action="store_true",
+        help="list the messages, timers, actions, faults and branches that never happened",
+    )
+    add_json(check)
     add_search(check)
-    check.add_argument("--show", action="store_true", help="draw what had to break, too")
-    check.add_argument("--save", type=Path, metavar="FOLDER", help="keep counterexamples there")
-    check.add_argument("--strict", action="store_true", help="a vacuous run does not hold")
-    check.add_argument("--coverage", action="store_true", help="list what never happened")
     check.set_defaults(run=_check)
 
 
@@ -88,7 +127,7 @@ def _check(options: argparse.Namespace, console: Console) -> int:
     check_shared(options, len(groups))
     homes = {id(prop): path for path, prop in found}
     searches = [
-        _Search(number, scenario, properties, homes[id(properties[0])], budgets, policy)
+        ScenarioSearch(number, scenario, properties, homes[id(properties[0])], budgets, policy)
         for number, (scenario, properties, policy) in enumerate(groups)
     ]
     for line in dict.fromkeys(filter(None, (each.policy_note for each in searches))):
@@ -97,78 +136,25 @@ def _check(options: argparse.Namespace, console: Console) -> int:
     for search, report in in_turns(searches, check.turn):
         search.report = report
         check.say_verdicts(search)
-    table = _VerdictTable(console)
+    table = VerdictTable(console, by_file=options.summary)
     for search in searches:
         if search.report is not None:
             check.add_rows(search, search.report, homes, table)
     for prop in skipped:
         table.add_skipped(homes[id(prop)], prop, expected[prop])
-    return check.conclude(table, interrupted=any(each.is_interrupted for each in searches))
-
-
-@dataclass
-class _Search:
-    """The search of one scenario, with a turn now and then."""
-
-    number: int
-    scenario: Scenario
-    properties: list[Property]
-    path: Path
-    budgets: dict[str, Any]
-    policy: Policy | None
-    report: Report | None = None
-
-    @property
-    def where(self) -> str:
-        return f"{self.path}, {self.scenario}"
-
-    @property
-    def is_interrupted(self) -> bool:
-        return self.report is not None and self.report.stopped == "interrupt"
-
-    @property
-    def policy_note(self) -> str:
-        """The effective policy, if an option has changed it."""
-        own = self.scenario.bounds.by
-        if self.policy is None or self.policy is own:
-            return ""
-        text = f"{self.scenario}: by={policy_text(self.policy)}"
-        if loses_faults(own, self.policy):
-            text += f", then {policy_text(own)}, whose faults the first cannot inject"
-        return text
-
-    def turn(self, seconds: float | None, progress: Progress, noting: Scenario) -> Report:
-        """Search for so many seconds, or as long as the options allow."""
-
-        def search(policy: Policy | None, properties: list[Property]) -> Report:
-            def limited(limit: float | None) -> Report:
-                options = {**self.budgets, "seconds": limit, "by": policy, "progress": progress}
-                return for_each_property(lambda some: explore(noting, *some, **options), properties)
-
-            own = self.budgets["seconds"] or self.scenario.bounds.seconds
-            return in_turn(limited, policy, own, seconds)
-
-        report, declared = search(self.policy, self.properties), self.scenario.bounds.by
-        if report.stopped in ("turn", "interrupt") or not loses_faults(declared, self.policy):
-            return report
-        rest = [p for p in self.properties if p.liveness.in_time and not _has_run(report[p])]
-        if not rest:
-            return report
-        more = search(declared, rest)
-        found = {prop: each for prop, each in more.verdicts.items() if _has_run(each)}
-        stopped = more.stopped if more.stopped in ("turn", "interrupt") else report.stopped
-        return replace(report, verdicts={**report.verdicts, **found}, stopped=stopped)
-
-
-def _has_run(verdict: Verdict) -> bool:
-    """Return whether a verdict comes with a run: a counterexample, or a witness."""
-    return getattr(verdict, "schedule", None) is not None
+    code = check.conclude(table, interrupted=any(each.is_interrupted for each in searches))
+    if options.json:
+        for search in searches:
+            check.add_results(search, homes)
+        for prop in skipped:
+            add_unchecked(options.document, prop, homes[id(prop)], "skipped", expected[prop])
+    return code
 
 
 class _Listener(Progress):
     """Progress of a turn. A counterexample is shown while the search goes on."""
 
-    def __init__(self, check: _Check, search: _Search, noting: Scenario) -> None:
+    def __init__(self, check: _Check, search: ScenarioSearch, noting: Scenario) -> None:
         super().__init__(check.console, f"{search.scenario}")
         self.check, self.search, self.noting = check, search, noting
         self.next_look = _GROWTH_AFTER
@@ -205,6 +191,10 @@ class _Check:
     broken: dict[tuple[int, int], tuple[Broken, str]] = field(default_factory=dict)
     shown: set[tuple[int, int]] = field(default_factory=set)
     lassos: dict[tuple[int, int], Broken] = field(default_factory=dict)
+    witnesses: dict[tuple[int, int], Holds] = field(default_factory=dict)
+    printed: dict[tuple[int, int], Printed] = field(default_factory=dict)
+    # The numbers of the searches that ended with an error.
+    failed: set[int] = field(default_factory=set)
     grown: set[int] = field(default_factory=set)
     codes: set[int] = field(default_factory=set)
     reports: list[Report] = field(default_factory=list)
@@ -217,7 +207,7 @@ class _Check:
             return result
         return self.expected[prop].applied(result)
 
-    def turn(self, search: _Search, seconds: float | None) -> Report | None:
+    def turn(self, search: ScenarioSearch, seconds: float | None) -> Report | None:
         """Let a search go on for so many seconds; None where it ends with an error."""
         noting = replace(search.scenario, errors={})
         try:
@@ -226,6 +216,7 @@ class _Check:
         except Exception as error:
             # The others are judged all the same.
             self.errors.append(f"{search.where}: {error_as_text(error)}")
+            self.failed.add(search.number)
             return None
         for prop, verdict in report.verdicts.items():
             self.note(search, prop, verdict)
@@ -241,7 +232,7 @@ class _Check:
         return report
 
     def note(
-        self, search: _Search, prop: Property, verdict: Verdict, is_failure: bool = False
+        self, search: ScenarioSearch, prop: Property, verdict: Verdict, is_failure: bool = False
     ) -> None:
         """Keep a counterexample that is to be shown: if it is no failure, where that is asked."""
         if not isinstance(verdict, Broken):
@@ -249,18 +240,22 @@ class _Check:
         raised = prop.sort is Sort.NO_RAISE
         concerned = search.properties if raised else [prop]
         meant = [each.must_break or each in self.expected for each in concerned]
-        asked = not raised and (self.options.show or self.options.save is not None)
+        asked = not raised and self.shows_all
         error = error_behind(verdict)
         if is_failure or asked or error is not None or not all(meant):
             text = "" if error is None else f"{search.where}: {error_as_text(error)}"
-            place = len(search.properties) if raised else search.properties.index(prop)
-            key = search.number, place
+            key = search.key_of(prop)
             before, _ = self.broken.setdefault(key, (verdict, text))
             if verdict.shortest and not before.shortest:
                 # A random run came first. What is drawn and saved is what the table says.
                 self.broken[key] = verdict, text
                 self.shown.discard(key)
                 self.lassos.pop(key, None)
+
+    @property
+    def shows_all(self) -> bool:
+        """Whether expected failures and witnesses are printed too."""
+        return bool(self.options.show) or self.options.save is not None
 
     @property
     def is_late(self) -> bool:
@@ -279,9 +274,17 @@ class _Check:
         for key, (verdict, text) in sorted(self.broken.items(), key=lambda each: each[0]):
             if key not in self.shown:
                 self.shown.add(key)
-                print_counterexample(self.console, verdict, self.options.save, self.shrunk(key))
+                self.printed[key] = print_counterexample(
+                    self.console, verdict, self.options.save, self.shrunk(key)
+                )
                 if text:
                     print(f"\nhappysim: {text}", file=sys.stderr)
+
+    def print_runs(self) -> None:
+        """Print the remaining counterexamples, and then the witnesses."""
+        self.print_rest()
+        for key, verdict in self.witnesses.items():
+            self.printed[key] = print_run(self.console, verdict, self.options.save)
 
     def shrunk(self, key: tuple[int, int]) -> Broken | None:
         """Return the shrunk form of a counterexample that is a lasso, else None."""
@@ -291,7 +294,7 @@ class _Check:
         return self.lassos.get(key)
 
     def say_growth(
-        self, search: _Search, noting: Scenario, progress: Progress | None = None
+        self, search: ScenarioSearch, noting: Scenario, progress: Progress | None = None
     ) -> None:
         """Say once why a search has no end, where that can be seen."""
         if search.number in self.grown:
@@ -302,17 +305,19 @@ class _Check:
             with nullcontext() if progress is None else progress.paused():
                 print(plain(f"{search.where}: {why}"), file=sys.stderr, flush=True)
 
-    def say_verdicts(self, search: _Search) -> None:
+    def say_verdicts(self, search: ScenarioSearch) -> None:
         """Where all takes long, say what is known of a scenario once it is."""
         if time.perf_counter() - self.began < _LONG or search.report is None:
             return
         for prop in search.properties:
-            text = self.result(prop, search.report).text
-            line = f"{search.path}::{prop.name}: {text.partition(chr(10))[0]}"
+            result = self.result(prop, search.report)
+            if self.options.summary and result.status is ResultStatus.PASSED:
+                continue
+            line = f"{search.path}::{prop.name}: {result.text.partition(chr(10))[0]}"
             print(plain(line), file=sys.stderr, flush=True)
 
     def add_rows(
-        self, search: _Search, report: Report, homes: dict[int, Path], table: _VerdictTable
+        self, search: ScenarioSearch, report: Report, homes: dict[int, Path], table: VerdictTable
     ) -> None:
         """Show the verdicts of a search in the table, but for what is an error."""
         self.reports.append(report)
@@ -321,20 +326,46 @@ class _Check:
             if (lasso := self.shrunk((search.number, place))) is not None:
                 report = replace(report, verdicts={**report.verdicts, prop: lasso})
         for prop in search.properties:
+            verdict = report[prop]
+            if self.shows_all and isinstance(verdict, Holds) and verdict.schedule is not None:
+                self.witnesses[search.key_of(prop)] = verdict
             result = self.result(prop, report)
             if error_behind(result.verdict) is None:
                 self.codes.add(result.status.value)
                 unmarked = result_of(prop, report, strict=self.options.strict)
                 by_mark = result.status is not unmarked.status
-                table.add(homes[id(prop)], result, report, by_mark)
+                table.add(homes[id(prop)], result, report, by_mark, prop in self.expected)
 
-    def conclude(self, table: _VerdictTable, interrupted: bool) -> int:
+    def add_results(self, search: ScenarioSearch, homes: dict[int, Path]) -> None:
+        """Add the properties of `search` to the JSON document, with their runs as printed."""
+        document, report = self.options.document, search.report
+        if report is None:
+            status = "error" if search.number in self.failed else "interrupted"
+            for prop in search.properties:
+                add_unchecked(document, prop, homes[id(prop)], status, self.expected.get(prop))
+            return
+        printed = {prop: self.printed.get(search.key_of(prop)) for prop in report.verdicts}
+        shrunk = {prop: each.verdict for prop, each in printed.items() if each}
+        report = replace(report, verdicts={**report.verdicts, **shrunk})
+        for prop in search.properties:
+            result = self.result(prop, report)
+            shown = next((e for e in printed.values() if e and e.verdict is result.verdict), None)
+            add_result(document, result, report, homes[id(prop)], self.expected.get(prop), shown)
+
+    def conclude(self, table: VerdictTable, interrupted: bool) -> int:
         """Print what was not shown yet; returns the exit code."""
-        ours = sum(bool(text) for _, text in self.broken.values())
-        table.show(len(self.errors) + ours, interrupted)
+        ours = [text for _, text in self.broken.values() if text]
+        self.options.document.interrupted = interrupted
+        for text in (*ours, *self.errors):
+            self.options.document.error(text)
+        if self.options.summary:
+            self.print_runs()
+        table.show(len(self.errors) + len(ours), interrupted, is_first=not self.printed)
         if never := (coverage_text if self.options.coverage else never_ran)(self.reports):
             self.console.out(never, highlight=False)
-        self.print_rest()
+            self.options.document.notes += never.splitlines()
+        if not self.options.summary:
+            self.print_runs()
         if time.perf_counter() - self.began >= _LONG and slower_kernel():
             print(f"\nhappysim: {slower_kernel()}", file=sys.stderr)
         for text in self.errors:
@@ -346,66 +377,3 @@ class _Check:
         if interrupted or (self.options.strict and not self.reports):
             self.codes.add(ResultStatus.UNDECIDED.value)
         return next((code for code in (1, BAD_INPUT, 3) if code in self.codes), 0)
-
-
-class _VerdictTable:
-    """The verdict table: a row a property, under a line for each file."""
-
-    def __init__(self, console: Console) -> None:
-        self.console = console
-        self.table = Table(box=None, pad_edge=False, header_style="bold")
-        self.table.add_column("property", no_wrap=True)
-        self.table.add_column("verdict")
-        for column in ("states", "transitions", "depth", "seconds"):
-            self.table.add_column(column, justify="right", no_wrap=True)
-        self.path: Path | None = None
-        self.counts = dict.fromkeys(ResultStatus, 0)
-        self.let_pass = 0  # how many are unknown, and may be
-        self.marked = dict.fromkeys((_XFAILED, _XPASSED, _SKIPPED), 0)
-
-    def _begin(self, path: Path) -> None:
-        if path != self.path:
-            self.table.add_row(cell(path, "bold"))
-            self.path = path
-
-    def add_skipped(self, path: Path, prop: Property, why: Expectation) -> None:
-        self._begin(path)
-        self.marked[_SKIPPED] += 1
-        self.table.add_row(cell(f"  {prop.name}"), cell(why, "yellow"))
-
-    def add(self, path: Path, result: PropertyResult, report: Report, by_mark: bool) -> None:
-        self._begin(path)
-        passes = result.status is ResultStatus.PASSED
-        if by_mark:
-            self.marked[_XFAILED if passes else _XPASSED] += 1
-        else:
-            self.counts[result.status] += 1
-            self.let_pass += passes and isinstance(result.verdict, Unknown)
-        colors = {
-            ResultStatus.PASSED: "green",
-            ResultStatus.FAILED: "red",
-            ResultStatus.UNDECIDED: "yellow",
-        }
-        color = "yellow" if by_mark and passes else colors[result.status]
-        # Of a long reason the first line; the picture of the run has it in full.
-        text = result.text.partition("\n")[0]
-        self.table.add_row(
-            cell(f"  {result.prop.name}"),
-            cell(text, color),
-            f"{report.worlds:,}",
-            f"{report.steps:,}",
-            "" if report.is_simulated else str(report.depth),
-            f"{report.seconds:.1f}",
-        )
-
-    def show(self, errors: int, interrupted: bool) -> None:
-        if self.path is not None:
-            self.console.print(self.table)
-        passed, failed, undecided = (self.counts[each] for each in ResultStatus)
-        passed, undecided = passed - self.let_pass, undecided + self.let_pass
-        summary = f"{passed} passed, {failed} failed, {undecided} inconclusive"
-        summary += f" ({self.let_pass} allowed)" if self.let_pass else ""
-        summary += "".join(f", {count} {what}" for what, count in self.marked.items() if count)
-        stop = f"; {errors} not checked, see below" if errors else ""
-        stop += "; interrupted, the rest was not checked" if interrupted else ""
-        self.console.print(f"\n{summary}{stop} ({kernel().name} kernel)")

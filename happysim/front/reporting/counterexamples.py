@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable, Container, Sequence
 from dataclasses import replace
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -32,6 +33,8 @@ _WORLDS_OF_PROGRAMS = 4096
 # A diagram shows no more choices than that.
 _CHOICES_SHOWN_MAX = 200
 _FAULTS_SHOWN_MAX = 50
+# Of more steps than the first number before a fault, only so many at each end are drawn.
+_STRETCH_MAX, _STRETCH_HEAD, _STRETCH_TAIL = 24, 4, 6
 
 
 def shrink_and_prove(
@@ -47,11 +50,21 @@ def shrink_and_prove(
     return shrink(verdict, progress=progress, prove_by=_SHORTEST_BY)
 
 
-def show(verdict: Verdict, **look: Any) -> str:
-    """A verdict as text, with its run as a diagram: `assert verdict.holds, show(verdict)`.
+def show(verdict: Verdict, *, fold: bool = True, **look: Any) -> str:
+    """Format a verdict, with its counterexample or witness as a space-time diagram.
 
-    A run that was found at random is shorter after `shrink(verdict)`. `look` may hold a `width` in
-    characters, `ascii=True` and `color=True`.
+    Use it as the message of an assertion::
+
+        assert verdict.holds, show(verdict)
+
+    Of a run with more than 200 steps, only the faults and the last steps are drawn. A
+    counterexample from a random run is shorter after `shrink(verdict)`.
+
+    Args:
+        verdict: The result of `check`.
+        fold: In a simulated run, leave out the middle of each long stretch before a fault.
+        **look: `width` is the longest line, in characters; by default that of the terminal.
+            `ascii=True` uses only ASCII characters, and `color=True` adds ANSI colors.
     """
     if not isinstance(verdict, Broken | Holds) or verdict.schedule is None:
         return plain(f"{verdict.of.name}: {verdict}")
@@ -59,7 +72,7 @@ def show(verdict: Verdict, **look: Any) -> str:
     if isinstance(verdict, Broken) and run.wrong == "":
         # What a demand in time says, it says of all the time in which it did not come true.
         run = replace(run, wrong=verdict.reason)
-    shown, note = _shown(run.schedule)
+    shown, note = _shown(run.schedule, fold and is_timed(verdict))
     # The reason stands below the run, in full.
     heading = replace(verdict, reason="") if isinstance(verdict, Broken) else verdict
     return diagram(
@@ -71,33 +84,42 @@ def show(verdict: Verdict, **look: Any) -> str:
     )
 
 
-def _shown(schedule: Sequence[Choice]) -> tuple[Container[int] | None, str]:
-    """The numbers of the choices that a picture has room for, and what to say of it.
-
-    Of a long run those are the last ones, and before them what has befallen it.
-    """
+def _shown(schedule: Sequence[Choice], fold: bool) -> tuple[Container[int] | None, str]:
+    """Return the numbers of the steps to draw, or None for all, and a note for the title."""
     count = len(schedule)
-    if count <= _CHOICES_SHOWN_MAX:
-        return None, ""
     is_fault = [choice.is_fault or choice.kind.is_timed for choice in schedule]
-    faults = [number for number, each in enumerate(is_fault, 1) if each][:_FAULTS_SHOWN_MAX]
+    faults = [number for number, each in enumerate(is_fault, 1) if each]
+    kept = set(range(1, count + 1))
+    for before, after in pairwise([0, *faults]) if fold else ():
+        if after - before - 1 > _STRETCH_MAX:
+            kept.difference_update(range(before + 1 + _STRETCH_HEAD, after - _STRETCH_TAIL))
+    if len(kept) <= _CHOICES_SHOWN_MAX:
+        return None if len(kept) == count else kept, ""
+    faults = faults[:_FAULTS_SHOWN_MAX]
     last = range(count - _CHOICES_SHOWN_MAX + 1 + len(faults), count + 1)
-    befell = "what befell it, and " if any(number not in last for number in faults) else ""
-    return {*faults, *last}, f" ({befell}the last {len(last)} choices)"
+    earlier = "the faults, and " if any(number not in last for number in faults) else ""
+    return {*faults, *last}, f" ({earlier}the last {len(last)} steps)"
 
 
 def save_trace(verdict: Broken | Holds, folder: Path, options: str = "") -> str:
-    """Save a verdict's trace. The text names its file and the command that replays it.
+    """Save the trace of `verdict`. Return a text with its file and the command that replays it.
 
-    `options` are those of the command; the text is empty where there is nothing to replay.
+    `options` are those of the command. The text is empty if there is nothing to replay.
     """
+    return saved_trace(verdict, folder, options)[1]
+
+
+def saved_trace(
+    verdict: Broken | Holds, folder: Path, options: str = ""
+) -> tuple[Path | None, str]:
+    """Like `save_trace`, but also return the file; None if nothing was saved."""
     if verdict.schedule is None:
-        return ""
+        return None, ""
     try:
         path = save(trace_of(verdict), folder)
     except TraceError as error:
-        return f"not saved: {error}"
-    return f"saved: {short_path(path)}\n{replay_command(path, options)}"
+        return None, f"not saved: {error}"
+    return path, f"saved: {short_path(path)}\n{replay_command(path, options)}"
 
 
 def is_timed(verdict: Broken | Holds) -> bool:

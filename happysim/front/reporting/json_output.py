@@ -17,11 +17,12 @@ from typing import Any, Literal, TextIO
 
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
 from happysim.front.reporting.results import ResultStatus
+from happysim.model.raised import is_deadlock
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.trace.export.json_text import json_text
-from happysim.trace.export.steps import step_records
+from happysim.trace.export.steps import loop_start, step_records
 
 # Raised if a field is removed, renamed or changes its meaning; not if one is added.
 SCHEMA_VERSION = 1
@@ -54,7 +55,7 @@ class Document:
     def add(  # noqa: PLR0913 - each is a keyword, and a field of the result
         self,
         name: str,
-        status: ResultStatus | Literal["skipped"],
+        status: ResultStatus | Literal["skipped", "error"],
         text: str,
         *,
         file: Path | None = None,
@@ -140,6 +141,7 @@ def verdict_fields(verdict: Verdict, notes: Iterable[str] = ()) -> Fields:
         }
     if isinstance(verdict, Broken):
         return verdict_record("broken", reason=verdict.reason, notes=notes) | {
+            "deadlock": is_deadlock(verdict.reason) or verdict.of.is_of_deadlock,
             "shortest": verdict.shortest,
             "minimal": verdict.minimal or verdict.shortest,
         }
@@ -152,7 +154,7 @@ def run_fields(run: Run, start: str = "") -> Fields:
     return {
         "start": start or None,
         "steps": step_records(run),
-        "loop": None if run.cycle is None or run.hot else len(run.schedule) - run.cycle,
+        "loop": loop_start(run),
     }
 
 
@@ -167,8 +169,8 @@ def run_of_verdict(verdict: Verdict) -> Fields | None:
 def reserved_stdout(restore: bool) -> Iterator[TextIO]:
     """Yield the only stream that still reaches stdout; anything else is sent to stderr.
 
-    That includes what child processes and C code write. Without `restore` it lasts until the process
-    ends, so that threads and `atexit` functions cannot append to the output.
+    That includes what child processes and C code write. Without `restore` it lasts until the
+    process ends, so that threads and `atexit` functions cannot append to the output.
     """
     original = sys.stdout
     if not _is_process_stdout(original):
@@ -179,7 +181,7 @@ def reserved_stdout(restore: bool) -> Iterator[TextIO]:
     saved = os.dup(_STDOUT)
     os.dup2(_STDERR, _STDOUT)
     # A reader may leave early (`| head`), which does not change the exit code.
-    with suppress(BrokenPipeError), open(saved, "w", encoding="utf-8", newline="\n") as stream:
+    with suppress(BrokenPipeError), os.fdopen(saved, "w", encoding="utf-8", newline="\n") as stream:
         try:
             with redirect_stdout(sys.stderr):
                 yield stream

@@ -4,14 +4,22 @@ from __future__ import annotations
 
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from rich.console import Console
 
-from happysim.front.reporting.counterexamples import save_trace, show, shrink_and_prove
+from happysim.front.reporting.counterexamples import saved_trace, show, shrink_and_prove
 from happysim.front.reporting.progress import Progress
 from happysim.model.choice import Choice
 from happysim.spec.verdict import Broken, Holds
+
+
+class Printed(NamedTuple):
+    """A verdict as it was drawn, the file of its trace, and why there is none if saving failed."""
+
+    verdict: Broken | Holds
+    trace: Path | None = None
+    unsaved: str = ""
 
 
 def print_picture(console: Console, picture: str) -> None:
@@ -19,11 +27,16 @@ def print_picture(console: Console, picture: str) -> None:
     Console.out(console, f"\n{picture}", highlight=False)
 
 
-def print_run(console: Console, verdict: Broken | Holds, folder: Path | None) -> None:
+def print_run(
+    console: Console, verdict: Broken | Holds, folder: Path | None, fold: bool = False
+) -> Printed:
     """Print a verdict's run as a diagram; with a folder, keep its trace there."""
-    print_picture(console, show(verdict, **diagram_options(console)))
-    if folder is not None:
-        console.out(save_trace(verdict, folder), highlight=False)
+    print_picture(console, show(verdict, fold=fold, **diagram_options(console)))
+    if folder is None:
+        return Printed(verdict)
+    path, text = saved_trace(verdict, folder)
+    console.out(text, highlight=False)
+    return Printed(verdict, path, "" if path else text)
 
 
 def diagram_options(console: Console) -> dict[str, Any]:
@@ -37,7 +50,7 @@ def diagram_options(console: Console) -> dict[str, Any]:
 
 def print_counterexample(
     console: Console, verdict: Broken, folder: Path | None, shrunk: Broken | None = None
-) -> None:
+) -> Printed:
     """Print a counterexample and save it. It is shrunk first, unless `shrunk` is that already."""
     best = shrink_on_terminal(verdict, console) if shrunk is None else shrunk
     before, after = len(verdict.schedule or ()), len(best.schedule or ())
@@ -45,7 +58,7 @@ def print_counterexample(
         console.out(f"\n{best.of.name}: found in {before} choices, shrunk to {after}")
     for note in verdict.notes:
         console.out(f"{best.of.name}: {note}", highlight=False)
-    print_run(console, best, folder)
+    return print_run(console, best, folder, fold=True)
 
 
 def shrink_on_terminal(verdict: Broken, console: Console) -> Broken:

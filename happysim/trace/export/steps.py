@@ -37,3 +37,8 @@ def step_records(run: Run) -> list[dict[str, Any]]:
             }
         )
     return records
+
+
+def loop_start(run: Run) -> int | None:
+    """Return the index of the state in which the cycle of a lasso begins; None for other runs."""
+    return None if run.cycle is None or run.hot else len(run.schedule) - run.cycle

@@ -9,8 +9,9 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby
 from pathlib import Path
 
-from happysim.model.raised import Line, Stack, stacks_of
+from happysim.model.raised import Line, Stack, is_deadlock, stacks_of
 from happysim.search.schedule import Run
+from happysim.trace.changes import raised
 from happysim.trace.render.program_captions import logged_in
 
 _STACKS_MAX = 12
@@ -19,6 +20,24 @@ _STACKS_MAX = 12
 _LINES_MAX, _LIBRARY_LINES_MAX = 30, 8
 _ENDING_LINES_MAX = 4
 _SITE_FOLDERS = ("site-packages", "dist-packages")
+
+
+def outcome_of(run: Run, ending: str = "broken") -> tuple[str, str] | None:
+    """Return a word for how `run` ends, and the reason; None if nothing is wrong or reached.
+
+    The word is `ending` for what the property found, unless a program is blocked forever.
+    """
+    reason = raised(run) if run.wrong is None else run.wrong
+    if reason is None:
+        return None
+    if is_deadlock(reason):
+        return "deadlock", reason.removeprefix("deadlock: ")
+    return "raised" if run.wrong is None else ending, reason
+
+
+def with_deadlock_named(reason: str) -> str:
+    """Return `reason`, beginning with the word deadlock if a program is blocked forever."""
+    return f"deadlock: {reason.removeprefix('deadlock: ')}" if is_deadlock(reason) else reason
 
 
 def cause_lines(run: Run, reason: str) -> list[str]:

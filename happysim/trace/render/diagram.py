@@ -22,19 +22,18 @@ delay and reordering show.
 
 from __future__ import annotations
 
-import re
 import shutil
 import textwrap
-from collections.abc import Container, Sequence
-from dataclasses import dataclass
+from collections.abc import Container, Mapping, Sequence
 
 from happysim.content.painted_text import Span, clip, painted
-from happysim.model.choice import Choice, Kind
+from happysim.model.choice import Kind
 from happysim.search.schedule import Run
 from happysim.trace.changes import raised
 from happysim.trace.render.captions import STRAY, Caption, captions, states_of
-from happysim.trace.render.causes import cause_lines
-from happysim.trace.render.program_captions import columns_of
+from happysim.trace.render.causes import cause_lines, outcome_of
+from happysim.trace.render.glyphs import ASCII, UNICODE, Glyphs
+from happysim.trace.render.participants import names_in, participants_of
 
 _WIDTH = 100
 # Distances between columns: what an arrow and its head need, what a reader needs, what looks good.
@@ -43,86 +42,7 @@ _TEXT_MIN, _EVENT_MIN = 28, 8
 _SPLIT = (Kind.PARTITION, Kind.HEAL)
 
 
-@dataclass(frozen=True)
-class _Stroke:
-    """How a message is drawn. Texts of three are indexed by the state of the column there."""
-
-    flat: str
-    cross: str
-    tail_right: str
-    tail_left: str
-    heads: str  # to the right, to the left
-
-
-@dataclass(frozen=True)
-class _Glyphs:
-    """The characters of a picture. Texts of three are indexed by a column's state."""
-
-    line: str
-    end: str
-    split: str
-    heal: str
-    gap: str
-    message: _Stroke
-    late: _Stroke
-    twin: _Stroke
-    lost: str
-    marks: dict[Kind, str]
-    flags: dict[bool, str]  # of the last step: broken or not
-    dots: str
-    becomes: str
-    cycle: tuple[str, str, str]  # beside its first row, those between, and its last
-
-
-def _marks(deliver: str, fire: str, act: str, start: str, crash: str) -> dict[Kind, str]:
-    return {
-        Kind.DELIVER: deliver,
-        Kind.FIRE: fire,
-        Kind.ACT: act,
-        Kind.INVOKE: act,
-        Kind.START: start,
-        Kind.RESTART: start,
-        Kind.CRASH: crash,
-        Kind.FILL: crash,
-        Kind.FREE: start,
-    }
-
-
-_UNICODE = _Glyphs(
-    line="│║┊",
-    end="╵║ ",
-    split="┼╥┊",
-    heal="┼╨┊",
-    gap="·",
-    message=_Stroke("─", "┼╫─", "├╟╶", "┤╢╴", "►◄"),
-    late=_Stroke("╌", "┼╫╌", "├╟╶", "┤╢╴", "►◄"),
-    twin=_Stroke("═", "╪╬═", "╞╠╶", "╡╣╴", "»«"),
-    lost="×",  # noqa: RUF001
-    marks=_marks("●", "◆", "■", "○", "╳"),  # noqa: RUF001
-    flags={True: "×", False: "●"},  # noqa: RUF001
-    dots="…",
-    becomes="→",
-    cycle=("╭►", "│ ", "╰─"),
-)
-_ASCII = _Glyphs(
-    line="|!:",
-    end="|! ",
-    split="+v:",
-    heal="+^:",
-    gap="~",
-    message=_Stroke("-", "++-", "+++", "+++", "><"),
-    late=_Stroke(".", "++.", "+++", "+++", "><"),
-    twin=_Stroke("=", "++=", "+++", "+++", "><"),
-    lost="x",
-    marks=_marks("*", "@", "#", "o", "X"),
-    flags={True: "x", False: "*"},
-    dots="...",
-    becomes="->",
-    cycle=(",>", "| ", "`-"),
-)
-
-
-def diagram(
+def diagram(  # noqa: PLR0913 - each is a keyword that a user sets alone
     run: Run,
     *,
     title: str = "",
@@ -131,20 +51,28 @@ def diagram(
     ascii: bool = False,
     ending: str = "broken",
     shown: Container[int] | None = None,
+    below: Mapping[int, Sequence[str]] | None = None,
 ) -> str:
-    """A run as a picture: one row a choice, or two where its texts need them.
+    """Draw `run` as a space-time diagram: a column for each process, and a row for each step.
 
-    No line is wider than `width` characters (by default the terminal, or 100): a text that does not
-    fit ends in an ellipsis, and only the reason at the end is wrapped. `ending` is the word for
-    what the last step did to the property that the run was followed with, `reached` for a witness;
-    a run without `wrong` ends without it. A process that has no part in the run gets no column and
-    is named below. `ascii` keeps to ASCII, `color` adds ANSI colours. `shown` are the numbers of
-    the choices that get a row, from 1: by default all.
+    Args:
+        run: The run to draw. Processes that take no part in it are only listed below.
+        title: A line above the diagram.
+        width: The longest line; by default the terminal's width, or 100. Captions that do not fit
+            end in an ellipsis, and the reason at the end is wrapped.
+        color: Use ANSI colors.
+        ascii: Use only ASCII characters.
+        ending: What the last step did to the property: "broken", or "reached" for a witness.
+        shown: The numbers of the steps to draw, from 1; by default all.
+        below: Lines to print in full under a step, by its number. 0 is the initial state.
     """
     if width is None:
         width = shutil.get_terminal_size((_WIDTH, 24)).columns
-    width, glyphs = max(width, 1), _ASCII if ascii else _UNICODE
-    rows = _Picture(run, width, glyphs, ending, shown).rows(title)
+    width, glyphs = max(width, 1), ASCII if ascii else UNICODE
+    below = {number: lines for number, lines in (below or {}).items() if lines}
+    if shown is not None:
+        shown = {each for each in range(1, len(run.schedule) + 1) if each in shown or each in below}
+    rows = _Picture(run, width, glyphs, ending, shown).rows(title, below)
     return painted(rows, width, color=color, ascii=ascii)
 
 
@@ -152,20 +80,10 @@ class _Picture:
     """A run laid out: where the columns stand, where the texts begin, and the rows."""
 
     def __init__(
-        self, run: Run, width: int, glyphs: _Glyphs, ending: str, shown: Container[int] | None
+        self, run: Run, width: int, glyphs: Glyphs, ending: str, shown: Container[int] | None
     ) -> None:
         self.run, self.width, self.glyphs, self.ending = run, width, glyphs, ending
-        first = run.worlds[0]
-        names = columns_of(first)
-        # Where something befalls all programs at once, they stay one column.
-        if {each.node for each in run.schedule if each.kind is not Kind.FIRE} - {*names, ""}:
-            names = first.tables.names
-        programs = set(names) - set(first.tables.names)
-        programs |= {first.tables.names[slot] for slot in first.tables.joint}
-        present = {name for choice in run.schedule for name in _about(choice)} | programs
-        self.columns = tuple(name for name in names if name in present) or names
-        self.absent = tuple(name for name in names if name not in self.columns)
-        self.nodes = {node.name for node in first.own_nodes()} | programs
+        self.columns, self.absent, self.nodes = participants_of(run)
         self.captions = tuple(captions(run, self.columns, glyphs.becomes, glyphs.dots, shown))
         self.lengths = sorted(each.lengths for each in self.captions)
         self.last = len(run.schedule)
@@ -208,13 +126,14 @@ class _Picture:
             return event <= self.room
         return event + 2 <= place and place + notes <= self.room
 
-    def rows(self, title: str) -> list[list[Span]]:
+    def rows(self, title: str, below: Mapping[int, Sequence[str]]) -> list[list[Span]]:
         """The whole picture."""
         states = states_of(self.run.worlds[0], self.columns)
         gutter = f"  {0:>{self.digits}} "
         lines = self._bare(self.glyphs.line, states)[len(gutter) :]
         rows: list[list[Span]] = [[(names, "title")] for names in self._header()]
         rows.append([(gutter, "dim"), (lines, "")])
+        rows += self._rows_below(below.get(0, ()), states)
         if title:
             rows = [[(title, "title")], [], *rows]
         number, cycle_from = 0, None
@@ -226,6 +145,7 @@ class _Picture:
             if cycle_from is None and caption.number > self.last - (self.run.cycle or 0):
                 cycle_from = len(rows)
             rows += self._rows_of(caption)
+            rows += self._rows_below(below.get(caption.number, ()), caption.states)
             states, number = caption.states, caption.number
         rows.append([(self._bare(self.glyphs.end, states), "")])
         if cycle_from is not None:
@@ -233,6 +153,22 @@ class _Picture:
         if self.absent:
             rows.append([(f"  No part in this run: {', '.join(self.absent)}", "dim")])
         return rows + self._conclusion()
+
+    def _rows_below(self, lines: Sequence[str], states: Sequence[int]) -> list[list[Span]]:
+        """Return rows for `lines` beside the columns. They are wrapped, so nothing is cut off."""
+        margin = self._bare(self.glyphs.line, states).ljust(self.text + 2)
+        if self.room - 2 < _EVENT_MIN:
+            margin = "  "
+        room = max(self.width - len(margin), 1)
+        text = "\n".join(lines).expandtabs()
+        if self.glyphs is ASCII:
+            text = text.encode("ascii", "backslashreplace").decode()
+        parts = [
+            line[at : at + room]
+            for line in text.split("\n")
+            for at in range(0, len(line) or 1, room)
+        ]
+        return [[(margin, ""), (part, "")] for part in parts]
 
     def _draw_cycle(self, rows: list[list[Span]]) -> None:
         """A bar at the left of some rows, from the last back to the first."""
@@ -303,7 +239,7 @@ class _Picture:
         choice, glyphs = caption.choice, self.glyphs
         cells = list(self._bare(glyphs.line, caption.states))
         if choice.kind.is_timed:
-            for name in _about(choice):
+            for name in names_in(choice):
                 if name in self.columns:
                     cells[self.at[self.columns.index(name)]] = glyphs.marks[Kind.ACT]
             return "".join(cells)
@@ -371,26 +307,18 @@ class _Picture:
 
     def _conclusion(self) -> list[list[Span]]:
         """What was wrong in the end, wrapped."""
-        reason = self.error if self.run.wrong is None else self.run.wrong
-        if reason is None:
+        if (outcome := outcome_of(self.run, self.ending)) is None:
             return []
-        word = "raised" if self.run.wrong is None else self.ending
+        word, reason = outcome
         flag = self.glyphs.flags[self._is_bad]
         first, *others = reason.splitlines() or [""]
         lines = [f"{flag} {word}: {first}" if first else f"{flag} {word}"]
         rows: list[list[Span]] = []
         for line in [*lines, *(f"  {other}" for other in others)]:
-            wrapped = textwrap.wrap(line, max(self.width, 8), subsequent_indent="    ")
-            rows += [[(text, self._end_style)] for text in wrapped]
-        for line in cause_lines(self.run, self.error or reason):
+            parts = textwrap.wrap(line, max(self.width, 8), subsequent_indent="    ")
+            rows += [[(text, self._end_style)] for text in parts]
+        for line in cause_lines(self.run, self.error or self.run.wrong or ""):
             indent = " " * (len(line) - len(line.lstrip()) + 6)
-            wrapped = textwrap.wrap(f"  {line}", max(self.width, 8), subsequent_indent=indent)
-            rows += [[(text, "")] for text in wrapped]
+            parts = textwrap.wrap(f"  {line}", max(self.width, 8), subsequent_indent=indent)
+            rows += [[(text, "")] for text in parts]
         return rows
-
-
-def _about(choice: Choice) -> Sequence[str]:
-    """The names of the processes that a choice is about; of the words of a link or a cut, too."""
-    if choice.kind.is_timed and not choice.node:
-        return re.findall(r"[^\s|,]+", choice.what.replace("->", " "))
-    return choice.node, choice.source

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from happysim.front.cli import _parser
+from happysim.front.cli import parser
 from happysim.front.policies import _PARAMETERS
 from happysim.front.pytest_plugin import SETTINGS
 from tests.front.plugin.conftest import Runner
@@ -30,7 +30,7 @@ def _not_in_ci(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_every_setting_is_an_option_of_check() -> None:
-    options = vars(_parser().parse_args(["check"]))
+    options = vars(parser().parse_args(["check"]))
     assert set(SETTINGS) <= set(options)
     of_one_search = {"checkpoint", "every", "resume"}
     assert {*_PARAMETERS} - of_one_search <= set(SETTINGS), "name the new parameter in SETTINGS"

@@ -43,7 +43,8 @@ class Budget:
         try:
             yield
         except Failed as failure:
-            trial.status, trial.lines = Status.BROKEN, failure.lines
+            trial.status, trial.story = Status.BROKEN, failure.story
+            trial.lines = failure.story.lines
         except HappysimError as error:
             # Only the files in `--folder` can go through a crash.
             if trial.kind is Kind.CRASH and self.checker.folder is None:

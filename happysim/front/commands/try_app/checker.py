@@ -11,7 +11,7 @@ from typing import Any
 
 from happysim.front.commands.try_app.answers import Answers, Volatile
 from happysim.front.commands.try_app.sampling import Draw, Sample, Sampler
-from happysim.front.commands.try_app.story import steps_of, story
+from happysim.front.commands.try_app.story import Story, steps_of, story
 from happysim.front.commands.try_app.trials import Kind, Rounds, Status, Trial, in_turn
 from happysim.model.choice import Faults
 from happysim.programs.config import RealClocks
@@ -45,10 +45,10 @@ _Sequence = tuple[tuple[Request, ...], tuple[Request, ...]]
 
 
 class Failed(Exception):
-    """A trial is broken. `lines` say how."""
+    """A trial is broken. `story` says how."""
 
-    def __init__(self, lines: list[str]) -> None:
-        self.lines = lines
+    def __init__(self, story: Story) -> None:
+        self.story = story
 
 
 class OutOfTime(Exception):

@@ -19,6 +19,7 @@ from rich.console import Console
 from happysim.front.commands.try_app.budget import Budget
 from happysim.front.commands.try_app.checker import Checker, OutOfTime
 from happysim.front.commands.try_app.requests import Route, parse_request, routes_of
+from happysim.front.commands.try_app.results import add_trials
 from happysim.front.commands.try_app.scene import Plan, Planner
 from happysim.front.commands.try_app.trials import Kind, Status, Trial, trials_of
 from happysim.front.options import UsageError
@@ -41,7 +42,11 @@ def run(options: argparse.Namespace, console: Console) -> int:
             raise budget.rejections[0]
         printer.start()
         trials = [*unplanned, *_trials(plans)]
-        budget.spend(trials[len(unplanned) :])
+        try:
+            budget.spend(trials[len(unplanned) :])
+        except KeyboardInterrupt:
+            add_trials(options.document, trials, [])
+            raise
     # Without a disk, a crash only shows whether the app starts again. That may be left out.
     if options.folder is None:
         trials = [e for e in trials if e.kind is not Kind.CRASH or not e.is_open]
@@ -50,6 +55,8 @@ def run(options: argparse.Namespace, console: Console) -> int:
         console.out(line, highlight=False)
     for note in _notes(options, checker, trials):
         console.out(f"note: {note}", highlight=False)
+        options.document.notes.append(note)
+    add_trials(options.document, trials, rejected)
     statuses = {each.status for each in trials}
     if Status.BROKEN in statuses:
         return ResultStatus.FAILED.value
@@ -106,10 +113,10 @@ class _Printer:
             self.waiting.append(trial)
             return
         lines = trial.lines
-        at = next((at for at, each in enumerate(lines) if each.startswith("broken: ")), 0)
-        first = self.titles.setdefault(tuple(lines[at:]), trial.title)
+        conclusion = trial.story.conclusion if trial.story else lines
+        first = self.titles.setdefault(tuple(conclusion), trial.title)
         if first != trial.title:
-            lines = [f"{lines[at]} (as in {first})"]
+            lines = [f"{conclusion[0]} (as in {first})"]
         with redirect_stdout(self.stdout):
             self.console.out("\n  ".join([f"{trial.title}:", *lines]) + "\n", highlight=False)
 

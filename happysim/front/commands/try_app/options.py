@@ -5,35 +5,66 @@ from __future__ import annotations
 import importlib
 from typing import Any
 
+from happysim.front.options import EXIT_CODES
+from happysim.front.reporting.json_output import add_json
+
 
 def add_try(commands: Any) -> None:
-    """Add the command to those of a parser."""
+    """Add the command `try`."""
     parser = commands.add_parser(
-        "try", help="look for races in an ASGI app, such as one of FastAPI"
+        "try",
+        help="find race conditions in an ASGI app, such as a FastAPI app",
+        description="Find race conditions in an unmodified ASGI app, without writing a property. "
+        "Concurrent requests must get the responses of some sequential order, and a request that "
+        "is cancelled or hit by a crash must take effect completely or not at all.",
+        epilog=EXIT_CODES,
     )
     add = parser.add_argument
     several: dict[str, Any] = {"action": "append", "default": [], "metavar": "TEXT"}
-    add("app", metavar="MODULE:APP", help="as for a server: shop:app")
-    add("--request", help="'POST /buy/pear [JSON]', instead of one for each route", **several)
-    add("--before", help="a request that each trial begins with", **several)
-    add("--header", help="'Name: value', of all requests", **several)
-    add("--folder", metavar="PATH", help="the folder, or the file, that the app writes to")
+    add("app", metavar="MODULE:APP", help="the app, written as for uvicorn: shop:app")
+    add(
+        "--request",
+        help="test this request, such as 'POST /buy/pear [JSON]', instead of a generated one for "
+        "each route; may be repeated",
+        **several,
+    )
+    add("--before", help="send this request at the start of each trial; may be repeated", **several)
+    add("--header", help="add 'Name: value' to every request; may be repeated", **several)
+    add(
+        "--folder",
+        metavar="PATH",
+        help="the folder or file that the app writes to; needed to check what survives a crash",
+    )
     add(
         "--slow",
         type=float,
         default=0.1,
         metavar="SECONDS",
-        help="sleeps take up to so much longer (0.1)",
+        help="let each sleep take up to SECONDS longer than requested (default: %(default)s)",
     )
-    add("--overlaps", type=int, default=1, metavar="N", help="as of program(); 0 is faster (1)")
+    add(
+        "--overlaps",
+        type=int,
+        default=1,
+        metavar="N",
+        help="how many more events may reach the app while its event loop is still busy with one; "
+        "0 is faster, but finds fewer races (default: %(default)s)",
+    )
     add(
         "--preemptions",
         type=int,
         default=0,
         metavar="N",
-        help="thread switches between two lines (0)",
+        help="how often a thread may be preempted between two lines (default: %(default)s)",
     )
-    add("--seconds", type=float, default=60, help="of all trials together (60)")
+    add(
+        "--seconds",
+        type=float,
+        default=60,
+        metavar="S",
+        help="wall-clock time limit for all trials together (default: %(default)s)",
+    )
+    add_json(parser)
     parser.set_defaults(
         run=lambda *given: importlib.import_module("happysim.front.commands.try_app.command").run(
             *given

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
+from typing import NamedTuple
 
 from happysim.front.commands.try_app.sampling import REQUEST_LINE
 from happysim.model.raised import raised_in, stacks_of
 from happysim.programs.http_clients import APP, Request
 from happysim.search.schedule import first_world, follow
 from happysim.spec.verdict import Broken
-from happysim.trace.render.causes import stack_lines
+from happysim.trace.render.causes import stack_lines, with_deadlock_named
 from happysim.trace.render.program_captions import program_step
 
 Step = tuple[str, tuple[str, ...]]
@@ -18,6 +19,24 @@ Step = tuple[str, tuple[str, ...]]
 _PLAIN = re.compile(
     r"^(connects to|it goes on|it begins|the end|(the main )?thread )| in its thread"
 )
+
+
+class Story(NamedTuple):
+    """How a trial failed: the requests `before` it, the app's `steps`, and the `conclusion`."""
+
+    before: list[str]
+    steps: list[Step]
+    conclusion: list[str]
+    reason: str
+
+    @property
+    def lines(self) -> list[str]:
+        width = max((len(event) for event, notes in self.steps if notes), default=0)
+        return [
+            *(f"after {each}" for each in self.before),
+            *(f"{event:{width}}  {'; '.join(notes)}".rstrip() for event, notes in self.steps),
+            *self.conclusion,
+        ]
 
 
 def steps_of(verdict: Broken) -> list[Step]:
@@ -28,7 +47,7 @@ def steps_of(verdict: Broken) -> list[Step]:
     return [(each.event, each.notes) for each in steps if each and each.drawn.node == APP]
 
 
-def story(scene: Sequence[Request], steps: Sequence[Step], reason: str, focus: int) -> list[str]:
+def story(scene: Sequence[Request], steps: Sequence[Step], reason: str, focus: int) -> Story:
     """Describe a failure. The steps of the `focus` requests after the `scene` are shown."""
     raised = raised_in(reason)
     starts = [at for at, (event, _) in enumerate(steps) if REQUEST_LINE.match(event)]
@@ -40,18 +59,12 @@ def story(scene: Sequence[Request], steps: Sequence[Step], reason: str, focus: i
         for event, notes in steps[first : min(last, default=None)]
         if notes or not _PLAIN.search(event)
     ]
-    width = max((len(event) for event, notes in shown if notes), default=0)
-    return [
-        *(f"after {each}" for each in scene if first),
-        *(f"{event:{width}}  {'; '.join(notes)}".rstrip() for event, notes in shown),
-        *_conclusion(reason),
-    ]
-
-
-def _conclusion(reason: str) -> Iterator[str]:
-    raised = raised_in(reason)
     # The clients are ours, so their name and place would tell the user nothing.
     is_ours = raised is not None and raised.handler != f"program {APP}"
-    first, *more = (raised.message if raised and is_ours else reason).splitlines()
-    yield f"broken: {first}"
-    yield from (f"  {line}" for line in [*more, *stack_lines(() if is_ours else stacks_of(reason))])
+    why = with_deadlock_named(reason)
+    if raised and is_ours:
+        why = f"deadlock: {raised.message}" if raised.is_deadlock else raised.message
+    head, *more = why.splitlines()
+    more += stack_lines(() if is_ours else stacks_of(reason))
+    conclusion = [f"broken: {head}", *(f"  {line}" for line in more)]
+    return Story([str(each) for each in scene if first], shown, conclusion, why)

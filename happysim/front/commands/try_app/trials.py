@@ -13,6 +13,7 @@ from itertools import combinations_with_replacement
 
 from happysim.front.commands.try_app.answers import Answers, Volatile
 from happysim.front.commands.try_app.scene import Plan, joined
+from happysim.front.commands.try_app.story import Story
 from happysim.programs.http_clients import NO_ANSWER, Request
 
 Rounds = tuple[tuple[Request, ...], ...]
@@ -50,6 +51,7 @@ class Trial:
     status: Status = Status.UNKNOWN
     # Why it is broken or unsupported. It is not tried again then.
     lines: list[str] = field(default_factory=list)
+    story: Story | None = None
     # How many random runs and searches it has passed, and whether more would be of no use.
     runs: int = 0
     searches: int = 0

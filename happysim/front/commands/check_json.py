@@ -1,0 +1,68 @@
+"""The results of `happysim check --json`."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Literal
+
+from happysim.front.discovery.marks import Expectation
+from happysim.front.reporting.json_output import Document, Fields, run_of_verdict, verdict_fields
+from happysim.front.reporting.results import PropertyResult, ResultStatus, error_behind
+from happysim.front.reporting.terminal import Printed
+from happysim.spec.property import Property
+from happysim.spec.report import Report
+
+
+def add_result(
+    document: Document,
+    result: PropertyResult,
+    report: Report,
+    file: Path,
+    mark: Expectation | None,
+    printed: Printed | None,
+) -> None:
+    """Add the result of one property. `printed` is its run, if that was drawn."""
+    verdict = result.verdict
+    is_error = error_behind(verdict) is not None
+    unsaved = [printed.unsaved] if printed and printed.unsaved else []
+    counts = {"states": report.worlds, "transitions": report.steps, "runs": report.runs}
+    depth = {} if report.is_simulated else {"depth": report.depth}
+    document.add(
+        result.prop.name,
+        "error" if is_error else result.status,
+        result.text,
+        file=file,
+        verdict=None if is_error else verdict_fields(verdict, [*report.notes, *unsaved]),
+        counts={**counts, **depth, "seconds": round(report.seconds, 3)},
+        run=run_of_verdict(verdict),
+        trace=printed.trace if printed else None,
+        details={
+            **_details(result.prop, mark),
+            "stopped": report.stopped,
+            "violated": verdict.of.name if verdict.broken and not is_error else None,
+        },
+    )
+
+
+def add_unchecked(
+    document: Document,
+    prop: Property,
+    file: Path,
+    why: Literal["skipped", "error", "interrupted"],
+    mark: Expectation | None,
+) -> None:
+    """Add a property that has no verdict."""
+    status = ResultStatus.UNDECIDED if why == "interrupted" else why
+    text = str(mark) if why == "skipped" else f"not checked: {why}"
+    document.add(prop.name, status, text, file=file, details=_details(prop, mark))
+
+
+def _details(prop: Property, mark: Expectation | None) -> Fields:
+    return {
+        "scenario": str(prop.scenario),
+        "property_kind": prop.sort.value,
+        "must_break": prop.must_break,
+        "mark": None if mark is None else str(mark),
+        "stopped": None,
+        "violated": None,
+    }

@@ -1,0 +1,193 @@
+"""A run in the Informal Trace Format (ITF) of Apalache and Quint.
+
+Source: Apalache's ADR-015, <https://apalache-mc.org/docs/adr/015adr-trace.html>. A value for which
+ITF has no form is a variant whose tag is the name of its Python class.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import enum
+import keyword
+from collections import Counter, OrderedDict, defaultdict, deque
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any
+
+from happysim.content.codec import field_names
+from happysim.content.describe import describe
+from happysim.content.freeze import Frozen, freeze
+from happysim.content.names import Name
+from happysim.errors import FreezeError
+from happysim.model.choice import unlimited
+from happysim.search.schedule import Run
+from happysim.step.local_step import NodeState, ScriptState, is_response, response_parts
+from happysim.step.process import NodeProcess
+from happysim.trace.export.json_text import json_text
+from happysim.trace.export.steps import loop_start
+from happysim.trace.render.causes import outcome_of
+from happysim.worlds.rows import STATUS
+from happysim.worlds.world import World
+
+_SPECIFICATION = "https://apalache-mc.org/docs/adr/015adr-trace.html"
+# Names of nodes are keys of maps and not variables, because they may be any text.
+_VARIABLES = ("nodes", "programs", "clients", "in_flight", "history", "faults_left", "partition")
+
+
+def itf(run: Run, *, title: str = "", ending: str = "broken") -> str:
+    """Return `run` as ITF, with the step that led to each state in its `#meta`.
+
+    `title` becomes the description. `ending` is "broken", or "reached" for a witness.
+    """
+    meta: dict[str, Any] = {
+        "format": "ITF",
+        "format-description": _SPECIFICATION,
+        "description": title,
+    }
+    if outcome := outcome_of(run, ending):
+        meta["outcome"], meta["reason"] = outcome
+    if len(run.worlds) == len(run.schedule):
+        # A handler that raises leads to no state.
+        meta["failed_action"] = str(run.schedule[-1])
+    budgets = [name for name, left in run.worlds[0].faults_left.items() if 0 < left < unlimited]
+    states = [
+        {"#meta": _step_to(run, index), **_state(world, budgets)}
+        for index, world in enumerate(run.worlds)
+    ]
+    loop = {} if (start := loop_start(run)) is None else {"loop": start}
+    return json_text({"#meta": meta, "vars": _VARIABLES, "states": states, **loop})
+
+
+def _step_to(run: Run, index: int) -> dict[str, Any]:
+    if index == 0:
+        return {"index": 0}
+    choice = run.schedule[index - 1]
+    time = {} if choice.at is None else {"time_ns": choice.at}
+    return {"index": index, "action": str(choice), **time}
+
+
+def _state(world: World, budgets: Sequence[str]) -> dict[str, Any]:
+    nodes, clients = [], []
+    for slot, process in enumerate(world.tables.processes):
+        state = world.tables.states[slot].values[world.state_number(slot)]
+        if isinstance(state, ScriptState):
+            answers = [value_of(each) for each in state.answers]
+            clients.append([process.name, {"answers": answers, "waiting": state.waiting}])
+        elif isinstance(process, NodeProcess) and not process.kind.happysim_is_program:
+            texts = world.tables.state_text(slot, world.state_number(slot))
+            nodes.append([process.name, _node(process.at(state), state, texts)])
+    left = world.faults_left
+    return {
+        "nodes": {"#map": nodes},
+        "programs": {"#map": list(_programs(world))},
+        "clients": {"#map": clients},
+        "in_flight": [
+            {"source": source, "target": target, "message": _message(message)}
+            for source, target, message, _ in world.waiting()
+        ],
+        "history": [
+            {
+                "client": call.client,
+                "operation": value_of(freeze(call.operation)),
+                "done": call.done,
+                "result": value_of(freeze(call.result)),
+            }
+            for call in (world.history.calls if world.history_number >= 0 else ())
+        ],
+        "faults_left": {"#map": [[name, value_of(int(left[name]))] for name in budgets]},
+        "partition": world.partition or "",
+    }
+
+
+def _node(
+    process: NodeProcess, state: NodeState, texts: Iterable[tuple[str, str]]
+) -> dict[str, Any]:
+    kind = process.kind
+    fields = zip(kind.happysim_fields, state.fields, strict=True)
+    known = {STATUS, "timers", *kind.happysim_fields}
+    return {
+        "status": state.status,
+        "fields": _record(
+            (name, each) for name, each in fields if name not in kind.happysim_hidden
+        ),
+        "timers": {"#set": [str(each) for each in state.timers]},
+        "disk": {"#map": [[name.strip("()"), text] for name, text in texts if name not in known]},
+    }
+
+
+def _programs(world: World) -> Iterator[list[Any]]:
+    for node in world.own_nodes():
+        for name in (node.happysim_members or [node.name]) if node.happysim_is_program else ():
+            program = world[name]
+            try:
+                result = value_of(freeze(program.result))
+            except FreezeError:
+                # Its repr may hold an address, which differs from run to run.
+                result = _variant(type(program.result).__name__, {})
+            state = {"up": program.is_up, "done": program.is_done, "tasks": list(program.tasks)}
+            yield [name, {**state, "result": result}]
+
+
+def _message(message: Frozen) -> Any:
+    if not is_response(message):
+        return value_of(message)
+    number, result = response_parts(message)
+    return _variant("answer", {"call": value_of(number), "result": value_of(result)})
+
+
+def value_of(frozen: Frozen) -> Any:
+    """Return a frozen value as an ITF expression."""
+    if type(frozen) is tuple:
+        return _composite(frozen)
+    if isinstance(frozen, str):
+        return frozen
+    if isinstance(frozen, int):
+        return {"#bigint": str(frozen)}
+    if isinstance(frozen, bytes):
+        return _variant("bytes", frozen.hex())
+    return _variant(type(frozen).__name__, {} if frozen is None else describe(frozen))
+
+
+def _composite(frozen: tuple[Any, ...]) -> Any:
+    kind, *parts = frozen
+    if kind in (bool, Name):
+        return parts[0]
+    if kind in (deque, defaultdict):
+        # The first part is the maximum length, or the default factory.
+        kind, parts = list if kind is deque else dict, parts[1:]
+    if kind is list:
+        return [value_of(each) for each in parts]
+    if kind in (tuple, set, frozenset):
+        return {"#tup" if kind is tuple else "#set": [value_of(each) for each in parts]}
+    if kind in (dict, OrderedDict, Counter):
+        pairs = zip(parts[::2], parts[1::2], strict=True)
+        return {"#map": [[value_of(key), value_of(item)] for key, item in pairs]}
+    return _variant(kind.__name__, _contents(kind, parts))
+
+
+def _contents(kind: type, parts: list[Any]) -> Any:
+    """Return the value of a variant: a string or a record, the two that all readers accept."""
+    if kind is float:
+        return repr(float.fromhex(parts[0]))
+    if kind is bytearray:
+        return parts[0].hex()
+    if hasattr(kind, "__thaw__"):
+        return {"state": value_of(parts[0])}
+    if issubclass(kind, enum.Enum):
+        return str(parts[0])
+    names = field_names(kind) if dataclasses.is_dataclass(kind) else getattr(kind, "_fields", None)
+    if names is None:
+        return {"parts": [value_of(each) for each in parts]}
+    record = _record(zip(names, parts, strict=True))
+    return {"fields": record} if "#map" in record else record
+
+
+def _record(fields: Iterable[tuple[str, Frozen]]) -> dict[str, Any]:
+    """Return a record, or a map if a reader would reject a name or take it for a variant's."""
+    record = {name: value_of(each) for name, each in fields}
+    if any(name == "tag" or name.startswith("_") or keyword.iskeyword(name) for name in record):
+        return {"#map": [list(pair) for pair in record.items()]}
+    return record
+
+
+def _variant(tag: str, value: Any) -> dict[str, Any]:
+    return {"tag": tag, "value": value}

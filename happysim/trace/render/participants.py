@@ -1,0 +1,41 @@
+"""Decides which processes get a column in a diagram of a run."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from happysim.model.choice import Choice, Kind
+from happysim.search.schedule import Run
+from happysim.trace.render.program_captions import columns_of
+
+
+class Participants(NamedTuple):
+    """`absent` processes take no part in the run. `nodes` are all but the client scripts."""
+
+    columns: tuple[str, ...]
+    absent: tuple[str, ...]
+    nodes: set[str]
+
+
+def participants_of(run: Run) -> Participants:
+    """Return the processes of `run`, in the order of its scenario."""
+    first = run.worlds[0]
+    names = columns_of(first)
+    # If a fault hits all programs at once, they stay one column.
+    if {each.node for each in run.schedule if each.kind is not Kind.FIRE} - {*names, ""}:
+        names = first.tables.names
+    programs = set(names) - set(first.tables.names)
+    programs |= {first.tables.names[slot] for slot in first.tables.joint}
+    present = {name for choice in run.schedule for name in names_in(choice)} | programs
+    columns = tuple(name for name in names if name in present) or names
+    absent = tuple(name for name in names if name not in columns)
+    return Participants(columns, absent, {node.name for node in first.own_nodes()} | programs)
+
+
+def names_in(choice: Choice) -> Sequence[str]:
+    """Return the names of the processes that `choice` is about, also those of a link."""
+    if choice.kind.is_timed and not choice.node:
+        return re.findall(r"[^\s|,]+", choice.what.replace("->", " "))
+    return choice.node, choice.source
