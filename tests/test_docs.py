@@ -32,8 +32,7 @@ from tests.support.commands import Command, commands
 ROOT = Path(__file__).resolve().parents[1]
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
 LINES_MAX = 300
-# For look-up, not to be read from end to end.
-LONG_PAGES = {"reference.md", "how-to.md"}
+WORDS_MAX = 30_000
 
 # Where a search takes long, its counterexamples come before the table. Not here: how long it takes
 # depends on the machine.
@@ -216,7 +215,7 @@ def test_the_examples_of_a_page_run(
 def test_a_page_is_short_and_its_links_lead_somewhere(page: Path) -> None:
     lines = len(page.read_text(encoding="utf-8").splitlines())
     remedy = f"give a topic a page of its own, or cut it, until there are {LINES_MAX}"
-    assert lines <= LINES_MAX or page.name in LONG_PAGES, f"{lines} lines; {remedy}"
+    assert lines <= LINES_MAX, f"{lines} lines; {remedy}"
     for link in links_of(page):
         path, _, heading = link.partition("#")
         target = page.parent / path if path else page
@@ -225,12 +224,29 @@ def test_a_page_is_short_and_its_links_lead_somewhere(page: Path) -> None:
         assert heading in there, f"{page.name} links to {link}; its headings are {sorted(there)}"
 
 
+def test_the_manual_is_short() -> None:
+    manual = [page for page in PAGES if page.name != "CONTRIBUTING.md"]
+    words = sum(len(page.read_text(encoding="utf-8").split()) for page in manual)
+    assert words <= WORDS_MAX, "move details to docstrings: the API reference shows them"
+
+
+def test_each_term_of_the_glossary_is_on_the_page_that_it_links_to() -> None:
+    text = (ROOT / "docs" / "glossary.md").read_text(encoding="utf-8")
+    rows = re.findall(r"^\| (.*?) \| .*\]\((.*?)[#)]", text, re.MULTILINE)
+    assert rows
+    for terms, page in rows:
+        words = " ".join((ROOT / "docs" / page).read_text(encoding="utf-8").lower().split())
+        for term in terms.lower().split(", "):
+            assert term in words, f"{page} does not mention {term!r}"
+
+
 # A file as comments and pages name it: in backquotes, or with its folder.
 FILE = re.compile(r"`([\w./-]+\.(?:py|rs|md))`|(?<![\w/.-])((?:[\w-]+/)+[\w-]+\.(?:py|rs|md))\b")
 
 
 def test_the_files_that_comments_and_pages_name_exist() -> None:
     folders = [ROOT / each for each in ("happysim", "properties", "tests", "benchmarks", "docs")]
+    folders.append(ROOT / "examples")
     files = [path for each in folders for path in each.rglob("*.*") if "target" not in path.parts]
     parts = [path.relative_to(ROOT).parts for path in [*files, *ROOT.glob("*.md")]]
     there = {"/".join(each[at:]) for each in parts for at in range(len(each))}

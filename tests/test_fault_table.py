@@ -49,9 +49,9 @@ def test_every_fault_of_a_simulation_and_of_a_search_has_a_row() -> None:
 
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: row[0])
 def test_a_row_links_to_a_protocol_with_a_mistake(row: list[str]) -> None:
-    links = re.findall(r"\[`(\w+)`\]\((.*?)\)", row[-1])
+    links = re.findall(r'\]\((\S+) "(\w+)"\)', row[-1])
     assert links, "end the row with a link to a protocol that breaks under this fault alone"
-    for name, path in links:
+    for path, name in links:
         assert f"\nclass {name}(" in (PAGE.parent / path).read_text(encoding="utf-8")
 
 

@@ -2,23 +2,10 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
-import pytest
-
-from happysim.front.cli import main
-
-ROOT = Path(__file__).resolve().parents[2]
+from tests.test_docs import ROOT, blocks_of
 
 
-def test_the_picture_in_the_readme_is_what_show_draws(
-    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.chdir(ROOT)
-    monkeypatch.setenv("COLUMNS", "100")
-    (trace,) = (ROOT / "traces" / "raft").glob("same_term_double_vote--*.trace")
-
-    assert main(["show", str(trace.relative_to(ROOT))]) == 0
-    picture = capsys.readouterr().out.strip()
-    shown = picture in (ROOT / "README.md").read_text()
-    assert shown, f"put this picture into README.md in place of the old one:\n{picture}"
+def test_the_diagram_in_the_readme_is_that_of_its_example(project) -> None:
+    blocks = {block.language: block.text for block in blocks_of(ROOT / "README.md")}
+    project.write("replicas.py", blocks["python"])
+    assert blocks["text"] in project.run("check", "replicas.py").out

@@ -148,7 +148,7 @@ def lease_trace() -> Trace:
 
 
 def test_a_lease_is_broken_in_time_by_clocks_beyond_the_margin_alone(tmp_path: Path) -> None:
-    """10 (1 - d) = 9 (1 + d) + 2 ms where d = 1002/19000, as docs/leases.md derives."""
+    """10 (1 - d) = 9 (1 + d) + 2 ms where d = 1002/19000; see docs/leases.md."""
     trace = lease_trace()
     below, above = ("0.0527", "0.053")
     clash = realise_trace(trace, ROOT, Timing(latency=("0.001", 20), drift=below)).found

@@ -1,0 +1,136 @@
+"""A Sphinx extension that writes `reference/` from the docstrings and from `--help`."""
+
+from __future__ import annotations
+
+import argparse
+import ast
+import importlib
+import inspect
+import os
+import shutil
+import textwrap
+from collections.abc import Iterator
+from pathlib import Path
+from types import ModuleType
+from typing import TYPE_CHECKING
+from unittest import mock
+
+import happysim
+from happysim.front.cli import parser
+
+if TYPE_CHECKING:
+    from sphinx.application import Sphinx
+
+# Page title -> the modules whose public names it lists. The longest matching prefix wins.
+TOPICS = {
+    "Nodes and clients": "model content",
+    "States and histories": "worlds",
+    "Networks": "model.network model.link model.latency model.topology",
+    "Faults": "model.choice model.byzantine model.disk sim.faults sim.nemesis sim.runtime",
+    "Properties": "spec",
+    "Sequential specifications": "spec.objects spec.queue_and_lock spec.nondeterministic",
+    "Consistency checkers": "spec.linearizability spec.contracts spec.transactions histories",
+    "Searching and verdicts": "search front trace spec.verdict spec.report spec.policy",
+    "Simulation": "sim",
+    "Programs": "programs model.service_messages",
+    "Proofs and timing": "smt",
+    "Real deployments": "real",
+    "Errors": "errors cluster",
+}
+# Modules that are imported by their own path. Each gets a page.
+MODULES = [
+    "smt.quorums",
+    *(
+        f"protocols.{name}"
+        for name in (
+            "raft paxos multi_paxos flexible_paxos election lock primary_backup chain multi_leader "
+            "crdt swim phi_accrual client cluster requests roll_call status machine"
+        ).split()
+    ),
+]
+
+
+def setup(app: Sphinx) -> None:
+    """Register the extension."""
+    app.connect("builder-inited", lambda app: write_pages(Path(app.srcdir) / "reference"))
+
+
+def write_pages(folder: Path) -> None:
+    """Replace the contents of `folder` by the generated pages."""
+    bodies = {title: [".. currentmodule:: happysim"] for title in TOPICS}
+    for name, home in homes().items():
+        if not home.startswith("protocols."):
+            bodies[topic_of(home)].append(entry(happysim, name))
+    for path in MODULES:
+        module = importlib.import_module(f"happysim.{path}")
+        entries = [entry(module, name) for name in public_names(module)]
+        bodies[module.__name__] = [f".. automodule:: {module.__name__}", *entries]
+    files = {title: title.lower().replace(" ", "-").replace(".", "-") for title in bodies}
+    contents = ".. toctree::\n   :maxdepth: 1\n\n" + "\n".join(f"   {f}" for f in files.values())
+    pages = {files[title]: [heading(title), *body] for title, body in bodies.items()}
+    pages["api"] = [heading("API reference"), contents]
+    pages["commands"] = [heading("Command line"), *help_sections(parser())]
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir()
+    for name, parts in pages.items():
+        (folder / f"{name}.rst").write_text("\n\n".join(parts) + "\n", encoding="utf-8")
+
+
+def homes() -> dict[str, str]:
+    """Return the module, without `happysim.`, that each top-level name is imported from."""
+    stub = ast.parse(Path(happysim.__file__).with_suffix(".pyi").read_text(encoding="utf-8"))
+    return {
+        alias.name: statement.module.removeprefix("happysim.")
+        for statement in stub.body
+        if isinstance(statement, ast.ImportFrom) and statement.module
+        for alias in statement.names
+    }
+
+
+def topic_of(home: str) -> str:
+    """Return the title of the page for the module `home`."""
+    matches = [
+        (len(prefix), title)
+        for title, prefixes in TOPICS.items()
+        for prefix in prefixes.split()
+        if f"{home}.".startswith(f"{prefix}.")
+    ]
+    if not matches:
+        raise LookupError(f"no page lists happysim.{home}; add it to TOPICS in {__file__}")
+    return max(matches)[1]
+
+
+def public_names(module: ModuleType) -> list[str]:
+    """Return `__all__`, or else the classes and functions that `module` defines."""
+    return getattr(module, "__all__", None) or [
+        name
+        for name, value in vars(module).items()
+        if not name.startswith("_") and getattr(value, "__module__", None) == module.__name__
+    ]
+
+
+def entry(module: ModuleType, name: str) -> str:
+    """Return the autodoc directive for one name."""
+    value = getattr(module, name)
+    if inspect.isclass(value):
+        # The methods of a protocol's node are its handlers, which users do not call.
+        is_protocol = issubclass(value, happysim.Node) and value is not happysim.Node
+        return f".. autoclass:: {name}" + ("" if is_protocol else "\n   :members:")
+    return f".. {'autofunction' if callable(value) else 'autodata'}:: {name}"
+
+
+def help_sections(command: argparse.ArgumentParser) -> Iterator[str]:
+    """Yield the help of `command` and of its subcommands."""
+    with mock.patch.dict(os.environ, COLUMNS="90", NO_COLOR="1"):
+        text = command.format_help()
+    yield heading(command.prog, "-")
+    yield ".. code-block:: text\n\n" + textwrap.indent(text, "   ")
+    for action in command._actions:
+        if isinstance(action, argparse._SubParsersAction):
+            for subcommand in dict.fromkeys(action.choices.values()):
+                yield from help_sections(subcommand)
+
+
+def heading(title: str, line: str = "=") -> str:
+    """Return `title` as a heading."""
+    return f"{title}\n{line * len(title)}"
