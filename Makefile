@@ -37,7 +37,7 @@ check: $(NEEDS) ## Find and shrink a bug, then check Raft, Paxos and the lock
 		--by uniform --seed 2 --show --save .happysim
 	@echo
 	@$(MAKE) --silent $(BUILT)
-	@$(VENV)/bin/happysim check $(PROPERTIES)
+	@$(VENV)/bin/happysim check --summary $(PROPERTIES)
 
 test: $(READY) test-rust ## Run the tests on all CPU cores, with small random samples
 	@$(RUN) -m compileall -q -x /native/ happysim

@@ -24,22 +24,44 @@ _SECONDS = 20.0
 
 def add_explore(commands: Any) -> None:
     """The command `explore`."""
-    command = commands.add_parser("explore", help="walk through a scenario in a browser")
-    what = "a property or a scenario; or a saved trace"
-    command.add_argument("target", metavar="FILE::NAME", help=what)
-    command.add_argument("--port", type=_port, default=0, help="default: any that is free")
-    command.add_argument(
-        "--save", type=Path, default=Path("traces"), metavar="FOLDER", help="default: traces"
+    command = commands.add_parser(
+        "explore",
+        help="step through a scenario's state space in a browser",
+        description=(
+            "Start a local web server on which you choose each step of a scenario, inspect the "
+            "state of every node, search for a violation and save the path as a trace. The page "
+            "keeps the path in its URL. The server listens on 127.0.0.1 only and requires the "
+            "token in the address that it prints. Needs the `explore` extra (starlette and "
+            "uvicorn). For an exhaustive search, use `happysim check`."
+        ),
     )
     command.add_argument(
-        "--seconds", type=positive, default=_SECONDS, help="how long to look for a violation"
+        "target",
+        metavar="FILE::NAME",
+        help="a property, a scenario (with all its properties), or the path of a saved trace",
+    )
+    command.add_argument(
+        "--port", type=_port, default=0, help="the port to listen on (default: a free port)"
+    )
+    command.add_argument(
+        "--save",
+        type=Path,
+        default=Path("traces"),
+        metavar="FOLDER",
+        help="the folder in which the page saves traces (default: traces)",
+    )
+    command.add_argument(
+        "--seconds",
+        type=positive,
+        default=_SECONDS,
+        help=f"wall-clock limit for each search started from the page (default: {_SECONDS:g})",
     )
     command.set_defaults(run=_explore)
 
 
 def _port(text: str) -> int:
     if not (text.isdecimal() and int(text) < 1 << 16):
-        raise argparse.ArgumentTypeError(f"{text!r} is no port: write a number below 65536")
+        raise argparse.ArgumentTypeError(f"{text!r} is not a port; use a number from 0 to 65535")
     return int(text)
 
 
@@ -56,7 +78,9 @@ def _explore(options: argparse.Namespace, console: Console) -> int:
     explored.look("", None, 0)  # an error is told here, and not in the browser
 
     def announce(address: str) -> None:
-        console.out(f"{subject.scenario}: open {address}\nCtrl-C ends it", highlight=False)
+        console.out(
+            f"{subject.scenario}: open {address}\nPress Ctrl-C to stop the server.", highlight=False
+        )
 
     with suppress(KeyboardInterrupt):  # which is how it ends
         serve(explored, options.port, announce)
@@ -76,7 +100,7 @@ def subject_of(target: str, root: Path) -> Subject:
         judged = properties_over(prop.scenario, [prop])
         return Subject(prop.scenario, judged, replayed.start, [*map(str, schedule)])
     if parsed.name is None:
-        raise UsageError(f"{target}: name a property or a scenario of it: {target}::NAME")
+        raise UsageError(f"{target}: name a property or a scenario in this file: {target}::NAME")
     module = import_file(parsed.path, root)
     stated = cases_in(module)
     named = {**vars(module), **{prop.name: prop for prop in stated}}.get(parsed.name)
@@ -99,5 +123,5 @@ def subject_of(target: str, root: Path) -> Subject:
             raise UsageError(f"{target}: {error}") from None
         return Subject(scenario)
     scenarios = dict.fromkeys(prop.scenario.function.__name__ for prop in stated)
-    known = ", ".join([*scenarios, *(prop.name for prop in stated)]) or "neither"
-    raise UsageError(f"{target}: no property or scenario of that name there; it has {known}")
+    known = ", ".join([*scenarios, *(prop.name for prop in stated)]) or "none"
+    raise UsageError(f"{target}: the file has no such property or scenario; it has {known}")

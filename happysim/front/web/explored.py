@@ -15,7 +15,7 @@ from happysim.content.plain_text import plain
 from happysim.errors import HappysimError, NoClock
 from happysim.front.reporting.counterexamples import replay_command
 from happysim.front.reporting.errors_as_text import short_path
-from happysim.front.web.html_page import page_data
+from happysim.front.web.html_page import lasso_data, page_data
 from happysim.model.choice import Choice
 from happysim.search.bfs import Bfs
 from happysim.search.check import explore
@@ -48,6 +48,14 @@ class Subject(NamedTuple):
     path: Sequence[str] = ()
 
 
+class _Finding(NamedTuple):
+    """The step at which a run violated or reached a property, and its lasso if it is one."""
+
+    step: int
+    reason: str
+    lasso: Run | None = None
+
+
 class Explored:
     """One scenario, the properties that are judged on the way, and where traces are kept."""
 
@@ -72,9 +80,10 @@ class Explored:
         judged = {name: _first_said(prop, run) for name, prop in self.properties.items()}
         data = page_data(run, str(self.scenario), "broken")
         wrong = [
-            said[0]
+            said.step
             for name, said in judged.items()
             if said is not None and self.properties[name].sort is not Sort.REACHABLE
+            if said.lasso is None or not said.lasso.cycle
         ]
         at = min(max(at, 0), len(run.schedule))
         choices, ended = self._next(run, at)
@@ -117,9 +126,12 @@ class Explored:
         if isinstance(verdict, Broken) and verdict.schedule is not None and not verdict.shortest:
             verdict = shrink(verdict)
         if not isinstance(verdict, Broken | Holds) or verdict.schedule is None:
-            return {"said": plain(f"{name}{', from here on' * bool(run.schedule)}: {verdict}")}
+            return {"said": plain(f"{name}{', from this state' * bool(run.schedule)}: {verdict}")}
         on = [str(choice) for choice in (*run.schedule, *verdict.schedule)]
-        return {"start": start if run.schedule else verdict.start, "path": on}
+        found = {"start": start if run.schedule else verdict.start, "path": on}
+        if isinstance(verdict, Broken) and verdict.hot:  # The path alone does not show this.
+            return {**found, "said": plain(f"{name}: {verdict.reason}")}
+        return found
 
     def keep(self, start: str, path: Sequence[str], name: str) -> str:
         """Save a path as a trace of a property; returns the command that replays it."""
@@ -127,7 +139,7 @@ class Explored:
         prop = self._property(name)
         said = _first_said(prop, run)
         trace = record(
-            lasso_of(run, prop) or replace(run, wrong=None if said is None else said[1]),
+            lasso_of(run, prop) or replace(run, wrong=None if said is None else said.reason),
             prop=home_of(prop),
             scenario=prop.scenario.name,
             arguments=prop.scenario.arguments,
@@ -142,10 +154,10 @@ class Explored:
             return self.properties[name]
         if not self.properties:
             raise ExploreError(
-                f"no property is stated over {self.scenario}, and a trace or a search needs one; "
-                "state one with @always(scenario)"
+                f"{self.scenario} has no properties, and a search or a trace needs one; "
+                "define one with @always(scenario)"
             )
-        raise ExploreError(f"no property {name!r} here; there are {', '.join(self.properties)}")
+        raise ExploreError(f"unknown property {name!r}; choose from {', '.join(self.properties)}")
 
     def _follow(self, start: str, path: Sequence[str]) -> Run:
         return follow(first_world(self.scenario, start), path)
@@ -202,32 +214,33 @@ def properties_over(scenario: Scenario, stated: Sequence[Property]) -> list[Prop
     return [*stated, no_handler_raises(scenario)] if stated else []
 
 
-def _shown(prop: Property, said: tuple[int, str] | None) -> dict[str, Any]:
+def _shown(prop: Property, said: _Finding | None) -> dict[str, Any]:
     """A property, with the number of the step that broke it or reached it, if one did."""
-    number, reason = said or (None, "")
+    number, reason, lasso = said or (None, "", None)
     return {
         "name": prop.name,
         "is_wanted": prop.sort is Sort.REACHABLE,
         "promise": plain((prop.__doc__ or "").strip().partition("\n")[0]),
         "at": number,
         "reason": plain(reason),
+        "lasso": lasso and lasso_data(lasso),
     }
 
 
-def _first_said(prop: Property, run: Run) -> tuple[int, str] | None:
+def _first_said(prop: Property, run: Run) -> _Finding | None:
     """The first step of a run that broke a property, or reached it, and what that said."""
     if prop.sort is Sort.NO_RAISE:
         error = raised(run)
-        return None if error is None else (len(run.schedule), error)
+        return None if error is None else _Finding(len(run.schedule), error)
     judge = judge_of(prop)
     said = judge.first(run.worlds[0])
     for number, after in enumerate(run.worlds[1:], 1):
         if said is not None:
-            return number - 1, said
+            return _Finding(number - 1, said)
         said = judge.step(run.worlds[number - 1], run.schedule[number - 1], after)
     if said is None and (lasso := lasso_of(run, prop)):
-        said = lasso.wrong
-    return None if said is None else (len(run.worlds) - 1, said)
+        return _Finding(len(run.schedule), lasso.wrong or "", lasso)
+    return None if said is None else _Finding(len(run.worlds) - 1, said)
 
 
 def _sent(before: World, after: World) -> list[str]:

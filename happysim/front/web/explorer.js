@@ -1,11 +1,45 @@
-// The explorer: asks the server for a path through a scenario, and shows what may happen next.
+// The explorer: asks the server for a path through a scenario, and shows the enabled steps.
 "use strict";
-// Lines of a world that are read at a glance.
-const MANY = 40;
-let here = { start: "", path: null, at: 0, ...history.state }, shown = null, busy = false;
+let here = { start: "", path: null, at: 0 }, shown = null, busy = false, running = Promise.resolve();
+
+// The URL is /#TOKEN&start=NAME&property=NAME&at=NUMBER&step=CHOICE&step=CHOICE...
+// All of it is in the fragment, which browsers do not send, and which can be very long.
+const token = () => location.hash.slice(1).split("&")[0];
+
+function addressOf({ start, path, at }) {
+  const query = new URLSearchParams();
+  if (shown.starts.length > 1) query.set("start", start);
+  if (byId("property").selectedIndex > 0) query.set("property", byId("property").value);
+  query.set("at", at);
+  for (const step of path) query.append("step", step);
+  return `#${token()}&${query}`;
+}
+
+// Without `at` or `step`, the path is null, for which the server shows its first path.
+function placeIn(query) {
+  const steps = query.getAll("step"), at = query.get("at") ?? String(steps.length);
+  if (!/^\d+$/.test(at) || Number(at) > steps.length)
+    throw new Error(`at=${at} is not a number from 0 to ${steps.length}, the length of the path`);
+  const hasPath = ["at", "step", "start"].some((name) => query.has(name));
+  return { start: query.get("start") ?? "", path: hasPath ? steps : null, at: Number(at) };
+}
+
+// Shows the place in the URL. If its path is invalid, the URL is left as it is, to be corrected.
+async function openAddress(hash) {
+  const query = new URLSearchParams(hash.slice(1)), property = query.get("property");
+  try {
+    await load(placeIn(query), property);
+    history.replaceState(null, "", addressOf(here));
+    if (property !== null && property !== byId("property").value)
+      say(`The URL names the property ${property}, which this scenario does not have.`, true);
+  } catch (error) {
+    await load({ start: "", path: [], at: 0 }, property);
+    say(`The path in this URL cannot be followed, so this is the initial state.\n${error.message}`, true);
+  }
+}
 
 async function ask(what, body) {
-  const headers = { "Content-Type": "application/json", "X-Happysim-Token": location.hash.slice(1) };
+  const headers = { "Content-Type": "application/json", "X-Happysim-Token": token() };
   const answer = await fetch(what, { method: "POST", headers, body: JSON.stringify(body) });
   if (answer.status === 403) throw new Error(await answer.text());
   const data = await answer.json();
@@ -19,15 +53,16 @@ function say(text, isWrong) {
   byId("said").className = isWrong ? "wrong" : "";
 }
 
-// One question after the other: a key that is held down does not ask twice.
-async function once(work) {
-  if (busy) return;
+// Input is ignored while a request is running, so that a key that is held down sends one request.
+const once = (work) => (busy ? running : (running = perform(work)));
+
+async function perform(work) {
   busy = true;
   document.body.classList.add("busy");
   try {
     await work();
   } catch (error) {
-    say(error instanceof TypeError ? "The server does not answer: was it ended?" : error.message, true);
+    say(error instanceof TypeError ? "The server is not responding. Is `happysim explore` still running?" : error.message, true);
   } finally {
     busy = false;
     document.body.classList.remove("busy");
@@ -36,34 +71,33 @@ async function once(work) {
 
 const go = (place) => once(() => show(place));
 
+// Another path is a new entry in the browser's history; another step of the same path is not.
 async function show(place) {
-  shown = await ask("look", { ...here, ...place });
-  here = { start: shown.start, path: shown.path, at: shown.at };
-  history.replaceState(here, "");
-  say("");
-  document.body.classList.remove("empty");
-  const { run, at } = shown;
-  byId("title").textContent = document.title = run.title;
-  drawRun(run, (number) => go({ at: number }))(at, true);
-  describeStep(run, at);
-  showWorld(run, at);
-  byId("back").disabled = at === 0;
-  byId("on").disabled = at === run.steps.length;
-  showStarts();
-  showProperties();
-  showChoices();
+  const route = () => JSON.stringify([here.start, here.path]), before = route();
+  await load({ ...here, ...place }, byId("property").value);
+  history[route() === before ? "replaceState" : "pushState"](null, "", addressOf(here));
 }
 
-// In a large world, what no step of the path has changed stands apart.
-function showWorld(run, at) {
-  const world = run.worlds[at] ?? [], same = sameThroughout(run);
-  const isLarge = world.length > MANY && run.steps.length > 0;
-  const rests = (line) => isLarge && same.has(line) && !run.lines[line].startsWith("in flight");
-  const [rest, moving] = [world.filter(rests), world.filter((line) => !rests(line))];
-  listWorld(byId("world"), run, moving, run.worlds[at - 1] ?? world);
-  listWorld(byId("always"), run, rest, rest);
-  byId("always").parentElement.hidden = !rest.length;
-  byId("world").querySelector(".new")?.scrollIntoView({ block: "nearest" });
+async function load(place, property) {
+  shown = await ask("look", place);
+  here = { start: shown.start, path: shown.path, at: shown.at };
+  say("");
+  document.body.classList.remove("empty");
+  byId("title").textContent = document.title = shown.run.title;
+  byId("back").disabled = here.at === 0;
+  byId("on").disabled = here.at === here.path.length;
+  showStarts();
+  showProperties(property);
+  showChoices();
+  showRun();
+}
+
+// The cycle that is marked is that of the selected property, or else of the first that has one.
+function showRun() {
+  const { run, at, properties } = shown, selected = properties[byId("property").selectedIndex];
+  const lasso = selected?.lasso ?? properties.find((each) => each.lasso)?.lasso;
+  drawRun(run, lasso, (number) => go({ at: number }))(at, true);
+  showState(run, at);
 }
 
 function showStarts() {
@@ -73,28 +107,28 @@ function showStarts() {
   list.value = shown.start;
 }
 
-function showProperties() {
-  const list = byId("property"), chosen = list.value;
+function showProperties(chosen) {
+  const list = byId("property");
   list.replaceChildren(...shown.properties.map((each) => new Option(each.name)));
   if (shown.properties.some((each) => each.name === chosen)) list.value = chosen;
   list.hidden = byId("find").hidden = byId("keep").hidden = !shown.properties.length;
   const prop = shown.properties.find((each) => each.name === list.value);
   byId("verdict").hidden = !prop;
   if (!prop) return;
-  byId("find").firstChild.data = prop.is_wanted ? "Find a way there" : "Find a violation";
-  const done = prop.is_wanted ? "reached" : "broken";
+  byId("find").firstChild.data = prop.is_wanted ? "Find a witness" : "Find a violation";
+  const done = prop.is_wanted ? "reached" : "violated";
   const reason = prop.reason && `: ${prop.reason}`;
   byId("verdict").className = prop.at === null ? "dim" : prop.is_wanted ? "well" : "wrong";
-  byId("verdict").textContent = prop.at !== null ? `${done} at step ${prop.at}${reason}`
+  byId("verdict").textContent = prop.lasso ? `liveness violated${reason}`
+    : prop.at !== null ? `${done} at step ${prop.at}${reason}`
     : `not ${done} on this path${prop.promise && `: ${prop.promise}`}`;
 }
 
 function showChoices() {
   const free = shown.choices.filter((each) => !each.fault);
   const faults = shown.choices.filter((each) => each.fault);
-  const count = free.length === 1 ? "One thing" : `${free.length || "No"} things`;
-  const next = free.length ? `${count} may happen next` : "Nothing is left to happen";
-  byId("count").textContent = shown.ended || next;
+  const next = free.length === 1 ? "1 enabled step" : `${free.length || "No"} enabled steps`;
+  byId("count").textContent = shown.ended || `${next}${faults.length && !free.length ? " except faults" : ""}`;
   byId("choices").replaceChildren(...free.map(button));
   const [summary, list] = byId("faults").children;
   byId("faults").hidden = !faults.length;
@@ -110,7 +144,7 @@ function button(each) {
   add(each.notes.length || each.sends.length || each.raises ? "" : "changes no field, sends nothing");
   add(each.raises, "wrong");
   for (const { name, is_wanted, reason } of each.breaks)
-    add(`${is_wanted ? "reaches" : "breaks"} ${name}${reason && `: ${reason}`}`, is_wanted ? "well" : "wrong");
+    add(`${is_wanted ? "reaches" : "violates"} ${name}${reason && `: ${reason}`}`, is_wanted ? "well" : "wrong");
   made.classList.toggle("fault", each.fault);
   made.classList.toggle("breaks", Boolean(each.raises) || each.breaks.some((one) => !one.is_wanted));
   made.addEventListener("click", () => take(each.choice));
@@ -126,13 +160,13 @@ async function take(choice) {
 const find = () => once(async () => {
   say("Searching…");
   const found = await ask("find", aboutProperty());
-  if (found.said) say(found.said);
-  else await show({ ...found, at: found.path.length });
+  if (found.path) await show({ start: found.start, path: found.path, at: found.path.length });
+  say(found.said ?? "");
 });
 
 const keep = () => once(async () => say((await ask("keep", aboutProperty())).said));
 
-// The path to the world that is shown, and the property that is chosen.
+// The path up to the selected state, and the selected property.
 function aboutProperty() {
   return { start: here.start, path: here.path.slice(0, here.at), property: byId("property").value };
 }
@@ -164,6 +198,17 @@ byId("back").addEventListener("click", KEYS.ArrowLeft);
 byId("on").addEventListener("click", KEYS.ArrowRight);
 byId("find").addEventListener("click", find);
 byId("keep").addEventListener("click", keep);
-byId("property").addEventListener("change", showProperties);
+byId("property").addEventListener("change", () => {
+  showProperties(byId("property").value);
+  showRun();
+  history.replaceState(null, "", addressOf(here));
+});
 byId("start").addEventListener("change", () => go({ start: byId("start").value, path: [], at: 0 }));
-go({});
+addEventListener("resize", () => shown && showRun());
+// Unlike other input, a change of the URL waits for the running request and is never dropped.
+addEventListener("hashchange", async () => {
+  const hash = location.hash;
+  while (busy) await running;
+  once(() => openAddress(hash));
+});
+once(() => openAddress(location.hash));

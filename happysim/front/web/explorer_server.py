@@ -15,6 +15,7 @@ import hmac
 import secrets  # noqa: TID251 - no run sees it
 import signal
 import socket
+import sys
 import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
@@ -38,6 +39,8 @@ _FILES = {
     "/": ("explorer.html", "text/html"),
     "/look.css": ("look.css", "text/css"),
     "/explorer.css": ("explorer.css", "text/css"),
+    "/run.css": ("run.css", "text/css"),
+    "/state.js": ("state.js", "text/javascript"),
     "/run.js": ("run.js", "text/javascript"),
     "/explorer.js": ("explorer.js", "text/javascript"),
 }
@@ -62,12 +65,13 @@ def serve(explored: Explored, port: int, announce: Callable[[str], object]) -> N
     Raises `UsageError` where the port is taken.
     """
     listening = socket.socket()
-    listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    if sys.platform != "win32":  # On Windows this option would allow binding a port that is in use.
+        listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     try:
         listening.bind((HOST, port))
     except OSError as error:
         listening.close()
-        raise UsageError(f"--port {port}: {error.strerror}; leave it out for a free one") from None
+        raise UsageError(f"--port {port}: {error.strerror}; omit it to use a free port") from None
     with listening:
         token = secrets.token_urlsafe(24)
         served = application(explored, token)
@@ -90,20 +94,24 @@ class Guard:
         The port may be another: a tunnel from a remote machine may end at any.
         """
         named = headers.get("host", "").partition(":")[0] in (HOST, "localhost")
-        return "" if named else "this server goes by another name"
+        return "" if named else "the host name must be 127.0.0.1 or localhost"
 
     def refusal(self, headers: Mapping[str, str]) -> str:
         """Why a request of the page is not answered; empty where it is."""
         if why := self.refusal_of_file(headers):
             return why
         if headers.get("origin") != f"http://{headers['host']}":
-            return "only the explorer's own page may ask"
+            return "requests must come from the explorer's own page"
         given = headers.get("x-happysim-token", "")
         if not hmac.compare_digest(given.encode(), self.token.encode()):
-            return "open the address that `happysim explore` printed, all of it"
+            return (
+                "the token in this URL is missing or belongs to another server; open the address "
+                "that `happysim explore` printed. To keep the path, append the rest of this URL, "
+                "from the first & on"
+            )
         length = headers.get("content-length", "")
         is_short = length.isdecimal() and int(length) <= _BODY_MAX
-        return "" if is_short else "this is too long to be a path"
+        return "" if is_short else "the path is too long"
 
 
 def application(explored: Explored, token: str) -> Starlette:
@@ -125,7 +133,7 @@ def application(explored: Explored, token: str) -> Starlette:
         except HappysimError as error:
             said = error_as_text(error)
         except (KeyError, TypeError, ValueError) as error:
-            said = f"no request of the explorer's page: {type(error).__name__}: {error}"
+            said = f"malformed request: {type(error).__name__}: {error}"
         return JSONResponse({"error": said}, status_code=400, headers=_HEADERS)
 
     files = [Route(path, file) for path in _FILES]
@@ -152,7 +160,7 @@ _ANSWERS = {"/look": _look, "/find": _find, "/keep": _keep}
 def _path(body: Any) -> list[str]:
     path = body["path"]
     if not isinstance(path, list) or not all(isinstance(each, str) for each in path):
-        raise TypeError("`path` is a list of choices by their texts")
+        raise TypeError("`path` must be a list of strings, one for each step")
     return path
 
 

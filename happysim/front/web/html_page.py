@@ -9,6 +9,7 @@ Texts of a run reach the page as data and are never read as HTML.
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -18,13 +19,16 @@ from happysim.model.choice import Choice
 from happysim.search.schedule import Run
 from happysim.trace.changes import raised, sent_at
 from happysim.trace.render.captions import captions, states_of
+from happysim.trace.render.program_captions import columns_of
 from happysim.worlds.world import World
 
 WEB = Path(__file__).parent
 # Where a page takes its data, as a text in JavaScript that stands for them until then; and what
 # pages share.
 _PLACE = "null /* the run */"
-_SHARED = ("look.css", "run.js")
+_SHARED = ("look.css", "run.css", "run.js", "state.js")
+# A node, a field and its value. The node is None for messages in flight, faults and partitions.
+_Cell = tuple[str | None, str, str]
 
 
 def save_page(run: Run, path: Path, *, title: str, ending: str = "broken") -> None:
@@ -58,13 +62,19 @@ def write_page(path: Path, text: str) -> None:
 def page_data(run: Run, title: str, ending: str) -> dict[str, Any]:
     """What the page draws. A world is the numbers of its lines in `lines`: most stay the same.
 
-    `wrong` are the numbers of the steps, from 1, that broke something.
+    `cells` has the node, field and value of each line, for the state table. `wrong` holds the
+    numbers of the steps, from 1, that violated a property.
     """
-    columns = run.worlds[0].tables.names
+    columns = columns_of(run.worlds[0])
     numbers: dict[str, int] = {}
+    cells: list[_Cell] = []
 
-    def lines_of(world: World) -> list[int]:
-        return [numbers.setdefault(line, len(numbers)) for line in _lines(world)]
+    def lines_of(world: World) -> Iterator[int]:
+        for line, cell in _lines(world):
+            if line not in numbers:
+                numbers[line] = len(cells)
+                cells.append(cell)
+            yield numbers[line]
 
     places = {name: at for at, name in enumerate(columns)}
     steps = [
@@ -75,7 +85,7 @@ def page_data(run: Run, title: str, ending: str) -> dict[str, Any]:
             "from": places.get(step.choice.source),
             "sent": sent,
             "event": step.event,
-            "choice": str(step.choice),
+            "choice": str(run.schedule[step.number - 1]),
             "chose": _chose(step.choice),
             "notes": ", ".join(step.notes),
             "states": step.states,
@@ -89,23 +99,49 @@ def page_data(run: Run, title: str, ending: str) -> dict[str, Any]:
         "columns": columns,
         "states": states_of(run.worlds[0], columns),
         "steps": steps,
-        "worlds": [lines_of(world) for world in run.worlds],
+        "worlds": [list(lines_of(world)) for world in run.worlds],
         "lines": list(numbers),
+        "cells": cells,
+        "classes": _classes(run.worlds[0]),
         "wrong": [len(steps)] if is_wrong and not run.cycle else [],
         "cycle": run.cycle or 0,
+        "lasso": lasso_data(run),
         "ending": ending if run.wrong is not None else "raised" if error is not None else "",
         "reason": plain(error or "" if run.wrong is None else run.wrong),
     }
 
 
-def _lines(world: World) -> list[str]:
-    """The lines of a world, with the names of the faults that are left."""
-    left = [f"{name} {budget}" for name, budget in world.faults_left.items() if budget]
-    mark = "faults left: "
-    return [
-        mark + (", ".join(left) or "none") if line.startswith(mark) else line
-        for line in world.lines()
-    ]
+def lasso_data(run: Run) -> dict[str, int] | None:
+    """Return the `cycle` and `hot` of a liveness counterexample, or None for any other run."""
+    return None if run.cycle is None else {"cycle": run.cycle, "hot": run.hot}
+
+
+def _lines(world: World) -> Iterator[tuple[str, _Cell]]:
+    """Yield each line of `world` with its cell. The remaining fault budgets get their names."""
+    tables, lines = world.tables, iter(world.lines())
+    # Several programs are one node, which keeps the tasks of each in a field of its own.
+    programs = {
+        (node.name, f"{prefix}_tasks"): (name, "tasks")
+        for node in world.own_nodes()
+        for name, prefix in node.happysim_members.items()
+    }
+    for slot, name in enumerate(tables.names):
+        for field, text in tables.state_text(slot, world.state_number(slot)):
+            yield next(lines), (*programs.get((name, field), (name, field)), plain(text))
+    for line in lines:
+        label, _, text = line.partition(": ")
+        if label == "faults left":
+            left = [f"{name} {budget}" for name, budget in world.faults_left.items() if budget]
+            text = ", ".join(left) or "none"
+        yield f"{label}: {text}", (None, label, plain(text))
+
+
+def _classes(world: World) -> list[tuple[str, str]]:
+    """Return the name and class of each node. Nodes of one class share a table."""
+    classes = {name: kinds[0].__name__ for name, kinds in world.node_classes.items()}
+    programs = [name for node in world.own_nodes() for name in node.happysim_members]
+    nodes = [(name, classes.get(name, "Script")) for name in world.tables.names]
+    return [*((name, "program") for name in programs if name not in world.tables.names), *nodes]
 
 
 def _chose(choice: Choice) -> str:

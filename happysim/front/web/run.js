@@ -1,9 +1,7 @@
-// Draws a run, and the world after one of its steps. Texts of a run are set as text, never as HTML.
+// Draws a run as a sequence diagram. The user's text is always set as text, never as HTML.
 "use strict";
-const ROW = 24, LETTER = 7.4, GUTTER = 56;
+const ROW = 24, LETTER = 7.4, GUTTER = 52, NARROWEST = 22;
 const UP = 0, CUT = 1;
-// A value longer than this is cut, and shown whole when asked for.
-const LONG = 240;
 const SHAPES = {
   deliver: "M-4 0a4 4 0 1 0 8 0a4 4 0 1 0-8 0",
   fire: "M0-6L6 0L0 6L-6 0Z",
@@ -28,53 +26,93 @@ function make(tag, attributes, ...content) {
   return made;
 }
 
-// Draws a run into the two pictures of the document, and calls `choose` with the number of the step
-// that is clicked. Returns a function that marks a step as the chosen one; those after it are pale where
-// `fades` says that the path may still go on otherwise.
-function drawRun(run, choose) {
-  const picture = byId("run"), rows = [], messages = [], texts = [];
-  const pitch = Math.max(70, ...run.columns.map((name) => name.length * LETTER + 16));
-  const x = (column) => GUTTER + pitch * (column + 0.5);
-  const y = (step) => ROW * (step + 0.5);
-  const textAt = x(run.columns.length - 1) + pitch / 2 + 8;
-  const lengths = run.steps.map((step) => step.event.length + step.chose.length + step.notes.length + 4);
-  const width = textAt + Math.max(0, ...lengths) * LETTER;
+function fill(parent, children) {
+  parent.replaceChildren();
+  for (const child of children) parent.append(child);
+}
 
-  for (const [svg, high] of [[byId("names"), ROW + 4], [picture, ROW * (run.steps.length + 1)]]) {
-    svg.replaceChildren();
-    svg.setAttribute("width", width);
-    svg.setAttribute("height", high);
-  }
-  run.columns.forEach((name, at) => draw(byId("names"), "text", { x: x(at), y: 18, class: "name" }, name));
-  // Each row can be chosen; what lies on it lets the click through.
-  for (let number = 0; number <= run.steps.length; number++) {
-    const row = draw(picture, "rect", { x: 0, y: ROW * number, width: "100%", height: ROW, class: "row" });
+// Scrolls a pane, and never the page, until `element` is visible below a header of height `covered`.
+function reveal(pane, element, covered) {
+  const box = element.getBoundingClientRect(), top = pane.getBoundingClientRect().top;
+  const above = box.top - top - covered, below = box.bottom - top - pane.clientHeight;
+  if (above < 0) pane.scrollTop += above;
+  else if (below > 0) pane.scrollTop += Math.min(below, above);
+}
+
+function lassoText(count, { cycle, hot }) {
+  if (hot) return `No cycle was found, but the goal was not reached in ${hot} more fair steps.`;
+  if (!cycle) return "The run can stay in this state forever.";
+  const first = count - cycle + 1;
+  const steps = cycle === 1 ? `step ${count} repeats` : `steps ${first} to ${count} repeat`;
+  return `Cycle: ${steps} forever.`;
+}
+
+// Lists the steps of `run`, and returns their rows. Row 0 is the initial state.
+function listSteps(run, lasso, choose) {
+  const rows = [{ event: "initial state" }, ...run.steps].map((step, number) => {
+    const event = make("span", { class: number ? "" : "dim" }, step.event);
+    const row = make("div", { class: "row" }, make("span", { class: "number" }, number), event);
+    if (step.chose) row.append(make("span", { class: "chose" }, `  ${step.chose}`));
+    if (step.notes) row.append(make("span", { class: "dim" }, `  ${step.notes}`));
+    if (run.wrong.includes(number)) row.classList.add("wrong");
+    else if (step.fault) row.classList.add("fault");
+    if (number > run.steps.length - (lasso?.cycle ?? 0)) row.classList.add("repeats");
     row.addEventListener("click", () => choose(number));
-    rows.push(row);
-  }
-  const numberAt = (number, style) =>
-    draw(picture, "text", { x: GUTTER - 16, y: y(number) + 4, "text-anchor": "end", class: style }, number);
-  numberAt(0, "dim");
+    return row;
+  });
+  fill(byId("steps"), rows);
+  byId("lasso").hidden = !lasso;
+  byId("lasso").textContent = lasso ? lassoText(run.steps.length, lasso) : "";
+  return rows;
+}
+
+// Sets up one lane for each node, and returns the distance between two lanes.
+function placeLanes(columns) {
+  const pane = byId("picture");
+  const needed = Math.ceil(Math.max(...columns.map((name) => name.length)) * LETTER * 1.1) + 6;
+  const room = (pane.clientWidth * 0.45 - GUTTER) / columns.length;
+  const pitch = Math.floor(Math.max(NARROWEST, Math.min(Math.max(needed, 52), room)));
+  fill(byId("names"), columns.map((name) => make("span", {}, name)));
+  byId("names").classList.toggle("narrow", pitch < needed);
+  const sizes = { gutter: GUTTER, pitch, lanes: GUTTER + pitch * columns.length + 8 };
+  for (const [name, pixels] of Object.entries(sizes)) pane.style.setProperty(`--${name}`, `${pixels}px`);
+  return pitch;
+}
+
+// Draws `run`, and calls `choose` with the number of a step that is clicked. Returns a function that
+// selects a step; with `fades`, the steps after it are pale.
+function drawRun(run, lasso, choose) {
+  const picture = byId("run"), messages = [], last = run.steps.length;
+  const pitch = placeLanes(run.columns), rows = listSteps(run, lasso, choose);
+  const tops = rows.map((row) => row.offsetTop), height = byId("steps").offsetHeight;
+  const x = (column) => GUTTER + pitch * (column + 0.5);
+  const y = (step) => tops[step] + ROW / 2;
+  picture.replaceChildren();
+  picture.setAttribute("width", x(run.columns.length));
+  picture.setAttribute("height", height);
+
   run.columns.forEach((_, at) => {
-    for (let number = 0; number <= run.steps.length; number++) {
+    for (let number = 0; number <= last; number++) {
       const state = (number ? run.steps[number - 1].states : run.states)[at];
       const style = state === UP ? "" : state === CUT ? " cut" : " down";
-      const end = number === run.steps.length ? y(number) + ROW / 2 : y(number + 1);
+      const end = number === last ? height : y(number + 1);
       draw(picture, "line", { x1: x(at), x2: x(at), y1: y(number), y2: end, class: "life" + style });
     }
   });
 
-  if (run.cycle) {
-    const [begin, end] = [y(run.steps.length - run.cycle + 1), y(run.steps.length) + ROW / 3];
-    draw(picture, "path", { d: `M14 ${end}H3V${begin}H14m-5-4l5 4l-5 4`, class: "cycle" });
+  if (lasso?.cycle) {
+    const begin = y(last - lasso.cycle + 1);
+    draw(picture, "path", { d: `M18 ${height - 2}H6V${begin}H18m-5-4l5 4l-5 4`, class: "cycle" });
   }
 
   function drawMessage(step, number) {
-    const [fromX, fromY, toX, toY] = [x(step.from), y(step.sent), x(step.at), y(number)];
+    // The step that sent a program's packet is not recorded, so its arrow is level.
+    const sent = step.sent ?? number;
+    const [fromX, fromY, toX, toY] = [x(step.from), y(sent), x(step.at), y(number)];
     const lost = step.kind === "drop" ? " lost" : step.kind === "duplicate" ? " copied" : "";
     const bend = step.from === step.at ? pitch / 3 : 0;
     const path = `M${fromX} ${fromY}Q${(fromX + toX) / 2 + bend} ${(fromY + toY) / 2} ${toX} ${toY}`;
-    messages.push({ line: draw(picture, "path", { d: path, class: "message" + lost }), number, sent: step.sent });
+    messages.push({ line: draw(picture, "path", { d: path, class: "message" + lost }), number, sent });
     if (step.from === step.at || step.kind === "drop") return;
     const angle = (Math.atan2(toY - fromY, toX - fromX) * 180) / Math.PI;
     const place = `translate(${toX} ${toY}) rotate(${angle})`;
@@ -85,11 +123,10 @@ function drawRun(run, choose) {
     const number = index + 1;
     const wrong = run.wrong.includes(number) ? "wrong" : "";
     const style = wrong || (step.fault ? "fault" : "");
-    numberAt(number, style || "dim");
     if (step.from !== null) drawMessage(step, number);
     if (step.at === null) {
-      const last = x(run.columns.length - 1);
-      draw(picture, "line", { x1: x(0), x2: last, y1: y(number), y2: y(number), class: "split" });
+      const right = x(run.columns.length - 1);
+      draw(picture, "line", { x1: x(0), x2: right, y1: y(number), y2: y(number), class: "split" });
     } else if (step.kind !== "duplicate") {
       const raises = run.worlds.length === number;
       const shape = raises ? "crash" : SHAPE_OF[step.kind] ?? step.kind;
@@ -97,55 +134,17 @@ function drawRun(run, choose) {
       const open = shape === "start" ? " open" : "";
       draw(picture, "path", { d: SHAPES[shape] ?? SHAPES.act, transform: place, class: `mark ${style}${open}` });
     }
-    const text = draw(picture, "text", { x: textAt, y: y(number) + 4, class: style, "pointer-events": "none" }, step.event);
-    texts.push(text);
-    if (step.chose) draw(text, "tspan", { class: "chose" }, `  ${step.chose}`);
-    if (step.notes) draw(text, "tspan", { class: "dim" }, `  ${step.notes}`);
   });
 
   return (chosen, fades = false) => {
-    texts.forEach((text, index) => text.classList.toggle("later", fades && index >= chosen));
-    rows.forEach((row, number) => row.classList.toggle("chosen", number === chosen));
+    rows.forEach((row, number) => {
+      row.classList.toggle("chosen", number === chosen);
+      row.classList.toggle("later", fades && number > chosen);
+    });
     for (const { line, number, sent } of messages)
       line.classList.toggle("chosen", number === chosen || sent === chosen);
-    rows[chosen].scrollIntoView({ block: "nearest", inline: "nearest" });
+    const covered = byId("names").offsetHeight;
+    if (lasso && chosen === last) reveal(byId("picture"), byId("lasso"), covered);
+    reveal(byId("picture"), rows[chosen], covered);
   };
-}
-
-// The lines of a run that are the same in every world.
-function sameThroughout(run) {
-  const counts = new Map();
-  for (const line of run.worlds.flat()) counts.set(line, (counts.get(line) ?? 0) + 1);
-  return new Set(run.worlds[0].filter((line) => counts.get(line) === run.worlds.length));
-}
-
-// Lists the lines of a world; of those that are not in `before`, with what stood there.
-function listWorld(parent, run, lines, before) {
-  const field = (text) => text.match(/^[\w.-]+(?= = )|^[a-z ]+(?=: )/i)?.[0];
-  const known = new Set(before), gone = new Map();
-  for (const line of before) if (!lines.includes(line)) gone.set(field(run.lines[line]), run.lines[line]);
-  let group = "";
-  parent.replaceChildren();
-  for (const line of lines) {
-    const text = run.lines[line], of = text.match(/^[^.: ]*/)[0], name = field(text);
-    const isNew = !known.has(line);
-    parent.append(cut(text, (isNew ? "new" : "") + (of === group ? "" : " first")));
-    group = of;
-    if (isNew && name !== "in flight" && gone.has(name))
-      parent.append(cut(gone.get(name).slice(name.length).replace(/^ = |^: /, ""), "was"));
-  }
-}
-
-function cut(text, style) {
-  const made = make("div", { class: style }, text);
-  if (text.length <= LONG) return made;
-  const whole = make("button", { type: "button", title: `${text.length} characters` }, "show whole");
-  whole.addEventListener("click", () => made.replaceChildren(text));
-  made.replaceChildren(text.slice(0, LONG), "… ", whole);
-  return made;
-}
-
-function describeStep(run, number) {
-  const step = run.steps[number - 1];
-  byId("step").textContent = step ? `${number}: ${step.choice}` : "The first world";
 }

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from happysim import Faults, Host, Node, World, always, message, on, reachable
+from happysim import Faults, Host, Node, World, action, always, eventually, message, on, reachable
 from happysim.errors import ScheduleError
 from happysim.front.commands.explore import subject_of
 from happysim.front.options import UsageError
@@ -69,6 +69,23 @@ def clocked() -> World:
     return World.of(Clocked("n"))
 
 
+class Bouncer(Node):
+    n: int = 0
+
+    @action(when=lambda self: True)
+    def go(self, host: Host) -> None:
+        self.n = self.n % 2 + 1
+
+
+def bouncing() -> World:
+    return World.of(Bouncer("b"))
+
+
+@eventually(bouncing)
+def gets_to_three(world: World) -> bool:
+    return bool(world["b"].n == 3)
+
+
 ONE, TWO, FOUR = (f"deliver giver -> sum Add(number={number})" for number in (1, 2, 4))
 
 
@@ -125,6 +142,16 @@ def test_of_several_first_worlds_one_is_shown_and_the_others_are_named(tmp_path:
     assert "sum.total = 1" in explored.look("one", [], 0)["run"]["lines"]
 
 
+def test_a_path_that_ends_in_a_lasso_has_its_cycle(tmp_path: Path) -> None:
+    explored = Explored(Subject(gets_to_three.scenario, [gets_to_three]), tmp_path, seconds=5)
+    path = explored.find("", [], "gets_to_three")["path"]
+    shown = explored.look("", path, 0)
+    # The counter goes 0, 1, 2, 1, 2, ...
+    assert (len(path), shown["properties"][0]["lasso"]) == (3, {"cycle": 2, "hot": 0})
+    assert shown["run"]["wrong"] == []
+    assert explored.look("", path[:-1], 0)["properties"][0]["lasso"] is None
+
+
 def test_a_violation_and_a_witness_are_found(explored: Explored) -> None:
     assert explored.find("", [], "is_never_three")["path"] == [ONE, TWO]
     assert sorted(explored.find("", [], "is_six")["path"]) == [TWO, FOUR]
@@ -133,7 +160,7 @@ def test_a_violation_and_a_witness_are_found(explored: Explored) -> None:
 def test_a_violation_is_looked_for_from_the_world_that_is_shown(explored: Explored) -> None:
     assert explored.find("", [TWO], "is_never_three")["path"] == [TWO, ONE]
     said = explored.find("", [ONE], "is_six")["said"]
-    assert said.startswith("is_six, from here on: Unknown (a handler raised")
+    assert said.startswith("is_six, from this state: Unknown (a handler raised")
 
 
 def test_a_path_is_kept_as_a_trace(explored: Explored, tmp_path: Path) -> None:
@@ -145,7 +172,7 @@ def test_a_path_is_kept_as_a_trace(explored: Explored, tmp_path: Path) -> None:
 def test_nothing_else_can_be_taken_than_the_choices_of_the_scenario(explored: Explored) -> None:
     with pytest.raises(ScheduleError, match="not enabled here: deliver giver -> sum Add"):
         explored.look("", [ONE, ONE], 2)
-    with pytest.raises(ExploreError, match=r"no property 'os\.system' here; there are is_never_th"):
+    with pytest.raises(ExploreError, match=r"unknown property 'os\.system'; choose from is_never"):
         explored.find("", [], "os.system")
 
 
@@ -168,7 +195,7 @@ def test_a_target_is_a_property_or_a_scenario_with_all_that_is_stated_over_it(
     ]
     with pytest.raises(UsageError, match="it has two_clients, tokens_reach_the_store_in_order, "):
         names(f"{file}::Store")
-    with pytest.raises(UsageError, match="name a property or a scenario of it"):
+    with pytest.raises(UsageError, match="name a property or a scenario in this file"):
         names(file)
 
 
@@ -239,7 +266,7 @@ def test_our_own_page_is_answered(explored: Explored) -> None:
 @pytest.mark.parametrize(
     ("changed", "why"),
     [
-        ({"host": "example.org:8000"}, "another name"),
+        ({"host": "example.org:8000"}, "host name"),
         ({"origin": "http://example.org"}, "own page"),
         ({"origin": "http://127.0.0.1:3000"}, "own page"),
         ({"origin": None}, "own page"),
@@ -263,4 +290,4 @@ def test_a_stranger_s_name_for_this_server_shows_not_even_the_page(explored: Exp
 @pytest.mark.parametrize("body", [[], {"start": "", "path": "x", "at": 0}, {"path": []}])
 def test_a_request_that_makes_no_sense_is_told_so(explored: Explored, body: Any) -> None:
     status, said = ask(explored, "/look", body)
-    assert (status, "no request of the explorer's page" in said) == (400, True)
+    assert (status, "malformed request" in said) == (400, True)

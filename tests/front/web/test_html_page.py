@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from happysim import Host, Node, World, message, on
+from happysim import Host, Node, World, message, on, program
 from happysim.front.web.html_page import page
 from happysim.search.schedule import Run, follow
 from tests.support.project import Project
@@ -60,6 +60,25 @@ def test_a_page_holds_every_world_of_the_run(run: Run) -> None:
     worlds = [[data["lines"][line] for line in world] for world in data["worlds"]]
     assert worlds == [[*world.lines()[:-1], "faults left: none"] for world in run.worlds]
     assert [step["choice"] for step in data["steps"]] == [str(run.schedule[0])]
+
+
+def test_each_value_is_listed_under_its_node_and_field(run: Run) -> None:
+    data = data_of(page(run, title=""))
+    cells = [data["cells"][line] for line in data["worlds"][-1]]
+    assert ["hearer", "heard", repr(HOSTILE)] in cells
+    assert [None, "faults left", "none"] in cells
+    assert data["classes"] == [["speaker", "Speaker"], ["hearer", "Hearer"]]
+
+
+async def idle() -> None:
+    pass
+
+
+def test_each_of_several_programs_has_its_own_column() -> None:
+    world = World.of(program("ann", idle), program("bob-2", idle))
+    data = data_of(page(follow(world, world.choices()[:1]), title=""))
+    assert data["columns"] == ["ann", "bob-2"]
+    assert {"ann", "bob-2"} <= {node for node, field, _ in data["cells"] if field == "tasks"}
 
 
 def test_a_page_says_what_a_handler_chose() -> None:

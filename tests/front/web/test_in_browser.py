@@ -14,16 +14,28 @@ from typing import Any
 
 import pytest
 
-from tests.support.project import Project
+from happysim import Host, Node, World, action, check
+from happysim.front.web.html_page import save_page
+from happysim.search.liveness.lassos import run_of
+from happysim.search.schedule import follow
+from tests.front.web.test_explorer import gets_to_three
+from tests.front.web.test_html_page import HOSTILE
+from tests.support.project import LOCK, Project
 
 ROOT = Path(__file__).resolve().parents[3]
 # Nothing is fetched, and nobody is told that a browser has started.
 QUIET = ["--disable-background-networking", "--disable-component-update", "--disable-sync"]
+BROWSERS = ("chromium", "chromium-browser", "chrome", "google-chrome")
+# Elements whose content is wider than they are, or that reach beyond the window's right edge.
+CUT_OFF = """() => [...document.querySelectorAll("td, th, .row, #names span")]
+    .filter((each) => each.scrollWidth > each.clientWidth + 1
+        || each.getBoundingClientRect().right > innerWidth)
+    .map((each) => each.textContent)"""
 
 
 @pytest.fixture(scope="module")
 def browser() -> Iterator[Any]:
-    program = next(filter(None, map(shutil.which, ("chromium", "chromium-browser", "chrome"))), "")
+    program = next(filter(None, map(shutil.which, BROWSERS)), "")
     if not program:
         pytest.skip("no browser: install Chromium, so that it is on the PATH")
     reason = "a browser is driven by playwright, which is not installed"
@@ -40,7 +52,8 @@ def page(browser: Any) -> Iterator[Any]:
     opened = browser.new_page()
     complaints: list[str] = []
     opened.on("pageerror", lambda error: complaints.append(str(error)))
-    opened.on("console", lambda said: complaints.append(said.text))
+    # Chromium logs each error response. The page displays those, and tests check what it says.
+    opened.on("console", lambda said: "status of 40" in said.text or complaints.append(said.text))
     opened.set_default_timeout(20_000)
     yield opened
     opened.close()
@@ -51,12 +64,48 @@ def test_a_page_steps_through_a_run(lock: Project, page: Any) -> None:
     said = lock.run("show", str(lock.trace()), "--html", "run.html")
     assert (said.code, said.out) == (0, "written: run.html; open it in a browser\n")
     page.goto(Path("run.html").resolve().as_uri())
-    assert page.inner_text("#reason") == "broken: the store took [2, 1]"
+    assert page.inner_text("#reason") == "violated: the store took [2, 1]"
     assert page.locator(".message").count() == 6
     page.keyboard.press("ArrowUp")
     assert page.inner_text("#step") == "6: deliver c2 -> store Write(token=2)"
-    assert page.inner_text(".new") == "store.writes = [2]"
-    assert page.inner_text(".was").endswith("[]")
+    row = page.locator("table:has(th:text-is('store')) tr:has(.changed)")
+    assert row.locator("th, .new, .was").all_inner_texts() == ["writes", "[2]", "[]"]
+    assert page.locator("td.changed").count() == 1
+    assert page.is_hidden("#lasso")
+    page.check("#changing")
+    assert (page.is_visible("th:text-is('writes')"), page.is_visible("text=fenced >> nth=-1")) == (
+        True,
+        False,
+    )
+
+
+class Wordy(Node):
+    words: tuple[str, ...] = ()
+
+    @action(when=lambda self: not self.words)
+    def speak(self, host: Host) -> None:
+        self.words = (HOSTILE, "x" * 600)
+
+
+def test_no_row_is_cut_off_and_values_stay_text(tmp_path: Path, page: Any) -> None:
+    names = [f"node_with_a_long_name_{number}" for number in range(12)]
+    world = World.of(*map(Wordy, names))
+    save_page(follow(world, world.choices()[-2:]), tmp_path / "run.html", title="wordy")
+    page.goto((tmp_path / "run.html").as_uri())
+    for width, height in (1280, 720), (620, 300):
+        page.set_viewport_size({"width": width, "height": height})
+        page.evaluate("() => new Promise(requestAnimationFrame)")
+        assert page.evaluate(CUT_OFF) == []
+        assert page.locator("thead th").all_inner_texts() == names
+        assert page.inner_text(".new") == repr((HOSTILE, "x" * 600))
+    assert page.title() == "wordy"
+
+
+def test_the_cycle_of_a_lasso_is_marked(tmp_path: Path, page: Any) -> None:
+    save_page(run_of(check(gets_to_three)), tmp_path / "run.html", title="")
+    page.goto((tmp_path / "run.html").as_uri())
+    assert page.locator(".repeats .number").all_inner_texts() == ["2", "3"]
+    assert page.inner_text("#lasso") == "Cycle: steps 2 to 3 repeat forever."
 
 
 def test_a_page_shows_what_is_wrong_in_a_history(project: Project, page: Any) -> None:
@@ -72,14 +121,27 @@ def test_a_page_shows_what_is_wrong_in_a_history(project: Project, page: Any) ->
     assert page.inner_text("#scale") == "as time passed"
 
 
-@pytest.fixture
-def address(lock: Project) -> Iterator[str]:
-    """Where `happysim explore` serves the lock of the tutorial, until Ctrl-C."""
+@pytest.fixture(scope="module")
+def served(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A folder with the lock of the tutorial."""
+    folder = tmp_path_factory.mktemp("served")
+    (folder / "properties").mkdir()
+    (folder / "properties" / "lock.py").write_text(LOCK, encoding="utf-8")
+    return folder
+
+
+@pytest.fixture(scope="module")
+def address(served: Path) -> Iterator[str]:
+    """The URL at which `happysim explore` serves that lock, until Ctrl-C."""
     pytest.importorskip("starlette", reason="the explorer needs starlette")
     pytest.importorskip("uvicorn", reason="the explorer needs uvicorn")
+    if sys.platform == "win32":
+        pytest.skip("SIGINT cannot be sent to one process on Windows")
     command = [sys.executable, "-m", "happysim", "explore", "properties/lock.py::unfenced"]
     environment = {**os.environ, "PYTHONPATH": str(ROOT), "PYTHONUNBUFFERED": "1"}
-    with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True) as server:
+    with subprocess.Popen(
+        command, cwd=served, env=environment, stdout=subprocess.PIPE, text=True
+    ) as server:
         assert server.stdout is not None
         found = re.search(r"http://127\.0\.0\.1:\d+/#\S+", server.stdout.readline())
         assert found is not None
@@ -89,19 +151,53 @@ def address(lock: Project) -> Iterator[str]:
 
 
 def test_the_explorer_goes_to_a_violation_and_back_and_keeps_the_path(
-    address: str, lock: Project, page: Any
+    address: str, served: Path, lock: Project, page: Any
 ) -> None:
     page.goto(address)
     page.click("text=deliver c2 -> lock Acquire()")
     page.wait_for_selector("#step >> text=1: deliver c2 -> lock Acquire()")
     page.keyboard.press("v")
-    page.wait_for_selector("#verdict >> text=broken at step 7: the store took [2, 1]")
+    page.wait_for_selector("#verdict >> text=violated at step 7: the store took [2, 1]")
     page.keyboard.press("ArrowLeft")
-    page.wait_for_selector("text=breaks unfenced: the store took [2, 1]")
+    page.wait_for_selector("text=violates unfenced: the store took [2, 1]")
     page.keyboard.press("ArrowDown")
     page.keyboard.press("Enter")
     page.wait_for_selector("#step >> text=7: fire lock lease")
     page.keyboard.press("s")
     page.wait_for_selector("#said >> text=saved: traces/lock/unfenced--")
-    (trace,) = lock.root.glob("traces/lock/*.trace")
+    (trace,) = served.glob("traces/lock/*.trace")
     assert lock.run("replay", str(trace)).code == 0
+
+
+def test_the_url_holds_the_path(address: str, page: Any) -> None:
+    first, second = "deliver c2 -> lock Acquire()", "fire lock lease"
+    page.goto(address)
+    for number, step in enumerate((first, second), 1):
+        page.click(f"#choices >> text={step}")
+        page.wait_for_selector(f"#step >> text={number}: {step}")
+    page.go_back()
+    page.wait_for_selector(f"#step >> text=1: {first}")
+    assert page.is_disabled("#on")
+    page.go_forward()
+    page.wait_for_selector(f"#step >> text=2: {second}")
+    page.keyboard.press("ArrowLeft")
+    page.wait_for_selector(f"#step >> text=1: {first}")
+    link = page.url
+    page.goto("about:blank")
+    page.goto(link)
+    page.wait_for_selector(f"#step >> text=1: {first}")
+    assert page.locator(".row").count() == 3
+
+
+def test_a_bad_url_is_explained(address: str, page: Any) -> None:
+    for rest, message in (
+        ("&step=<b>fly</b>", "<b>fly</b>"),
+        ("&at=x", "at=x is not a number from 0 to 0"),
+        ("&start=elsewhere", "'elsewhere'"),
+    ):
+        page.goto(address + rest)
+        page.wait_for_selector(f"#said >> text={message}")
+        assert page.inner_text("#said").startswith("The path in this URL cannot be followed")
+        assert page.inner_text("#state") == "Initial state"
+    page.goto(f"{address}-stale&at=0")
+    page.wait_for_selector("#said >> text=belongs to another server")
