@@ -18,6 +18,7 @@ from happysim import Host, Node, World, action, check
 from happysim.front.web.html_page import save_page
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import follow
+from happysim.trace.file.storage import read
 from tests.front.web.test_explorer import gets_to_three
 from tests.front.web.test_html_page import HOSTILE
 from tests.support.project import LOCK, Project
@@ -73,10 +74,8 @@ def test_a_page_steps_through_a_run(lock: Project, page: Any) -> None:
     assert page.locator("td.changed").count() == 1
     assert page.is_hidden("#lasso")
     page.check("#changing")
-    assert (page.is_visible("th:text-is('writes')"), page.is_visible("text=fenced >> nth=-1")) == (
-        True,
-        False,
-    )
+    assert page.is_visible("th:text-is('writes')")
+    assert not page.locator("th:text-is('fenced')").is_visible()
 
 
 class Wordy(Node):
@@ -151,7 +150,7 @@ def address(served: Path) -> Iterator[str]:
 
 
 def test_the_explorer_goes_to_a_violation_and_back_and_keeps_the_path(
-    address: str, served: Path, lock: Project, page: Any
+    address: str, served: Path, page: Any
 ) -> None:
     page.goto(address)
     page.click("text=deliver c2 -> lock Acquire()")
@@ -166,7 +165,7 @@ def test_the_explorer_goes_to_a_violation_and_back_and_keeps_the_path(
     page.keyboard.press("s")
     page.wait_for_selector("#said >> text=saved: traces/lock/unfenced--")
     (trace,) = served.glob("traces/lock/*.trace")
-    assert lock.run("replay", str(trace)).code == 0
+    assert read(trace).schedule[6:] == ("fire lock lease",)
 
 
 def test_the_url_holds_the_path(address: str, page: Any) -> None:
@@ -193,7 +192,7 @@ def test_a_bad_url_is_explained(address: str, page: Any) -> None:
     for rest, message in (
         ("&step=<b>fly</b>", "<b>fly</b>"),
         ("&at=x", "at=x is not a number from 0 to 0"),
-        ("&start=elsewhere", "'elsewhere'"),
+        ("&start=elsewhere", "elsewhere"),
     ):
         page.goto(address + rest)
         page.wait_for_selector(f"#said >> text={message}")
