@@ -2,6 +2,7 @@
 
 `intercept` patches clocks, randomness and I/O; `refusal` rejects those calls in handlers, and
 `virtual` emulates them for programs and adopted objects. `determinism` and `hidden_state` detect
-what interception cannot, and `watchdog` enforces time and memory limits. `ownership` says which
-code is the user's, and `cpython` holds the reflection helpers.
+what interception cannot, and `watchdog` enforces time and memory limits. `debugger` suspends all
+of it at a pdb prompt. `ownership` says which code is the user's, and `cpython` holds the reflection
+helpers.
 """

@@ -126,6 +126,8 @@ EVENTS: dict[str, str] = {
 }
 # By audit event: a function that is called first, with the surroundings and the event's arguments.
 LISTENERS: dict[str, Callable[[Surroundings, tuple[Any, ...]], None]] = {}
+# Called whenever a debugger is created.
+WHEN_DEBUGGED: list[Callable[[], None]] = []
 _WRITES = sys.modules["os"].O_WRONLY | sys.modules["os"].O_RDWR | sys.modules["os"].O_CREAT
 
 
@@ -259,5 +261,8 @@ def _hear(event: str, args: tuple[Any, ...]) -> None:
             # Before whoever imports it takes functions out of it.
             importlib.import_module(args[0])
             watch()
+    elif event == "pdb.Pdb":
+        for each in WHEN_DEBUGGED:
+            each()
     elif event in EVENTS and here.surroundings is not None and not _is_harmless(event, args):
         here.surroundings.permit(Reach(EVENTS[event], event))

@@ -11,6 +11,7 @@ from types import CodeType, FrameType, FunctionType
 from typing import Any, TypeVar, cast
 
 from happysim.errors import DeterminismError, HappysimError
+from happysim.sandbox.debugger import DebuggerQuit
 from happysim.sandbox.intercept import KINDS, Reach, Surroundings, here
 from happysim.sandbox.ownership import Owner, owner_of_file
 
@@ -55,7 +56,7 @@ class Refusal(Surroundings):
 
     def __init__(self, where: str, allows: Collection[str] = (), instead: str = "") -> None:
         self.where, self.allows, self.instead = where, allows, instead
-        self.refused: HappysimError | None = None
+        self.refused: HappysimError | DebuggerQuit | None = None
 
     @surrounds
     def run(self, function: Callable[..., _T], *args: Any) -> _T:

@@ -30,6 +30,7 @@ from typing import Any, NoReturn
 
 from happysim.kernel.memory import used_mib
 from happysim.sandbox.current_handler import Running, running_in
+from happysim.sandbox.debugger import PROMPT
 from happysim.sandbox.intercept import surrounded
 
 # Seconds between two looks, and from which on one call is said to go on.
@@ -122,6 +123,8 @@ class Watch:
 
     def look(self, frame: FrameType | None) -> bool:
         """Look at what runs now; True where it must end."""
+        if PROMPT.is_open:
+            return False
         now, call = time.perf_counter(), running_in(frame, self._home)
         if call is None or self._call is None or call.frame is not self._call.frame:
             self._since, self._named_at = now, _NAMED_AFTER

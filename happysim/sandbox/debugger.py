@@ -1,0 +1,131 @@
+"""Makes pdb usable inside handlers, properties and programs.
+
+At the prompt the sandbox is off and the clock of time limits stands still. Quitting ends the whole
+check: pdb's own exceptions would be taken for bugs of the code under test.
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+import traceback
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial, wraps
+from types import FrameType, SimpleNamespace
+from typing import Any
+
+from happysim.sandbox.intercept import WHEN_DEBUGGED, here, surrounded, watch
+from happysim.sandbox.ownership import Owner, owner_of_file
+
+
+class DebuggerQuit(BaseException):
+    """The user has quit the debugger while happysim was running their code."""
+
+
+class _Prompt:
+    """The debugger's prompt in this process."""
+
+    is_open = False
+    # How long it has been open in all, in seconds.
+    seconds = 0.0
+    # Set by a replay: is asked before each stop, and returns whether to stop.
+    may_stop: Callable[[], bool] | None = None
+
+
+PROMPT = _Prompt()
+
+
+def _patch_pdb() -> None:
+    """Wrap the prompt of `pdb.Pdb`, which the debuggers of pytest and IPython inherit."""
+    debugger = getattr(sys.modules.get("pdb"), "Pdb", None)
+    if debugger is None or hasattr(debugger.interaction, "happysim_wraps"):
+        return
+    real = debugger.interaction
+
+    @wraps(real)
+    def interaction(self: Any, frame: FrameType | None, *rest: Any, **named: Any) -> None:
+        # The command `debug` opens a prompt inside another, and a post mortem has no frame.
+        if PROMPT.is_open or frame is None or not _is_called_by_engine(frame):
+            real(self, frame, *rest, **named)
+        else:
+            _interact(self, lambda: real(self, frame, *rest, **named))
+
+    vars(interaction)["happysim_wraps"] = real
+    debugger.interaction = interaction
+
+
+def patch_pytest() -> None:
+    """Let pytest suspend its capture of output at a breakpoint, which a sandbox would reject."""
+    debugger = getattr(sys.modules.get("_pytest.debugging"), "pytestPDB", None)
+    real = getattr(debugger, "_init_pdb", None)
+    if debugger is None or real is None or hasattr(real, "happysim_wraps"):
+        return
+
+    def init_pdb(method: str, *args: Any, **named: Any) -> Any:
+        if method == "set_trace" and PROMPT.may_stop is not None and not PROMPT.may_stop():
+            return SimpleNamespace(set_trace=lambda frame: None)
+        return surrounded(None, partial(real, method, *args, **named))
+
+    vars(init_pdb)["happysim_wraps"] = real
+    debugger._init_pdb = staticmethod(init_pdb)
+
+
+def _is_called_by_engine(frame: FrameType) -> bool:
+    files = (each.f_code.co_filename for each, _ in traceback.walk_stack(frame))
+    return any(owner_of_file(file) is Owner.ENGINE for file in files)
+
+
+def _interact(debugger: Any, prompt: Callable[[], None]) -> None:
+    # The sandbox of a handler, or the loop of a program, raises `refused` at the end of the step,
+    # even if the user's code or a task has caught it.
+    sandbox: Any = getattr(here.surroundings, "loop", here.surroundings)
+    # Other tasks of a program may reach a breakpoint before the step that was quit has ended.
+    has_quit = isinstance(getattr(sandbox, "refused", None), DebuggerQuit)
+    if not has_quit and PROMPT.may_stop is not None and not PROMPT.may_stop():
+        debugger.set_continue()
+    elif has_quit or _is_worker() or surrounded(None, _quits, debugger, prompt):
+        debugger.set_quit()
+        error = DebuggerQuit()
+        if hasattr(sandbox, "refused"):
+            sandbox.refused = error
+        raise error
+
+
+def _is_worker() -> bool:
+    """Return whether this is a forked worker. It has no input, so its parent repeats the run."""
+    processes = sys.modules.get("multiprocessing")
+    return processes is not None and processes.parent_process() is not None
+
+
+def _quits(debugger: Any, prompt: Callable[[], None]) -> bool:
+    """Show the prompt. Return whether the user has quit."""
+    with _clock_stopped():
+        try:
+            prompt()
+        except SystemExit:  # From Python 3.14 on, `q` at a breakpoint calls `sys.exit`.
+            return True
+        except Exception:
+            if not debugger.quitting:  # The `q` of pytest raises an exception of its own.
+                raise
+    return bool(debugger.quitting)
+
+
+@contextmanager
+def _clock_stopped() -> Iterator[None]:
+    """Take the time spent in the block out of `time.perf_counter`, which all time limits read."""
+    watch()
+    gate: Any = time.perf_counter
+    real = getattr(gate, "__wrapped__", gate)
+    began, PROMPT.is_open = real(), True
+    try:
+        yield
+    finally:
+        PROMPT.seconds += real() - began
+        if real is not gate:
+            gate._real = lambda: real() - PROMPT.seconds
+        PROMPT.is_open = False
+
+
+WHEN_DEBUGGED.append(_patch_pdb)
+_patch_pdb()
