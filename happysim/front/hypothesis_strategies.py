@@ -1,11 +1,12 @@
 """Hypothesis strategies: runs of a protocol as values that Hypothesis draws and shrinks.
 
-A search judges the properties of a scenario. A test with `@given` can ask more of a run than one
-property says, draw the scenario's arguments too, and hold the run against a model of its own.
+A search checks the properties of a scenario. A test with `@given` can ask more of a run than one
+property says, draw the scenario's arguments too, and compare the run with a model of its own.
 """
 
 from __future__ import annotations
 
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 from zlib import crc32
 
@@ -22,42 +23,87 @@ if TYPE_CHECKING:
 _PICKS = 1 << 10
 
 
-def runs(scenario: Any, *, steps: int = 50, **arguments: Any) -> SearchStrategy[Run]:
-    """Runs of at most so many choices, from a world that a scenario returns: `@given(runs(...))`.
+@dataclass(frozen=True, repr=False)
+class DrawnRun(Run):
+    """A run that Hypothesis has drawn. Its `repr` is Python code that rebuilds its last state.
 
-    A run may end anywhere, and ends where nothing is left to happen. Shorter ones are simpler.
-    Arguments are passed to the scenario; one that is a strategy is drawn first. A handler that
-    raises fails the test with `HandlerRaised`, which names the run. Raises `ScenarioError` where
-    `steps` is no whole number of at least 0.
+    Attributes:
+        arguments: The arguments of the scenario, drawn or given, by name.
+        start: The name of the initial state if the scenario returns several, else "".
+    """
+
+    arguments: dict[str, Any] = field(default_factory=dict, compare=False)
+    start: str = ""
+    # The call of the scenario, as it read before the scenario could change its arguments.
+    _call: str = ""
+
+    def __repr__(self) -> str:
+        first = f"{self._call}[{self.start!r}]" if self.start else self._call
+        steps = "".join(f"\n    {str(each)!r}," for each in self.schedule)
+        return f"{first}.after({steps}\n)" if steps else first
+
+
+def runs(scenario: Any, *, steps: int = 50, **arguments: Any) -> SearchStrategy[DrawnRun]:
+    """Return a Hypothesis strategy that draws runs of a scenario.
+
+    Use it if a test checks more than one property can, such as a comparison with your own model, or
+    to draw the scenario's arguments::
+
+        @given(runs(writers, count=st.integers(1, 3), steps=20))
+        def test_writes(run):
+            assert run.world["store"].count <= run.arguments["count"]
+
+    A run has a `schedule` (its steps), `worlds` (the initial state, and the state after each step),
+    `world` (the last state), `arguments` (those of the scenario) and `start` (the name of its
+    initial state). It may end after any step, and ends if no step is enabled. Hypothesis shrinks
+    towards shorter runs, and reports a failing run as code that rebuilds its last state, such as
+    `writers(count=2).after("act w1 write")`.
+
+    If a handler raises, the test fails with `HandlerRaised`, which shows the run in the same form.
+
+    Args:
+        scenario: A function that returns a `World`, or a dict of them by name; or a `World`.
+        steps: The maximum number of steps in a run.
+        **arguments: Arguments of the scenario. Those that are Hypothesis strategies are drawn.
+
+    Raises:
+        ScenarioError: If `steps` is not a non-negative integer.
     """
     from hypothesis import strategies as st  # noqa: PLC0415 - slow to load, and seldom needed
 
     if not isinstance(steps, int) or steps < 0:
-        raise ScenarioError(f"runs(steps={steps!r}): steps is a whole number, 0 or more")
+        raise ScenarioError(f"runs(steps={steps!r}): steps must be an integer, 0 or more")
     # A world remembers what its handlers did, so equal arguments are to lead to the same world.
-    known: dict[str, list[World]] = {}
+    known: dict[str, list[tuple[str, World]]] = {}
 
     @st.composite
-    def drawn(draw: DrawFn) -> Run:
+    def drawn(draw: DrawFn) -> DrawnRun:
         given = {
             name: draw(each) if isinstance(each, st.SearchStrategy) else each
             for name, each in arguments.items()
         }
-        starts = known.get(repr(given))
-        if starts is None:
-            starts = known[repr(given)] = list(scenario_of(scenario, given).worlds.values())
+        subject = scenario_of(scenario, given)
+        call, key = str(subject), repr(given)
+        if key not in known:
+            try:
+                known[key] = list(subject.worlds.items())
+            except Exception as error:
+                error.add_note(f"in the scenario {call}")
+                raise
         # Left to itself a list is short. Its elements can be taken out one by one all the same.
         least = draw(st.integers(0, steps))
         picks = st.lists(st.integers(0, _PICKS - 1), min_size=least, max_size=steps)
-        return _run_of(draw(st.sampled_from(starts)), draw(picks))
+        start, world = draw(st.sampled_from(known[key]))
+        first = DrawnRun((), (world,), arguments=dict(subject.arguments), start=start, _call=call)
+        return _run_of(first, draw(picks))
 
     return drawn()
 
 
-def _run_of(world: World, picks: list[int]) -> Run:
+def _run_of(first: DrawnRun, picks: list[int]) -> DrawnRun:
     """The run in which each number picks one of the enabled choices, as long as there are any."""
     schedule: list[Choice] = []
-    worlds = [world]
+    worlds = [first.world]
     for pick in picks:
         enabled = list(worlds[-1].enabled())
         if not enabled:
@@ -69,6 +115,6 @@ def _run_of(world: World, picks: list[int]) -> Run:
         try:
             worlds.append(worlds[-1].take(*found))
         except HandlerRaised as error:
-            error.add_note(f"at the end of {Run(tuple(schedule), tuple(worlds))}")
+            error.add_note(f"in the last step of {replace(first, schedule=tuple(schedule))}")
             raise
-    return Run(tuple(schedule), tuple(worlds))
+    return replace(first, schedule=tuple(schedule), worlds=tuple(worlds))
