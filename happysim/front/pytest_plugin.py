@@ -40,6 +40,8 @@ from happysim.front.discovery.source_files import (
 MARK = "every_order"
 # On the definition of a fixture: its function before any other plugin has wrapped it.
 DECLARED = "happysim_declared"
+# On an item of ours: the counterexample or the exception with which it has failed, or None.
+FAILURE = pytest.StashKey[Any]()
 # Where counterexamples of failing tests are kept, below the root of the tests.
 _KEPT = ".happysim"
 # Seconds of searches from which on it matters which kernel makes them.
@@ -71,8 +73,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--happysim-strict",
         action="store_true",
-        help="fail a property if a declared fault never happened or behaviour was not explored, "
-        "and a test in every order if it was only sampled or is unsupported",
+        help="fail a property if a declared fault was never injected or some behaviour was not "
+        "explored; fail an every_order test if it was only sampled or is unsupported",
     )
     group.addoption(
         "--every-order",
@@ -84,27 +86,35 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         action="append",
         default=[],
         metavar="NAME=VALUE",
-        help="an option of the every_order mark, for tests without the mark: max_worlds=5000",
+        help="set an option of the every_order mark for unmarked tests, such as max_worlds=5000",
     )
     parser.addini(
-        "every_order_options", "as --every-order-option, a line each", type="linelist", default=[]
+        "every_order_options",
+        "values of --every-order-option, one per line",
+        type="linelist",
+        default=[],
     )
     group.addoption(
         "--happysim-save",
         default=_KEPT,
         metavar="FOLDER",
-        help=f"where to keep traces of counterexamples (default: {_KEPT})",
+        help=f"save traces of counterexamples in this folder (default: {_KEPT})",
+    )
+    group.addoption(
+        "--happysim-witnesses",
+        action="store_true",
+        help="show the witness of each `reachable` property that holds, and save it as a trace",
     )
     for name in SETTINGS:
         option = f"--{name.replace('_', '-')}"
         parser.addini(
             f"happysim_{name}",
-            f"as `happysim check {option}`; `by` and budgets yield to the scenario's own",
+            f"like `happysim check {option}`; a scenario's own policy and budgets take precedence",
             default=None,
         )
     parser.addini(
         "happysim_ci",
-        "settings for where the environment has CI, a line each: seconds = 600",
+        "settings that apply if the variable CI is set, one per line, such as: seconds = 600",
         type="linelist",
         default=[],
     )
@@ -215,8 +225,8 @@ def _left_to_tests(config: pytest.Config) -> list[str]:
     if not left or config.getoption("collectonly"):
         return []
     if config.getoption("verbose") >= 1:
-        return [f"{each} is left to the tests that use it" for each in left]
-    return [f"properties left to the tests that use them: {len(left)}; -v lists them"]
+        return [f"{each} was not collected, because tests use it" for each in left]
+    return [f"properties not collected because tests use them: {len(left)}; -v lists them"]
 
 
 def _property_file(path: Path, parent: pytest.Collector, has_tests: bool) -> pytest.Collector:
@@ -234,7 +244,7 @@ def pytest_configure(config: pytest.Config) -> None:
     """Register the plugin's marks."""
     config.addinivalue_line(
         "markers",
-        "happysim(collect): whether a property is collected as a test, whatever its module does",
+        "happysim(collect): whether to collect a property as a test, even if its module uses it",
     )
     config.addinivalue_line(
         "markers",
@@ -282,7 +292,29 @@ def pytest_runtest_call(item: pytest.Item) -> None:
     """Take a checked test, before another plugin for async tests runs it once."""
     if _is_checked(item):
         item.user_properties.append((MARK, ""))
+        item.stash[FAILURE] = None
         vars(item)["runtest"] = lambda: _loaded("plugin.program_tests").check_test(item)
+    if _is_checked(item) or "happysim.sandbox.debugger" in sys.modules:
+        import_module("happysim.sandbox.debugger").patch_pytest()
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_makereport(call: pytest.CallInfo[Any]) -> None:
+    """End the session if the user has quit the debugger in a handler, property or program."""
+    debugger = sys.modules.get("happysim.sandbox.debugger")
+    if debugger and call.excinfo and call.excinfo.errisinstance(debugger.DebuggerQuit):
+        pytest.exit("Quitting debugger")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_exception_interact(
+    node: pytest.Item | pytest.Collector, call: pytest.CallInfo[Any]
+) -> Generator[None, object, object]:
+    """Let `--pdb` stop in the user's code."""
+    if FAILURE not in node.stash or call.when != "call" or not node.config.getoption("usepdb", 0):
+        return (yield)
+    with _loaded("plugin.debugging").in_user_code(node, call):
+        return (yield)
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
@@ -323,6 +355,7 @@ def _has_properties(config: pytest.Config) -> bool:
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
     """Print what was not checked, policies that settings changed, and with -v each verdict."""
     lines, checked, seconds, notes = [], [], 0.0, set[str]()
+    witnesses = []
     for reports in terminalreporter.stats.values():
         for report in reports:
             said = dict(getattr(report, "user_properties", ()))
@@ -330,8 +363,12 @@ def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> Non
             if MARK in said and getattr(report, "when", "") == "call":
                 checked.append(report)
             if "verdict" in said and getattr(report, "when", "") == "call":
-                lines.append(f"{report.nodeid}: {said['verdict']}; {said['worlds']:,} worlds")
+                lines.append(f"{report.nodeid}: {said['verdict']}; {said['worlds']:,} states")
                 seconds += report.duration
+                witnesses += [said["witness"]] if "witness" in said else []
+    if witnesses:
+        terminalreporter.section("witnesses")
+        terminalreporter.line("\n\n".join(witnesses))
     for note in [*sorted(filter(None, notes)), *_left_to_tests(config), *_orders(checked, config)]:
         terminalreporter.line(f"happysim: {note}")
     if lines and seconds >= _LONG and (slower := _loaded("commands.doctor").slower_kernel()):

@@ -89,7 +89,7 @@ class NodeProcess:
     def _made_as(self, kind: type[Node]) -> tuple[Frozen, ...]:
         """What a node of another class is made with: as this one where fields have its names."""
         try:
-            made = kind(self.name)  # type: ignore[call-arg]
+            made = kind(self.name)
             fresh = freeze_fields(made, self.name, f"{kind.__name__}({self.name!r})")
         except TypeError as error:
             raise ProtocolError(

@@ -157,6 +157,12 @@ class ScriptProcess:
             return [Outcome(state)]
         return [self._answered(state, value, records=(("complete", self.name, value),))]
 
+    def answer_in(self, event: Event) -> Frozen:
+        """Return what is sent into the script, if `event` lets it go on."""
+        if event.kind == "deliver":
+            return response_parts(event.what)[1]
+        return _TIMED_OUT if event.what == "timeout" else None
+
     def _answered(
         self,
         state: ScriptState,

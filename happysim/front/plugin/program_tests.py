@@ -24,7 +24,7 @@ from happysim.front.plugin.inside_runs import (
 from happysim.front.plugin.order_summary import EXHAUSTIVE, SAMPLED, UNSUPPORTED, record
 from happysim.front.plugin.settings import search_settings
 from happysim.front.policies import policy_text
-from happysim.front.pytest_plugin import MARK
+from happysim.front.pytest_plugin import FAILURE, MARK
 from happysim.front.reporting.counterexamples import show, shrink_and_prove
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.model.unexplored import Unexplored
@@ -76,8 +76,10 @@ def check_test(item: pytest.Function) -> None:
         else:
             sampled = _check(search, item.obj, given)
     except _UNSUPPORTED as error:
+        item.stash[FAILURE] = error
         kind, reason = UNSUPPORTED, error_as_text(error)
     except HappysimError as error:
+        item.stash[FAILURE] = error
         kind, reason = "", error_as_text(error)
     else:
         kind, reason = SAMPLED if sampled else EXHAUSTIVE, sampled
@@ -128,7 +130,7 @@ def _check_examples(search: _Search, fixtures: dict[str, Any]) -> str:
         try:
             if any(isinstance(each, DataObject) for each in (*args, *given.values())):
                 raise ProgramError(
-                    f"{search.item.name} draws from Hypothesis while it runs, by data(); "
+                    f"{search.item.name} calls data().draw() while it runs; "
                     "draw the values in @given"
                 )
             if not rejected:
@@ -211,13 +213,13 @@ def _search(search: _Search, main: Callable[[], Any], ends: ExitStack) -> str:
         runs = simulated(seed=1, runs=_RUNS, until=_UNTIL_S, workers=1)
         _raise_outcome(item, *until_raised(scenario, by=runs, seconds=options.get("seconds")))
     else:
-        _run_at_random(made, options.get("seconds"))
+        _run_at_random(item, made, options.get("seconds"))
     if ENDED.runs == ended:
         raise ProgramError(f"no run of {item.name} reached its end: {verdict.reason}")
     return verdict.reason
 
 
-def _run_at_random(made: Program, seconds: float | None) -> None:
+def _run_at_random(item: pytest.Function, made: Program, seconds: float | None) -> None:
     """Fail the test if a random run raises. These runs are fast, because they hash no states."""
     with Watch(seconds, None) as watch:
         try:
@@ -225,12 +227,13 @@ def _run_at_random(made: Program, seconds: float | None) -> None:
                 ((n, e) for n in range(_RUNS) if (e := _error_of(made, n))), (0, None)
             )
             if error is not None and type(_error_of(made, seed)) is not type(error):
-                raise DeterminismError(f"{error!r} was raised in only one of two equal runs")
+                raise DeterminismError(f"{error!r} was raised in only one of two identical runs")
         except OutOfBudget:
             if watch.ended is None:
                 raise
             return
     if error is not None:
+        item.stash[FAILURE] = error
         _fail(f"a random run failed:\n{error_as_text(error)}")
 
 
@@ -273,7 +276,8 @@ def _error_of(made: Program, seed: int) -> Exception | None:
 def _raise_outcome(item: pytest.Function, verdict: Verdict, report: Report) -> None:
     """Fail, skip or end the session, if a search has found a reason to."""
     if isinstance(verdict, Broken):
-        _fail(show(shrink_and_prove(verdict)))
+        shrunk = item.stash[FAILURE] = shrink_and_prove(verdict)
+        _fail(show(shrunk))
     if report.stopped == "interrupt":
         pytest.exit(f"{item.name}: {verdict}", pytest.ExitCode.INTERRUPTED)
     for note in verdict.notes:

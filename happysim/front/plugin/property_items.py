@@ -15,6 +15,7 @@ from happysim.errors import HappysimError
 from happysim.front.discovery.property_cases import argument_names, with_arguments
 from happysim.front.discovery.property_files import import_file, properties_in
 from happysim.front.plugin.shared_searches import SharedSearches, searches_of
+from happysim.front.pytest_plugin import FAILURE
 from happysim.front.reporting.counterexamples import save_trace, show, shrink_and_prove
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.results import (
@@ -27,7 +28,7 @@ from happysim.front.reporting.results import (
 from happysim.model.unexplored import Unexplored
 from happysim.spec.property import Property
 from happysim.spec.report import Report
-from happysim.spec.verdict import Broken
+from happysim.spec.verdict import Broken, Holds
 
 MARK = "happysim"
 
@@ -169,11 +170,12 @@ class PropertyItem(pytest.Function):
 
     def runtest(self) -> None:
         """Judge the property, in one search with the others of its scenario."""
+        self.stash[FAILURE] = None
         for name, value in self.arguments.items():
             if self.funcargs.get(name) is not value:
                 raise PropertyFailure(
-                    f"{self.name}: {name} is an argument of its scenario, which no fixture can "
-                    "give; parametrize it without `indirect`"
+                    f"{self.name}: {name} is an argument of its scenario, so it cannot come from "
+                    "a fixture; parametrize it without `indirect`"
                 )
         report = self._searches.report(self)
         result = result_of(self.prop, report, strict=self._searches.strict)
@@ -190,6 +192,12 @@ class PropertyItem(pytest.Function):
             self.add_report_section("call", "vacuous", warning)
         if result.status is not ResultStatus.PASSED:
             raise PropertyFailure(self._failure(result, report))
+        verdict = result.verdict
+        is_witness = isinstance(verdict, Holds) and verdict.schedule is not None
+        if is_witness and self.config.getoption("happysim_witnesses"):
+            assert isinstance(verdict, Holds)
+            saved = save_trace(verdict, self._searches.folder)
+            self.user_properties.append(("witness", f"{show(verdict)}\n{saved}"))
 
     @property
     def _searches(self) -> SharedSearches:
@@ -207,6 +215,8 @@ class PropertyItem(pytest.Function):
     def _picture(self, found: Broken) -> str:
         """A counterexample, where it is kept, and the error of ours that it leads to, if any."""
         verdict, error = shrink_and_prove(found), error_behind(found)
+        if self.stash[FAILURE] is None:
+            self.stash[FAILURE] = verdict
         said = [show(verdict), save_trace(verdict, self._searches.folder)]
         return "\n".join(said if error is None else [*said, error_as_text(error)])
 

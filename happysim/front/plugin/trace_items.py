@@ -9,13 +9,18 @@ from typing import Any
 
 import pytest
 
+from happysim.front.debugging.notes import notes_on
+from happysim.front.debugging.output_tap import OutputTap
+from happysim.front.pytest_plugin import FAILURE
 from happysim.front.reporting.counterexamples import replay_command, show
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
 from happysim.front.reporting.replays import evidence_of, summary_of, verdict_of
+from happysim.search.liveness.lassos import run_of
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken
 from happysim.trace.file.resolve import resolve
 from happysim.trace.file.storage import is_trace, read
+from happysim.trace.render.diagram import diagram
 from happysim.trace.replay import Replayed, replay
 from happysim.trace.searches import Effort, SharedResults
 
@@ -47,18 +52,27 @@ class TraceItem(pytest.Item):
 
     def runtest(self) -> None:
         """Replay, and compare with what the property is meant to do."""
+        self.stash[FAILURE] = None
         trace, root = read(Path(short_path(self.path))), self.config.rootpath
         prop = resolve(trace, root)
-        if prop.must_break or prop.sort is Sort.REACHABLE:
-            self._must_happen(replay(trace, root))
+        is_expected = prop.must_break or prop.sort is Sort.REACHABLE
+        with OutputTap() as tap:
+            effort = Effort.MATCH if is_expected else Effort.FULL
+            shared = None if is_expected else self.config.stash.setdefault(_SHARED, {})
+            replayed = replay(trace, root, effort, shared)
+            verdict = verdict_of(replayed) if replayed.broken else None
+            run = run_of(verdict) if verdict is not None and tap.was_used else replayed.run
+            below = notes_on(run, replayed.prop, tap).lines()
+            if verdict is not None and not is_expected:
+                assert isinstance(verdict, Broken)
+                found = "" if replayed.searched.found is None else f"{summary_of(replayed)}\n"
+                shown = show(replace(verdict, shortest=False, minimal=False), below=below)
+                raise self._failure(found + shown, replayed)
+            if below:
+                self.add_report_section("call", "steps", diagram(run, below=below))
+        if is_expected:
+            self._must_happen(replayed)
             return
-        replayed = replay(trace, root, Effort.FULL, self.config.stash.setdefault(_SHARED, {}))
-        if replayed.broken:
-            found = "" if replayed.searched.found is None else f"{summary_of(replayed)}\n"
-            verdict = verdict_of(replayed)
-            assert isinstance(verdict, Broken)
-            shown = show(replace(verdict, shortest=False, minimal=False))
-            raise self._failure(found + shown, replayed)
         self.user_properties.append(("evidence", evidence_of(replayed)))
         self.add_report_section("call", "drift", replayed.drift)
         self.add_report_section("call", "evidence", evidence_of(replayed))
@@ -66,12 +80,13 @@ class TraceItem(pytest.Item):
     def _must_happen(self, replayed: Replayed) -> None:
         name, witness = replayed.prop.name, replayed.prop.sort is Sort.REACHABLE
         if not replayed.broken:
-            verb = "be reached" if witness else "break"
-            raise self._failure(f"{name} must {verb} on this schedule, and does not", replayed)
+            verb = "reached" if witness else "violated"
+            raise self._failure(f"{name} must be {verb} on this schedule, but is not", replayed)
         if not replayed.as_recorded and not witness:
-            raise self._failure(f"{name} is broken, but not as recorded", replayed)
+            raise self._failure(f"{name} is violated, but not as recorded", replayed)
 
     def _failure(self, what: str, replayed: Replayed) -> TraceFailure:
+        self.stash[FAILURE] = verdict_of(replayed)
         said = [what, replayed.drift, replayed.stale, replay_command(self.path)]
         return TraceFailure("\n".join(each for each in said if each))
 

@@ -10,18 +10,18 @@ from happysim.trace.replay import Replayed
 def summary_of(replayed: Replayed) -> str:
     """Return the outcome of a replay in one line."""
     name, searched = replayed.prop.name, replayed.searched
-    did = "reached" if replayed.prop.sort is Sort.REACHABLE else "broken"
+    did = "reached" if replayed.prop.sort is Sort.REACHABLE else "violated"
     if replayed.broken:
-        how = "as recorded" if replayed.exact else "though the run has drifted"
+        how = "as recorded" if replayed.exact else "though the replay diverged"
         if searched.scenario.found is not None:
             how = "on another schedule, found by searching the scenario"
         elif searched.found is not None:
             how = "on a schedule near the saved one"
-        return f"{name} is {did} in {_count(len(replayed.run.schedule), 'choice')}, {how}"
+        return f"{name} is {did} in {count_of(len(replayed.run.schedule), 'step')}, {how}"
     if searched.is_impossible:
-        return f"{name} is not {did} any more in time; only without a clock could this still happen"
-    why = ", though every world is as recorded" if replayed.exact else ""
-    return f"{name} is not {did} any more on this schedule{why}"
+        return f"{name} is no longer {did} in virtual time; only an untimed run can do this now"
+    why = ", though every state is as recorded" if replayed.exact else ""
+    return f"{name} is no longer {did} on this schedule{why}"
 
 
 def details_of(replayed: Replayed) -> list[str]:
@@ -35,17 +35,19 @@ def evidence_of(replayed: Replayed) -> str:
     searched, scenario = replayed.searched, replayed.searched.scenario
     followed = "followed exactly" if replayed.exact else "followed, but its states differ"
     if replayed.missing:
-        steps = _count(len(replayed.trace.steps), "step")
+        steps = count_of(len(replayed.trace.steps), "step")
         closest = f"; the closest run matches {searched.matched_steps}" * bool(
             searched.nearby_worlds
         )
         followed = f"not followed exactly ({len(replayed.missing)} of {steps} differ{closest})"
     tried = []
     if searched.nearby_worlds:
-        tried.append(f"{_count(searched.nearby_worlds, 'state')} near it")
+        tried.append(f"{count_of(searched.nearby_worlds, 'state')} near it")
     if searched.nearby_runs:
-        tried.append(f"{_count(searched.nearby_runs, 'simulated run')} near it")
-    own = [_count(n, noun) for n, noun in ((scenario.worlds, "state"), (scenario.runs, "run")) if n]
+        tried.append(f"{count_of(searched.nearby_runs, 'simulated run')} near it")
+    own = [
+        count_of(n, noun) for n, noun in ((scenario.worlds, "state"), (scenario.runs, "run")) if n
+    ]
     if own:
         tried.append(f"{' and '.join(own)} of the scenario")
     extent = "not exhaustive"
@@ -74,5 +76,6 @@ def verdict_of(replayed: Replayed) -> Broken | Holds:
     )
 
 
-def _count(number: int, noun: str) -> str:
+def count_of(number: int, noun: str) -> str:
+    """Return `number` with `noun` in its singular or plural."""
     return f"{number:,} {noun}{'s' * (number != 1)}"

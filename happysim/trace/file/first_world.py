@@ -67,7 +67,7 @@ def is_of_engine(field: Field) -> bool:
 def _declared(kind: type[Node]) -> dict[str, tuple[str, str | None]]:
     """Of each field of a class: by which class it is declared, and its default as text."""
     found = {}
-    for each in dataclasses.fields(kind):  # type: ignore[arg-type]
+    for each in dataclasses.fields(kind):
         default, factory = each.default, each.default_factory
         home = next(base for base in kind.__mro__ if each.name in inspect.get_annotations(base))
         text = None

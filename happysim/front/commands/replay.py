@@ -1,0 +1,250 @@
+"""`happysim replay`: replays saved traces, with their output, watched expressions and pdb."""
+
+from __future__ import annotations
+
+import argparse
+import ast
+from dataclasses import dataclass
+from importlib import import_module
+from pathlib import Path
+from typing import Any
+
+from rich.console import Console
+
+from happysim.front.debugging.notes import StepNotes, notes_on
+from happysim.front.debugging.output_tap import OutputTap
+from happysim.front.options import Range, UsageError, add_timers, check_timers
+from happysim.front.reporting.counterexamples import is_timed, show
+from happysim.front.reporting.json_output import (
+    Fields,
+    add_json,
+    run_fields,
+    verdict_fields,
+    verdict_record,
+)
+from happysim.front.reporting.replays import (
+    count_of,
+    details_of,
+    evidence_of,
+    summary_of,
+    verdict_of,
+)
+from happysim.front.reporting.results import ResultStatus
+from happysim.front.reporting.terminal import diagram_options, print_picture
+from happysim.search.liveness.lassos import run_of
+from happysim.search.schedule import Run, follow
+from happysim.sim.policy import Simulated
+from happysim.spec.property import Property, Sort
+from happysim.spec.verdict import Broken, Holds
+from happysim.trace.file.format import Trace, TraceError
+from happysim.trace.file.resolve import resolve, start_of
+from happysim.trace.file.storage import read
+from happysim.trace.render.diagram import diagram
+from happysim.trace.replay import Replayed, replay
+from happysim.trace.searches import Effort, SharedResults
+from happysim.trace.timed.strict import ReplayedInTime, replay_trace
+
+_NO_TIMES = (
+    "this trace has no times, so some of its steps may be impossible in a simulation; "
+    "`happysim check` saves a timed trace"
+)
+_ONLY_FOLLOWED = "the schedule was followed exactly; with --timer nothing else is searched"
+
+
+def add_replay(commands: Any) -> None:
+    """Add the command `replay`."""
+    command = commands.add_parser(
+        "replay",
+        help="replay saved traces, and search near those that pass",
+        description="Replay saved traces against the current code, and show each step with its "
+        "prints and log records. If a trace no longer violates its property, search for the same "
+        "bug near its schedule, and then in its whole scenario.",
+    )
+    command.add_argument("traces", nargs="+", type=Path, metavar="TRACE", help="a .trace file")
+    command.add_argument(
+        "--in-time",
+        action="store_true",
+        help="replay a timed trace in a simulation, each step at its recorded virtual time",
+    )
+    add_timers(command)
+    command.add_argument(
+        "--pdb",
+        type=_step,
+        metavar="STEP",
+        help="debug: stop pdb at the first line of your code in this step, as numbered in the "
+        "diagram; step 0 runs the first on_start of each node and starts the client scripts",
+    )
+    command.add_argument(
+        "--watch",
+        action="append",
+        default=[],
+        type=_expression,
+        metavar="EXPR",
+        help="show the value of a Python expression after each step; it can use `world`, the "
+        "nodes by name, and the globals of the property's module; may be repeated",
+    )
+    add_json(command)
+    command.set_defaults(run=_replay)
+
+
+def _step(text: str) -> int:
+    if not text.isdecimal():
+        raise argparse.ArgumentTypeError(f"{text!r} is not the number of a step, such as 3")
+    return int(text)
+
+
+def _expression(text: str) -> str:
+    try:
+        ast.parse(text.strip(), mode="eval")
+    except (SyntaxError, ValueError) as error:
+        why = getattr(error, "msg", error)
+        raise argparse.ArgumentTypeError(f"{text!r} is not a Python expression: {why}") from None
+    return text.strip()
+
+
+@dataclass
+class _Result:
+    """The result of one trace. `verdict` is None if its property was not violated, or reached."""
+
+    prop: Property
+    run: Run
+    start: str
+    verdict: Broken | Holds | None
+    summary: str
+    lines: list[str]
+    replayed: Replayed | None = None
+
+    @property
+    def status(self) -> ResultStatus:
+        if self.prop.sort is Sort.REACHABLE:
+            # A witness that leads nowhere proves nothing: another run may still reach it.
+            return ResultStatus.UNDECIDED if self.verdict is None else ResultStatus.PASSED
+        return ResultStatus.PASSED if self.verdict is None else ResultStatus.FAILED
+
+
+def _replay(options: argparse.Namespace, console: Console) -> int:
+    if options.timer and not options.in_time:
+        raise UsageError("--timer applies only to a replay in virtual time; add --in-time")
+    if options.pdb is not None and len(options.traces) > 1:
+        raise UsageError(f"--pdb takes one trace, but {len(options.traces)} were given")
+    shared: SharedResults = {}
+    codes = {_replay_one(path, options, console, shared).value for path in options.traces}
+    return ResultStatus.FAILED.value if ResultStatus.FAILED.value in codes else max(codes)
+
+
+def _replay_one(
+    path: Path, options: argparse.Namespace, console: Console, shared: SharedResults
+) -> ResultStatus:
+    trace = read(path)
+    with OutputTap() as tap:
+        resolve(trace, Path.cwd())  # The user's module may configure logging.
+        tap.show_all_levels()
+        if options.in_time:
+            result = _in_time(trace, dict(options.timer), shared)
+        else:
+            result = _untimed(trace, shared)
+        console.out(f"{path}: {result.summary}", *result.lines, sep="\n", highlight=False)
+        steps = len(result.run.schedule)
+        if options.pdb is not None and options.pdb > steps:
+            raise UsageError(
+                f"--pdb {options.pdb}: this run has {count_of(steps, 'step')}; "
+                f"choose a step from 0 to {steps}"
+            )
+        notes = notes_on(result.run, result.prop, tap, options.watch, stops=options.pdb is None)
+        look = {"below": notes.lines(), **diagram_options(console)}
+        if result.verdict is not None:
+            print_picture(console, show(result.verdict, **look))
+        elif look["below"] or options.pdb is not None:
+            print_picture(console, diagram(result.run, **look))
+        if options.json:
+            _add_to_document(options, path, result, notes)
+        if options.pdb is not None:
+            console.out()
+            tracing = import_module("happysim.front.debugging.tracing")  # pdb is slow to load.
+            tracing.debug_step(result.run, result.prop, tap, options.pdb)
+    return result.status
+
+
+def _untimed(trace: Trace, shared: SharedResults) -> _Result:
+    replayed = replay(trace, Path.cwd(), Effort.FULL, shared)
+    verdict = verdict_of(replayed) if replayed.broken else None
+    prop, lines = replayed.prop, details_of(replayed)
+    if verdict is not None and isinstance(prop.scenario.bounds.by, Simulated):
+        lines += [_NO_TIMES] * (not is_timed(verdict))
+    run = replayed.run if verdict is None else run_of(verdict)
+    return _Result(prop, run, replayed.start, verdict, summary_of(replayed), lines, replayed)
+
+
+def _in_time(trace: Trace, timers: dict[str, Range], shared: SharedResults) -> _Result:
+    check_timers(timers, start_of(trace, resolve(trace, Path.cwd())))
+    timed = None
+    try:
+        timed = replay_trace(trace, Path.cwd(), timers=timers)
+    except TraceError:
+        if timers or not trace.is_in_time:
+            raise
+    if not timers:
+        # The code may do otherwise at these times: then it is run among the same faults.
+        live = _untimed(trace, shared)
+        if timed is None or not timed.broken or live.verdict is None:
+            return live
+    assert timed is not None
+    prop, summary = timed.prop, _summary_in_time(timed)
+    if timed.broken:
+        verdict = _verdict_in_time(timed)
+        return _Result(prop, run_of(verdict), trace.start, verdict, summary, [])
+    run = follow(start_of(trace, prop), timed.run.schedule, skip_missing=True)
+    return _Result(prop, run, trace.start, None, summary, [_ONLY_FOLLOWED])
+
+
+def _summary_in_time(replayed: ReplayedInTime) -> str:
+    name, run = replayed.prop.name, replayed.run
+    did = "reached" if replayed.prop.sort is Sort.REACHABLE else "violated"
+    if replayed.broken:
+        return f"{name} is {did} in {count_of(len(run.schedule), 'step')}, at {run.seconds} s"
+    return f"{name} is not {did} in virtual time, up to {run.seconds} s"
+
+
+def _verdict_in_time(replayed: ReplayedInTime) -> Broken | Holds:
+    prop, start, schedule = replayed.prop, replayed.trace.start, replayed.run.schedule
+    if prop.sort is Sort.REACHABLE:
+        return Holds(prop, schedule=schedule, start=start)
+    return Broken(prop, reason=replayed.reason, schedule=schedule, start=start)
+
+
+def _add_to_document(
+    options: argparse.Namespace, path: Path, result: _Result, notes: StepNotes
+) -> None:
+    replayed, counts = result.replayed, {"states": 0, "runs": 0}
+    if replayed is not None:
+        searched = replayed.searched
+        counts["states"] = searched.nearby_worlds + searched.scenario.worlds
+        counts["runs"] = searched.nearby_runs + searched.scenario.runs
+    options.document.add(
+        result.prop.name,
+        result.status,
+        result.summary,
+        file=path,
+        trace=path,
+        verdict=_verdict_fields(result),
+        run=run_fields(result.run, result.start),
+        counts=counts,
+        details={
+            "as_recorded": replayed is None or replayed.as_recorded,
+            "divergence": (replayed and replayed.drift) or None,
+            **notes.fields(),
+        },
+    )
+
+
+def _verdict_fields(result: _Result) -> Fields:
+    if result.verdict is not None:
+        return verdict_fields(result.verdict)
+    if result.replayed is None:
+        return verdict_record("unknown", reason=_ONLY_FOLLOWED)
+    scenario, evidence = result.replayed.searched.scenario, evidence_of(result.replayed)
+    if not scenario.is_complete or result.prop.sort is Sort.REACHABLE:
+        return verdict_record("unknown", reason=evidence)
+    return verdict_record(
+        "holds", exhaustive=not scenario.bounds, bounds=scenario.bounds, notes=[evidence]
+    )

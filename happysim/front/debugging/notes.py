@@ -1,0 +1,104 @@
+"""What a replay shows under each step: its output, and the values of watched expressions."""
+
+from __future__ import annotations
+
+import sys
+from collections import defaultdict
+from collections.abc import Sequence
+from contextlib import AbstractContextManager, closing
+from dataclasses import dataclass, field
+from importlib import import_module
+from typing import Any, NamedTuple
+
+from happysim.content.plain_text import plain
+from happysim.front.debugging.output_tap import OutputTap, Written
+from happysim.sandbox.refusal import judging
+from happysim.search.schedule import Run
+from happysim.spec.property import Property
+from happysim.worlds.world import World
+
+_CRASHED = "the handler ran to its end here, but its effects after the crash are discarded"
+
+
+class Watched(NamedTuple):
+    """An expression in one state: the `repr` of its `value`, or the `error` that it raised."""
+
+    expression: str
+    value: str | None
+    error: str | None
+
+    def __str__(self) -> str:
+        outcome = f"= {self.value}" if self.error is None else f"raised {self.error}"
+        return f"{self.expression} {outcome}"
+
+
+@dataclass
+class StepNotes:
+    """By the number of a step, where 0 is the initial state: its output and watched values."""
+
+    output: dict[int, list[Written]] = field(default_factory=dict)
+    watched: dict[int, list[Watched]] = field(default_factory=dict)
+
+    def lines(self) -> dict[int, list[str]]:
+        """Return the lines to print under each step."""
+        found: dict[int, list[str]] = defaultdict(list)
+        for step, written in self.output.items():
+            found[step] += [plain(f"{each.stream}: {each.text}") for each in written]
+        for step, values in self.watched.items():
+            found[step] += [line for each in values for line in plain(f"watch: {each}").split("\n")]
+        return {step: [line.expandtabs() for line in found[step]] for step in sorted(found)}
+
+    def fields(self) -> dict[str, Any]:
+        """Return the fields for `--json`."""
+        return {
+            name: [{"step": step, **each._asdict()} for step in sorted(by) for each in by[step]]
+            for name, by in (("output", self.output), ("watches", self.watched))
+        }
+
+
+@dataclass
+class _Recorder:
+    tap: OutputTap
+    stops: bool
+
+    def during(self, step: int, part: object) -> AbstractContextManager[None]:
+        return self.tap.recording(step, self.stops)
+
+    def on_thread(self) -> None:
+        """Do nothing, because the tap applies to all threads."""
+
+
+def notes_on(
+    run: Run, prop: Property, tap: OutputTap, watches: Sequence[str] = (), stops: bool = True
+) -> StepNotes:
+    """Repeat `run`, which was found while `tap` was entered, and collect its output.
+
+    Breakpoints in the user's code are skipped unless `stops`. Raises `DebuggerQuit`.
+    """
+    notes = StepNotes()
+    if tap.was_used:
+        module = import_module("happysim.front.debugging.repetition")  # asyncio is slow to load.
+        with closing(module.Repetition(run, prop, _Recorder(tap, stops))) as repetition:
+            repetition.repeat()
+        notes.output = tap.take()
+        for step, choice in enumerate(run.schedule, 1):
+            if choice.crashing and step in notes.output:
+                notes.output[step].append(Written("note", _CRASHED))
+        if repetition.diverged:
+            step, why = repetition.diverged
+            text = f"later output is missing, because repeating this step diverged: {why}"
+            notes.output.setdefault(step, []).append(Written("note", text))
+    for step, world in enumerate(run.worlds if watches else ()):
+        notes.watched[step] = [_watched(each, world, prop) for each in watches]
+    return notes
+
+
+def _watched(expression: str, world: World, prop: Property) -> Watched:
+    names: dict[str, Any] = {}
+    for module in (prop.scenario.function.__module__, prop.module):
+        names |= getattr(sys.modules.get(module), "__dict__", {})
+    try:
+        names |= {each.name: each for each in world.nodes()} | {"world": world}
+        return Watched(expression, judging(lambda: repr(eval(expression, names)))(), None)
+    except (Exception, SystemExit) as error:
+        return Watched(expression, None, f"{type(error).__name__}: {error}")

@@ -1,0 +1,200 @@
+"""Intercepts the prints, log records and breakpoints of code in the sandbox."""
+
+from __future__ import annotations
+
+import copy
+import logging
+import sys
+import traceback
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, contextmanager
+from typing import Any, NamedTuple, TextIO
+
+from happysim.sandbox.debugger import PROMPT
+from happysim.sandbox.intercept import here, surrounded
+from happysim.sandbox.ownership import Owner, owner_of_file
+from happysim.sandbox.refusal import Refusal
+from happysim.sandbox.virtual import VirtualSystem
+
+_SIMULATION = ("happysim.sim.runtime.", "happysim.sim.replay.")
+_FORMAT = logging.Formatter("%(levelname)s %(name)s: %(message)s")
+
+
+class Written(NamedTuple):
+    """One line of output. `stream` is "stdout", "stderr" or "log"."""
+
+    stream: str
+    text: str
+
+
+class OutputTap:
+    """While entered, it mutes handlers, properties and programs, except inside `recording`.
+
+    `was_used` says whether any of them has printed, logged or reached a breakpoint.
+    """
+
+    def __init__(self) -> None:
+        self.was_used = False
+        self._chunks: dict[int, list[Written]] = defaultdict(list)
+        self._step: int | None = None
+        self._is_entered = self._is_logging = self._shows_all_levels = False
+        self._stops = self._echoes = False
+        self._undo = ExitStack()
+
+    def __enter__(self) -> OutputTap:
+        real = logging.Logger.callHandlers
+
+        def call_handlers(logger: logging.Logger, record: logging.LogRecord) -> None:
+            self._log(real, logger, record)
+
+        for owner, name, value in (
+            (sys, "stdout", _Stream(self, "stdout", sys.stdout)),
+            (sys, "stderr", _Stream(self, "stderr", sys.stderr)),
+            (logging.Logger, "callHandlers", call_handlers),
+            (PROMPT, "may_stop", self._may_stop),
+            (self, "_is_entered", True),
+        ):
+            self._undo.enter_context(_replaced(owner, name, value))
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self._undo.close()
+
+    def show_all_levels(self) -> None:
+        """Record the user's DEBUG and INFO records too, unless they have configured logging."""
+        root = logging.getLogger()
+        if not root.handlers and root.level == logging.WARNING:
+            self._shows_all_levels = True
+            root.setLevel(logging.DEBUG)
+            self._undo.callback(root.setLevel, logging.WARNING)
+
+    @contextmanager
+    def recording(self, step: int, stops: bool) -> Iterator[None]:
+        """Record output under `step`. Breakpoints are skipped unless `stops`."""
+        self._step, self._stops, self._echoes = step, stops, False
+        try:
+            # A skipped breakpoint must not replace the trace function of the debugger.
+            with _replaced(sys, "breakpointhook", sys.breakpointhook if stops else _skip):
+                yield
+        finally:
+            self._step, self._stops = None, False
+
+    def take(self) -> dict[int, list[Written]]:
+        """Return and forget the recorded lines, by step."""
+        chunks, self._chunks = self._chunks, defaultdict(list)
+        return {
+            step: [Written(stream, line) for stream, text in each for line in _lines(text)]
+            for step, each in chunks.items()
+        }
+
+    @property
+    def is_recording(self) -> bool:
+        """Whether the running code is part of a step, and not a program that is being rebuilt."""
+        return self._step is not None and not getattr(here.surroundings, "is_replayed", False)
+
+    @property
+    def _applies(self) -> bool:
+        if not self._is_entered or PROMPT.is_open:
+            return False
+        if isinstance(here.surroundings, Refusal | VirtualSystem):
+            return True
+        # A simulation starts its nodes, and follows a schedule, outside of the sandbox.
+        callers = (frame.f_globals for frame, _ in traceback.walk_stack(sys._getframe()))
+        return any(str(each.get("__name__")).startswith(_SIMULATION) for each in callers)
+
+    def _may_stop(self) -> bool:
+        if not self._applies:
+            return True
+        self.was_used = True
+        # Someone who steps through code expects to see its output at once.
+        self._echoes = self.is_recording and self._stops
+        return self._echoes
+
+    def passes(self, stream: str, text: str) -> bool:
+        """Record `text` if it is output of a step. Return whether to write it to the terminal."""
+        if not self._applies:
+            return True
+        self.was_used = True
+        if self._is_logging or not self.is_recording or not text:
+            return False
+        chunks = self._chunks[self._step or 0]
+        if chunks and chunks[-1].stream == stream:
+            text = chunks.pop().text + text
+        chunks.append(Written(stream, text))
+        return self._echoes
+
+    def _log(self, real: Any, logger: logging.Logger, record: logging.LogRecord) -> None:
+        is_extra = (
+            self._shows_all_levels and record.levelno < logging.WARNING and _follows_root(logger)
+        )
+        if not self._applies:
+            if not is_extra:
+                real(logger, record)
+            return
+        if is_extra and owner_of_file(record.pathname) is not Owner.USER:
+            return
+        text = _formatted(record) if self.is_recording else ""
+        if self.passes("log", text):
+            surrounded(None, sys.stderr.write, text)
+        # A log file gets each record once. A program that reads its own log needs all of them.
+        if not is_extra and (self.is_recording or getattr(here.surroundings, "listeners", None)):
+            with _replaced(self, "_is_logging", True):
+                real(logger, record)
+
+
+@contextmanager
+def muted() -> Iterator[None]:
+    """Discard the output of handlers, properties and programs, and skip their breakpoints."""
+    with OutputTap():
+        yield
+
+
+class _Stream:
+    """Replaces `sys.stdout` or `sys.stderr`."""
+
+    def __init__(self, tap: OutputTap, name: str, real: TextIO) -> None:
+        self._passes, self._name, self._real = tap.passes, name, real
+
+    def write(self, text: str) -> int:
+        # pdb announces a stop before it opens its prompt.
+        is_debugger = sys._getframe(1).f_globals.get("__name__") == "pdb"
+        if is_debugger or not isinstance(text, str) or self._passes(self._name, text):
+            return self._real.write(text)
+        return len(text)
+
+    def writelines(self, lines: Iterable[str]) -> None:
+        for line in lines:
+            self.write(line)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(object.__getattribute__(self, "_real"), name)
+
+
+def _skip(*args: object, **named: object) -> None:
+    """Replace `breakpoint()`."""
+
+
+def _lines(text: str) -> list[str]:
+    return text.removesuffix("\n").split("\n")
+
+
+def _follows_root(logger: logging.Logger) -> bool:
+    return logger.parent is None or (not logger.level and _follows_root(logger.parent))
+
+
+def _formatted(record: logging.LogRecord) -> str:
+    try:
+        return f"{_FORMAT.format(copy.copy(record))}\n"
+    except Exception as error:  # `logging` does not raise this to its caller either.
+        return f"{record.levelname} {record.name}: cannot format {record.msg!r}: {error}\n"
+
+
+@contextmanager
+def _replaced(owner: object, name: str, value: object) -> Iterator[None]:
+    before = getattr(owner, name)
+    setattr(owner, name, value)
+    try:
+        yield
+    finally:
+        setattr(owner, name, before)

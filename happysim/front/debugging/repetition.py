@@ -1,0 +1,151 @@
+"""Repeats a run with exactly one observed call of the user's code for each step."""
+
+from __future__ import annotations
+
+import enum
+from contextlib import AbstractContextManager, suppress
+from functools import partial
+from typing import Any, Protocol
+
+from happysim.content.freeze import Frozen, thaw
+from happysim.errors import HappysimError, ProtocolError
+from happysim.front.debugging.programs import Instances, moves_of
+from happysim.model.choice import Choice, Kind
+from happysim.model.script import LiveScript
+from happysim.programs.states.replay import Diverged
+from happysim.sandbox.refusal import Refusal
+from happysim.search.run_judge import judge_of
+from happysim.search.schedule import Run
+from happysim.spec.property import Property, PropertyError
+from happysim.step.local_step import NEW, Event, ScriptState
+from happysim.step.process import NodeProcess
+from happysim.step.repeat import repeat_guard, repeat_handler
+from happysim.step.script_process import ScriptProcess
+from happysim.worlds.lookup import event_of
+from happysim.worlds.world import World
+
+_RUN_CODE = (Kind.DELIVER, Kind.FIRE, Kind.ACT, Kind.START, Kind.RESTART, Kind.INVOKE)
+
+
+class Part(enum.Enum):
+    """Which of the user's code runs. A handler may also be a client script."""
+
+    GUARD = enum.auto()
+    HANDLER = enum.auto()
+    PROGRAM = enum.auto()
+    PROPERTY = enum.auto()
+
+
+class Observer(Protocol):
+    """Is told when the user's code runs."""
+
+    def during(self, step: int, part: Part) -> AbstractContextManager[object]:
+        """Return the context of one call. Step 0 leads to the initial state."""
+
+    def on_thread(self) -> None:
+        """Is called in each thread of a program, before it runs the user's code."""
+
+
+class Repetition:
+    """One repetition of `run`, in which `prop` is checked. Its programs live until it is closed.
+
+    `diverged` is the step at which a program behaved differently, with the reason.
+    """
+
+    def __init__(self, run: Run, prop: Property, observer: Observer) -> None:
+        self.run, self.prop, self.observer = run, prop, observer
+        self.programs = Instances(observer.on_thread)
+        self.diverged: tuple[int, str] | None = None
+        self._scripts: dict[str, LiveScript] = {}
+
+    def repeat(self) -> None:
+        """Take all steps."""
+        worlds, during = self.run.worlds, self.observer.during
+        self._start(worlds[0])
+        # A liveness property is checked on the cycle as a whole, and not step by step.
+        is_checked = self.run.cycle is None
+        judge = judge_of(self.prop if is_checked else None)
+        with suppress(PropertyError), during(0, Part.PROPERTY):  # The verdict reports the error.
+            judge.first(worlds[0])
+        for step, choice in enumerate(self.run.schedule, 1):
+            if choice.kind in _RUN_CODE:
+                self._take(step, choice)
+            if self.diverged:
+                return
+            if step < len(worlds) and not choice.kind.is_timed:
+                with suppress(PropertyError), during(step, Part.PROPERTY):
+                    judge.step(worlds[step - 1], choice, worlds[step])
+        if len(worlds) > len(self.run.schedule):
+            with suppress(PropertyError), during(len(worlds) - 1, Part.PROPERTY):
+                judge.last(worlds[-1])
+
+    def close(self) -> None:
+        """Discard the programs and client scripts."""
+        self.programs.close()
+        for live in self._scripts.values():
+            Refusal("").run(live.close)
+
+    def _start(self, world: World) -> None:
+        observed = partial(self.observer.during, 0, Part.HANDLER)
+        for slot, process in enumerate(world.tables.processes):
+            state = _state(world, slot)
+            if isinstance(process, ScriptProcess):
+                live = self._scripts[process.name] = LiveScript(process.script)
+                with observed():
+                    process._refusal.run(live.start)
+                for answer in state.answers:  # The scenario has taken steps with `after`.
+                    process._refusal.run(live.answer, thaw(answer))
+            elif state.status != NEW and not process.kind.happysim_is_program:
+                with suppress(ProtocolError):  # It reads a clock, so `after` has started it.
+                    repeat_handler(process, process.initial(), Event("start"), "", observed)
+
+    def _take(self, step: int, choice: Choice) -> None:
+        world = self.run.worlds[step - 1]
+        tables, has_raised = world.tables, step == len(self.run.worlds)
+        slot = tables.slot_of[choice.node]
+        process, state = tables.processes[slot], _state(world, slot)
+        envelope = None
+        if choice.kind is Kind.DELIVER:
+            number = tables.envelopes.with_text(tables.slot_of[choice.source], slot, choice.what)
+            envelope = tables.envelopes.values[number]
+        is_joint = slot in tables.joint
+        event = Event(choice.kind.value) if is_joint else event_of(process, state, choice, envelope)
+        try:
+            if isinstance(process, ScriptProcess):
+                if has_raised or _has_advanced(state, _state(self.run.worlds[step], slot)):
+                    self._answer(step, process, process.answer_in(event))
+            elif process.kind.happysim_is_program:
+                for states, move in moves_of(world, choice, event):
+                    self.programs.repeat(states, move, self.observer.during(step, Part.PROGRAM))
+            else:
+                self._call(step, process, state, event, choice)
+        except Diverged as error:
+            self.diverged = step, str(error)
+        except HappysimError as error:
+            if not has_raised:
+                self.diverged = step, str(error)
+        except (Exception, SystemExit):
+            # A guard or a script has raised, which is how the run ends.
+            if not has_raised:
+                raise
+
+    def _call(
+        self, step: int, process: NodeProcess, state: Any, event: Event, choice: Choice
+    ) -> None:
+        if choice.kind is Kind.ACT:
+            with self.observer.during(step, Part.GUARD):
+                repeat_guard(process, state, choice.what)
+        observed = partial(self.observer.during, step, Part.HANDLER)
+        repeat_handler(process, state, event, choice.choosing, observed)
+
+    def _answer(self, step: int, process: ScriptProcess, answer: Frozen) -> None:
+        with self.observer.during(step, Part.HANDLER):
+            process._refusal.run(self._scripts[process.name].answer, thaw(answer))
+
+
+def _state(world: World, slot: int) -> Any:
+    return world.tables.states[slot].values[world.state_number(slot)]
+
+
+def _has_advanced(before: ScriptState, after: ScriptState) -> bool:
+    return len(after.answers) > len(before.answers)

@@ -1,0 +1,60 @@
+"""Repeats the one handler call behind a step, without caches, other branches or a second run."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+
+from happysim.errors import ProtocolError
+from happysim.model.disk import DiskFault
+from happysim.step.local_step import Event, NodeState, Version
+from happysim.step.process import NodeProcess, _other_picks
+
+
+def repeat_guard(process: NodeProcess, state: NodeState, action: str) -> None:
+    """Call the guard of `action` once, if it has one. Raises what the guard raises."""
+    process = process.at(state)
+    if (guard := process.kind.happysim_handlers.actions[action]) is not None:
+        process._refusal(action).run(guard, process._thaw(state.fields))
+
+
+def repeat_handler(
+    process: NodeProcess,
+    state: NodeState,
+    event: Event,
+    choosing: str,
+    observed: Callable[[], AbstractContextManager[object]],
+) -> None:
+    """Call the handler for `event` once inside `observed()`, with the picks that `choosing` names.
+
+    To find these picks it is called outside of that block too. Raises `ProtocolError`.
+    """
+    if isinstance(event.what, Version):
+        with observed():
+            state, event = process.upgraded(state, event.what.number), event._replace(what=None)
+    process = process.at(state)
+    if event.kind == "deliver":
+        name = process._messages.get(event.what[0])  # type: ignore[index]
+    else:
+        if isinstance(event.what, DiskFault):
+            state = process.disk.restarted(state, event.what)
+        name = process._handler_of(event, state)
+    if name is not None and (picks := _picks(process, state, event, name, choosing)) is not None:
+        with observed():
+            process._run_once(state, event, name, picks)
+
+
+def _picks(
+    process: NodeProcess, state: NodeState, event: Event, name: str, choosing: str
+) -> tuple[int, ...] | None:
+    pending: list[tuple[int, ...]] = [()]
+    while pending:
+        picks = pending.pop()
+        try:
+            outcome, options, used = process._run_once(state, event, name, picks)
+        except ProtocolError:  # It ends the step, whatever the handler has chosen.
+            return picks
+        if outcome.choosing == choosing:
+            return used
+        pending += _other_picks(len(picks), options, used)
+    return None
