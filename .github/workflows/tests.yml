@@ -1,0 +1,98 @@
+name: Tests
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+defaults:
+  run:
+    shell: bash
+
+env:
+  HAPPYSIM_SAMPLES: small
+
+jobs:
+  tests:
+    name: ${{ matrix.os }}, Python ${{ matrix.python }}, ${{ matrix.kernel }} kernel
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-latest, macos-latest, windows-latest]
+        python: ["3.11", "3.12", "3.13", "3.14"]
+        kernel: [native, reference]
+    env:
+      HAPPYSIM_KERNEL: ${{ matrix.kernel }}
+    steps:
+      # Tests compare golden files and traces byte for byte.
+      - run: git config --global core.autocrlf false
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version: ${{ matrix.python }}
+          cache: pip
+          cache-dependency-path: requirements-dev.txt
+      # The runners have Rust, so this builds the native kernel.
+      - run: python -m pip install --constraint requirements-dev.txt --editable ".[dev]"
+      # The build of the native kernel is optional and fails silently; this step does not.
+      - run: python -c "import happysim.kernel._native"
+      - run: happysim doctor
+      - run: python -m pytest -q -rs --numprocesses auto --dist worksteal
+
+  minimum-versions:
+    name: Minimum versions, Python ${{ matrix.python }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.12", "3.14"]
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version: ${{ matrix.python }}
+      - run: python -m pip install uv
+      - run: .ci/minimum-versions
+
+  lint:
+    name: Lint and Rust tests
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache: false
+      - run: go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+      - run: make lint test-rust
+
+  docs:
+    name: Manual
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+      - run: make docs
+      - uses: actions/upload-artifact@v4
+        with:
+          name: manual
+          path: build/docs
+          if-no-files-found: error
