@@ -4,56 +4,66 @@ from __future__ import annotations
 
 
 class HappysimError(Exception):
-    """Base of every error that happysim raises on purpose."""
+    """The base class of the errors that happysim raises."""
 
 
 class ProtocolError(HappysimError):
-    """A node, message or script breaks a rule of the model (not: the protocol has a bug)."""
+    """A node, a message or a script uses the API incorrectly.
+
+    This is a usage error. A bug in the protocol itself is reported as a `Broken` verdict.
+    """
 
 
 class FreezeError(ProtocolError):
-    """A value cannot be part of a world: it has no content that two worlds could share."""
+    """A field or a message holds a value that cannot be copied and compared. See `Node`."""
 
 
 class DeterminismError(ProtocolError):
-    """A handler reaches outside, or did two different things on the same input."""
+    """A handler is not deterministic.
+
+    It used a clock, randomness or I/O, kept state outside its fields, or gave two different results
+    for the same input. See `allows` in `World.of`.
+    """
 
 
 class DiskFull(HappysimError):
-    """`host.sync()` found the disk full: what was written since the last sync is not on it.
+    """`Host.sync` found the disk full, so the writes since the last sync are not durable.
 
-    A handler may catch it. One that lets it out takes its node down, which is no violation.
+    A handler can catch it. If it does not, its node crashes, which is not a violation.
     """
 
 
 class NoClock(ProtocolError):
-    """A handler reads its clock where no time passes."""
+    """A handler read its clock in an untimed search. Use a timer, or run a simulation."""
 
 
 class NotReproduced(HappysimError, ValueError):
-    """The schedule of a counterexample does not break its property when it is taken again."""
+    """A counterexample does not violate its property when it is replayed."""
 
     @classmethod
     def of(cls, name: str) -> NotReproduced:
         """Return the error for the property called `name`."""
         return cls(
-            f"the schedule does not break {name} when it is taken again. Either the protocol has "
-            "changed, or a handler depends on state outside its fields, such as a global counter "
-            "in a library that makes ids: keep that generator in a field"
+            f"the schedule does not violate {name} when it is replayed. Either the protocol has "
+            "changed, or a handler depends on state outside its fields, such as a library's "
+            "global id counter: store that state in a field"
         )
 
 
 class ScenarioError(HappysimError):
-    """A scenario does not describe a world."""
+    """A world, a scenario or an option is invalid."""
 
 
 class ScheduleError(HappysimError):
-    """A choice of a schedule is not enabled where the schedule wants it."""
+    """A step of a schedule is not enabled in the state that the schedule has reached."""
 
 
 class CheckpointError(HappysimError):
-    """A checkpoint cannot be read, or belongs to another search than the one that wants it."""
+    """A checkpoint is damaged, belongs to another search, or no longer matches the code."""
 
 
 class HandlerRaised(HappysimError):
-    """A handler raised: a violation, found by stepping a world by hand."""
+    """A handler raised an exception in a world or a simulation that you stepped by hand.
+
+    A search reports the exception as a `Broken` verdict instead.
+    """

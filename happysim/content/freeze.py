@@ -294,7 +294,7 @@ def _explain(value: Any, path: str) -> FreezeError:
         found = _search(value, path, {})
     except RecursionError:
         found = None
-    return found or FreezeError(f"{path} is nested too deeply; keep flatter data there")
+    return found or FreezeError(f"{path} is nested too deeply; use a flatter structure")
 
 
 def _search(value: Any, path: str, entered: dict[int, str]) -> FreezeError | None:
@@ -304,13 +304,12 @@ def _search(value: Any, path: str, entered: dict[int, str]) -> FreezeError | Non
     freezer = _freezer(kind)
     if freezer is _refuse:
         return FreezeError(
-            f"{path} holds a {kind.__name__}, which has no content to compare; "
+            f"{path} holds a {kind.__name__}, which cannot be compared by value; "
             + _ADVICE.get(
                 kind,
-                "keep plain data there: numbers, text, lists, dicts, sets or dataclasses of them, "
-                "or a Decimal, datetime, UUID or Path; "
-                "a class of your own may say what it holds, by __freeze__ and __thaw__"
-                "; any other object goes into a field as adopt(object)",
+                "store plain data (numbers, strings, lists, dicts, sets, dataclasses, Decimal, "
+                "datetime, UUID or Path), define __freeze__ and __thaw__ on the class, or wrap "
+                "the object in adopt(object)",
             )
         )
     fields = dataclasses.is_dataclass(kind) and freezer is not _freeze_hooked

@@ -12,10 +12,11 @@ from typing import Any
 
 
 class Name(str):
-    """The name of a node that is interchangeable with others; in all else ordinary text.
+    """A string that refers to a symmetric node, and that symmetry reduction renames with it.
 
-    Write `Name("n1")` in a field or an argument that is to name such a node from the start. In a
-    world that does not declare the node interchangeable it is the text alone.
+    `self.name`, `Host.peers` and a handler's `sender` already have this type. Write `Name("n1")`
+    for a field or an argument that refers to such a node from the start. If the node is not listed
+    in `symmetric=`, this is an ordinary string.
     """
 
     __slots__ = ()

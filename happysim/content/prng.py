@@ -25,11 +25,17 @@ def splitmix64(state: int) -> tuple[int, int]:
 
 
 class Random:
-    """A stream of random numbers that depends on its seed alone.
+    """A seeded random number generator that gives the same numbers on every Python version.
 
-    `stream` separates generators of one seed: `Random(7, "n1")` and `Random(7, "n2")` are
-    unrelated, and adding a stream does not move another. Raises `ScenarioError` for a seed that is
-    no whole number.
+    The algorithm is `xoshiro256**`.
+
+    Args:
+        seed: Any integer.
+        stream: The name of an independent stream. `Random(7, "n1")` and `Random(7, "n2")` are
+            unrelated.
+
+    Raises:
+        ScenarioError: If `seed` is not an integer.
     """
 
     __slots__ = ("_s0", "_s1", "_s2", "_s3")
@@ -55,7 +61,7 @@ class Random:
 
     @classmethod
     def from_state(cls, words: tuple[int, int, int, int]) -> Random:
-        """The generator whose four 64-bit state words are given (not all zero)."""
+        """Return a generator with the four 64-bit state `words`, which must not all be zero."""
         if not any(words):
             raise ValueError("xoshiro256** cannot leave the all-zero state; give other words")
         random = cls.__new__(cls)
@@ -63,7 +69,7 @@ class Random:
         return random
 
     def next64(self) -> int:
-        """The next 64 random bits."""
+        """Return the next 64 random bits."""
         s1 = self._s1
         product = (s1 * 5) & _MASK
         rotated = ((product << 7) | (product >> 57)) & _MASK
@@ -74,9 +80,9 @@ class Random:
         return (rotated * 9) & _MASK
 
     def below(self, bound: int) -> int:
-        """A number in 0 .. bound - 1, each equally likely (by rejection)."""
+        """Return a uniformly distributed integer in `range(bound)`."""
         if bound <= 0:
-            raise ValueError(f"nothing lies below {bound}; give a bound of at least 1")
+            raise ValueError(f"the bound must be at least 1, not {bound}")
         if bound == 1:
             return 0
         bits = (bound - 1).bit_length()
@@ -90,15 +96,15 @@ class Random:
                 return draw
 
     def choice(self, options: Sequence[_T]) -> _T:
-        """One of the options, each equally likely."""
+        """Return one of `options`, each with equal probability."""
         return options[self.below(len(options))]
 
     def shuffle(self, items: MutableSequence[_T]) -> None:
-        """Put the items in a random order, in place (Fisher-Yates)."""
+        """Shuffle `items` in place (Fisher-Yates)."""
         for last in range(len(items) - 1, 0, -1):
             other = self.below(last + 1)
             items[last], items[other] = items[other], items[last]
 
     def unit(self) -> float:
-        """A float in [0, 1): the top 53 bits of one draw."""
+        """Return a uniformly distributed float in [0, 1)."""
         return (self.next64() >> 11) * 2.0**-53

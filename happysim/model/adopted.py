@@ -71,7 +71,7 @@ class _Held:
             was, now = Texts(self.snapshot.tree).by_path, Texts(found).by_path
             path = next((each for each in was if was[each] != now.get(each)), "")
             raise DeterminismError(
-                f"{_why_repeated(made, self.snapshot)}; but then self{path} is "
+                f"{_why_repeated(made, self.snapshot)}; but after the replay self{path} is "
                 f"{now.get(path, 'unset'):.60}, not {was[path]:.60}. To change it, {_BY_CALL}"
             )
         return made
@@ -99,9 +99,9 @@ class _Held:
         may_be_opaque = self.snapshot.is_opaque or self.calls
         if may_be_opaque and _is_opaque(value) and (now := self.now()).is_opaque:
             raise ProtocolError(
-                f"{_why_repeated(self.object, now)}; what is done to the "
-                f"{type(value).__name__} that it gives out would be lost. Do all of it in one "
-                "adopt.call(object, function), which returns data"
+                f"{_why_repeated(self.object, now)}; changes to the {type(value).__name__} that "
+                "it returned would be lost. Make them all inside one adopt.call(object, "
+                "function) that returns plain data"
             )
         return value
 
@@ -127,13 +127,13 @@ def _snapshot(made: Any, history: tuple[Any, ...]) -> Snapshot:
     found = Snapshot.of(made, history, is_own=True)
     if found.uncopied and not history:
         raise FreezeError(
-            f"{_why_repeated(made, found)}, the first one included: write "
-            f"adopt({type(made).__name__}, *arguments), or adopt(function) for one that makes it"
+            f"{_why_repeated(made, found)}, including its constructor: write "
+            f"adopt({type(made).__name__}, *arguments), or adopt(function) with a factory function"
         )
     if found.uncopied and any(type(each) is _Call and each.given is None for each in history):
         raise FreezeError(
-            f"{_why_repeated(made, found)}; but one had an argument that cannot be kept, such as "
-            "the host or the node. Pass data, and send what the call returns"
+            f"{_why_repeated(made, found)}; but one call had an argument that cannot be saved, "
+            "such as the host or the node. Pass plain data, and send what the call returns"
         )
     return found
 
@@ -141,7 +141,7 @@ def _snapshot(made: Any, history: tuple[Any, ...]) -> Snapshot:
 def _why_repeated(made: Any, snapshot: Snapshot) -> str:
     return (
         f"the adopted {type(made).__name__} holds a {snapshot.uncopied}, which cannot be copied, "
-        "so it is made again by repeating its calls"
+        "so it is rebuilt by replaying its calls"
     )
 
 
@@ -242,7 +242,25 @@ def assumed_of(frozen: Frozen) -> Iterator[str]:
 
 
 class _Adopt:
-    """`adopt(object)` or `adopt(Class, *arguments)`: any object as the value of a node's field."""
+    """Wrap any object so that a node can store it in a field, such as a sans-I/O state machine.
+
+    - `adopt(object)` returns a proxy for a copy of the object. Use its attributes, methods and
+      items as usual.
+    - `adopt(Class, *arguments)` constructs the object. Use this form if `__init__` reads a clock,
+      uses randomness or starts a generator. A factory function works too.
+    - `adopt.call(field, function, *arguments)` returns `function(object, *arguments)`. Use it for
+      `isinstance`, and for calls on parts of the object that need its clock.
+    - `adopt.advance(field, seconds)` advances the object's own clock, which otherwise stands still.
+
+    Two adopted objects are the same state if everything that they hold is equal. A crash restores
+    the object as it was adopted, unless the field is `durable`. A draw from the `random` module
+    with at most 64 outcomes is a nondeterministic choice. A larger draw has one fixed outcome, and
+    the verdict says so.
+
+    Raises:
+        FreezeError: If the object holds a socket, a file, a thread, the host, a node or another
+            adopted object.
+    """
 
     @overload
     def __call__(self, target: Callable[..., _T], /, *arguments: Any, **keywords: Any) -> _T: ...
@@ -251,11 +269,7 @@ class _Adopt:
     def __call__(self, target: _T, /) -> _T: ...
 
     def __call__(self, target: Any, /, *arguments: Any, **keywords: Any) -> Any:
-        """What stands for a copy of the object, or for what a class or a function makes.
-
-        Give the class where its `__init__` reads a clock or draws chance. Raises `FreezeError` for
-        an object that holds a socket, a file or a thread.
-        """
+        """Return a proxy for a copy of `target`, or for its result if it is a class or function."""
         watch()
         if isinstance(target, type | partial) or inspect.isroutine(target):
             rebind_from(target)
@@ -265,19 +279,19 @@ class _Adopt:
         if arguments or keywords:
             name = type(target).__name__
             raise ProtocolError(
-                f"adopt: a {name} that is made already takes no arguments; write adopt(object), "
-                f"or adopt({name}, *arguments)"
+                f"adopt: an existing {name} takes no arguments; write adopt(object), or "
+                f"adopt({name}, *arguments)"
             )
         if isinstance(target, Adopted):
             return target.__deepcopy__(None)
         return _adopted(_snapshot(target, ()), Outside())
 
     def call(self, adopted: Any, function: Callable[..., _T], /, *given: Any, **named: Any) -> _T:
-        """What `function(the object itself, ...)` returns, run as one of its methods is."""
+        """Return `function(object, ...)` for the object in `adopted`, run like its own methods."""
         return _held(adopted, "call").call(function, *given, **named)  # type: ignore[no-any-return]
 
     def advance(self, adopted: Any, seconds: float) -> None:
-        """Let time pass on the object's clock, which otherwise stands still."""
+        """Advance the clock of the object in `adopted` by `seconds`."""
         held = _held(adopted, "advance")
         if not isinstance(seconds, int | float) or not 0 <= seconds < math.inf:
             raise ProtocolError(f"adopt.advance(..., {seconds!r}): give seconds, 0 or more")
@@ -293,7 +307,7 @@ def _adopted(snapshot: Snapshot, outside: Outside) -> Adopted:
 def _held(adopted: Any, function: str) -> _Held:
     if not isinstance(adopted, Adopted):
         raise ProtocolError(
-            f"adopt.{function}: a {type(adopted).__name__} is given; give what adopt(...) returned"
+            f"adopt.{function}: expected the result of adopt(...), got a {type(adopted).__name__}"
         )
     return adopted._happysim
 

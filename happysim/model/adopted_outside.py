@@ -18,8 +18,8 @@ from happysim.sandbox.intercept import Reach, Surroundings, here
 from happysim.sandbox.refusal import is_free
 from happysim.sandbox.virtual import FIRST_PID, OUTCOMES_MAX, WALL_START_NS, VirtualSystem
 
-CLOCK_ASSUMED = "the clocks of adopted objects moved only where a handler advanced them"
-CHANCE_ASSUMED = Unexplored("of some draws of adopted objects one outcome was tried, not all")
+CLOCK_ASSUMED = "the clocks of adopted objects moved only when a handler advanced them"
+CHANCE_ASSUMED = Unexplored("only one outcome was tried for some random draws of adopted objects")
 PID_ASSUMED = "all adopted objects had the same process id"
 
 

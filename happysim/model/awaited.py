@@ -26,19 +26,22 @@ class Awaited:
             made = SPAWNED[loop][-1].request(self)
         else:
             raise ProtocolError(
-                f"{self} is awaited where there are no nodes; await it in a program() of a World, "
+                f"{self} was awaited outside a world; await it in a program() of a World, "
                 "or within `async with spawn(...)`"
             )
         return (yield from made.__await__())
 
 
 async def run_script(script: Generator[Any, Any, _T]) -> _T:
-    """`yield from` for a coroutine: `grant = await run_script(lock.acquiring())`.
+    """Run a script's generator from a coroutine, and return its result.
 
-    Raises `ProtocolError` for what is no generator of requests.
+    This is the equivalent of `yield from`: `grant = await run_script(lock.acquiring())`.
+
+    Raises:
+        ProtocolError: If `script` is not a generator, or yields something other than a request.
     """
     if not isinstance(script, Generator):
-        raise ProtocolError(f"run_script({script!r}): give it a generator: run_script(function())")
+        raise ProtocolError(f"run_script({script!r}): pass a generator: run_script(function())")
     answer = None
     while True:
         try:

@@ -39,18 +39,27 @@ def byzantine(
     silent: int = 0,
     mutate: Mutate | None = None,
 ) -> type[_N]:
-    """A class of nodes that deviate from `kind` so many times, whenever they send something.
+    """Return a subclass of `kind` whose nodes inject Byzantine faults into what they send.
 
-    `equivocates`: send another content, to one receiver; `mutate(message, to)` gives it, or a list
-    of contents to choose from (by default the last field that can be changed is). `silent`: send
-    nothing. `replays`: send again, besides, what was sent before. `forges`: send the same receiver,
-    besides, that or another content under the name of a peer; it travels on that peer's link.
-    A restart gives a node its budgets anew. The same arguments give the same class.
+    Each deviation is a nondeterministic choice: a search explores it, a simulation draws it, and a
+    trace records it. The node deviates only when its protocol sends a message, so it is weaker than
+    an arbitrary adversary. A restart resets the budgets. Equal arguments return the same class.
 
-    Raises `ProtocolError` where a budget is no whole number, or all are zero.
+    Args:
+        kind: The node class with the correct behaviour.
+        equivocates: How many times it may send an altered message to one receiver.
+        replays: How many times it may also resend an earlier message.
+        forges: How many times it may also send the message, or an altered one, under a peer's name.
+            The forgery travels on that peer's link.
+        silent: How many times it may omit a message.
+        mutate: Called as `mutate(message, to)` to get the altered message, or a list to choose
+            from. By default, the last field that can be changed is corrupted.
+
+    Raises:
+        ProtocolError: If a budget is not a non-negative integer, or all of them are zero.
     """
     if not (isinstance(kind, type) and issubclass(kind, Node)) or kind is Node:
-        raise ProtocolError(f"byzantine({kind!r}): give a class of nodes")
+        raise ProtocolError(f"byzantine({kind!r}): give a subclass of Node")
     budgets = (equivocates, replays, forges, silent)
     for name, budget in zip(BUDGETS, budgets, strict=True):
         if not isinstance(budget, int) or isinstance(budget, bool) or budget < 0:
@@ -58,7 +67,7 @@ def byzantine(
                 f"byzantine({name}={budget!r}): a budget is a whole number of at least 0"
             )
     if not any(budgets):
-        raise ProtocolError(f"byzantine({kind.__name__}): give it a budget, as equivocates=1")
+        raise ProtocolError(f"byzantine({kind.__name__}): give it a budget, such as equivocates=1")
     make: Any = _class_of  # a cache does not take classes for hashable
     made: type[_N] = make(kind, budgets, mutate or corrupt_one_field)
     return made
@@ -77,7 +86,7 @@ def _class_of(kind: type[Node], budgets: tuple[int, ...], mutate: Mutate) -> Any
     fields["sent_before"] = ()
     for name in fields.keys() & set(kind.happysim_fields):
         raise ProtocolError(
-            f"byzantine({kind.__name__}): its field {name} is in the way; rename it"
+            f"byzantine({kind.__name__}): the field name {name} is reserved; rename it"
         )
     handlers = kind.happysim_handlers
     methods = {*handlers.messages.values(), *handlers.timers.values(), *handlers.actions}

@@ -14,10 +14,15 @@ from happysim.model.crash_point import PATTERN, CrashPoint
 from happysim.model.disk import LIES_KEPT, Atlas, budget_of
 
 unlimited = math.inf
+"""A budget of `Faults` that never runs out."""
 
 
 class Kind(enum.StrEnum):
-    """What a choice does. The value is the first word of its text."""
+    """The type of a `Choice`. Its value is the first word of the choice's text.
+
+    `PAUSE`, `RESUME`, `SLOW`, `CUT`, `MEND`, `CLOG`, `RELEASE`, `LINK`, `CLOCK` and `DISK` occur
+    only in simulations. An untimed replay skips them.
+    """
 
     DELIVER = "deliver"
     FIRE = "fire"
@@ -47,12 +52,12 @@ class Kind(enum.StrEnum):
 
     @property
     def is_timed(self) -> bool:
-        """True for what a simulation does and a search has no need of; a replay passes over it."""
+        """True if this kind occurs only in simulations."""
         return self in _TIMED
 
     @property
     def is_fault(self) -> bool:
-        """True for what costs budget: the environment does it, not the protocol."""
+        """True if this kind is a fault, or the end of one, and so uses a budget of `Faults`."""
         return self in BUDGET_OF
 
 
@@ -103,14 +108,39 @@ _CHOOSING = re.compile(_QUOTED + r"| choosing (?P<text>.*)$")
 
 @dataclass(frozen=True, repr=False)
 class Choice:
-    """One thing that may happen next, by content: `deliver c1 -> store Write(token=1)`.
+    """One transition of a world: a delivery, a timer, an action, a client's step or a fault.
 
-    `node` is where it happens, `source` the sender of the message it is about, `what` that message,
-    timer, action or split, `choosing` what the handler draws, `reading` what it finds on its clock,
-    in nanoseconds, where there is one. Two choices of one world differ in their text, so the text
-    of a choice names it, in another process and after a change of code. `at` is the nanosecond at
-    which a simulation took it; it is no part of the choice. `crashing` says where the node crashes
-    inside the handler, if it does: `at sync 2 losing 1`.
+    `str(choice)` identifies it among the choices of a state, even in another process or after a
+    code change. `World.step`, schedules and traces accept this text::
+
+        deliver c1 -> lock Acquire()              a message arrives
+        deliver c1 -> lock Acquire() as call 1    a client's request arrives
+        deliver lock -> c1 answer 1 to call 1     a response reaches a client script
+        invoke c1 -> lock Acquire() as call 1     a client script makes a call
+        invoke c1 -> log Line()                   a client script posts a message
+        fire n1 election                          a timer fires
+        fire c1 timeout, fire c1 sleep            a script's call times out, or it wakes
+        act rm1 prepare                           an action runs
+        start n1 choosing 'a'                     a node starts, and its on_start chooses
+        drop c1 -> lock Acquire()                 a message is lost
+        duplicate c1 -> lock Acquire()            a message is duplicated
+        crash n1, crash n1 losing 1               a node crashes, losing unsynced writes
+        restart n1                                a node restarts
+        partition n1 | n2 n3, heal                the network splits, or heals
+        act n1 move crashing at sync 2 losing 1   a node crashes inside a handler
+        act n1 ask crashing at return without send 2    a partial broadcast
+
+    On an ordered network, a partial broadcast reads `severing send 2`.
+
+    Attributes:
+        kind: The type of the transition.
+        node: The process that takes the step.
+        source: The sender, if the step concerns a message.
+        what: The message, timer, action or partition, as text.
+        choosing: The results of the handler's `Host.choose` calls, as text.
+        reading: The handler's clock readings in a simulation, in nanoseconds, as text.
+        at: The virtual time of the step in a simulation, in nanoseconds. Ignored by `==`.
+        crashing: Where the node crashes inside the handler, if it does: `at sync 2 losing 1`.
     """
 
     kind: Kind
@@ -124,7 +154,7 @@ class Choice:
 
     @classmethod
     def parse(cls, text: str, at: int | None = None) -> Choice | None:
-        """The choice of that text, at a nanosecond; None where it is the text of none."""
+        """Return the choice written as `text`, with the time `at`, or None if it is malformed."""
         word, _, body = text.partition(" ")
         kind = _KINDS.get(word)
         if kind is None:
@@ -149,17 +179,17 @@ class Choice:
 
     @property
     def is_fault(self) -> bool:
-        """True where the choice costs budget."""
+        """True if this choice uses a budget of `Faults`."""
         return self.kind.is_fault or bool(self.crashing)
 
     @property
     def is_crash(self) -> bool:
-        """True if its node crashes, between handlers or inside this one."""
+        """True if the node crashes, either between handlers or inside this one."""
         return self.kind is Kind.CRASH or bool(self.crashing)
 
     @cached_property
     def budgets(self) -> tuple[str, ...]:
-        """The budgets that pay for it, by name."""
+        """The names of the `Faults` budgets that this choice uses."""
         paid = [BUDGET_OF.get(self.kind, "")]
         if self.kind in (Kind.CRASH, Kind.RESTART):
             paid.append(budget_of(self.what))
@@ -201,44 +231,66 @@ def _split(text: str, mark: re.Pattern[str]) -> tuple[str, str]:
 def _check_names(field: str, names: object) -> None:
     if not isinstance(names, tuple | list):
         raise ScenarioError(
-            f"Faults({field}={names!r}): give a tuple of names there, such as ({names!r},)"
+            f"Faults({field}={names!r}): give a tuple of names, such as ({names!r},)"
         )
 
 
 @dataclass(frozen=True)
 class Faults:
-    """How often each fault may happen in one run: the budgets of a world.
+    """Fault injection for a search: how many times each fault may occur in one run.
 
-    Each budget is a whole number, or `unlimited`. `restarts` is by default as large as `crashes`
-    (and `fills`), `heals` as `partitions`, `frees` as `fills`. At most `down_max` nodes are down at
-    a time. `crashable` names the nodes that may crash (default: all nodes). `splits` lists the
-    partitions to try, each by the names on one side (default: every way to split the nodes in two);
-    client scripts reach both sides. With `unsynced_loss` a crash may lose any suffix of the durable
-    writes that a node made since its last `host.sync()`; a handler's writes up to each sync count
-    as one.
+    Pass it to `World.of`, as in `faults=Faults(crashes=1, drops=2)`. Each budget is a non-negative
+    integer or `unlimited`, and is 0 unless stated otherwise. The remaining budgets are part of the
+    state.
 
-    A node may crash between handlers, and inside one at each `host.sync()`. `partial_sends` is how
-    many crashes may also keep some of a handler's messages from leaving, as in a partial broadcast.
-    See `happysim.model.crash_point` for the model.
+    On an unordered network, a lost message looks like one that has not arrived yet. So `drops` and
+    `partitions` expose no new safety violations there. They matter for `quiescent` and liveness
+    properties, on ordered networks, and in random runs.
 
-    The other budgets are of disks (see `happysim.model.disk` for the model): a crash may tear the
-    first write that it loses (`tears`), or lose what was synced too (`lies`); at a restart the disk
-    may be empty (`wipes`), show what it held before its last sync (`stales`), hold a record with
-    another content (`rots`), or one that landed on another (`misdirects`). Each of them also costs
-    the crash or the restart. With an `atlas`, a quorum of copies of each record stays whole.
+    A node can crash between handlers, and inside a handler at each `Host.sync`. A disk holds one
+    record per durable field, or per element if the field is a list. `tears`, `lies` and
+    `partial_sends` also use up a crash. `wipes`, `stales`, `rots` and `misdirects` also use up a
+    restart.
 
-    The disk of a node that may crash is full after a `fill`, until it is `free` again. Meanwhile
-    `host.sync()` raises `DiskFull`, and what is not synced may be lost in a crash as ever
-    (`unsynced_loss`). A handler that lets `DiskFull` out has done nothing since its last sync; all
-    that its node does next is to crash, which costs nothing and is not held back by `down_max`.
+    Attributes:
+        drops: Lost messages. An ordered network can lose only the next message of a link.
+        duplicates: Duplicated messages.
+        crashes: Node crashes. A crash resets the fields that are not `durable` and cancels the
+            timers. Messages to the node wait for its restart, except that on an ordered network the
+            crash empties its links.
+        restarts: Restarts of crashed nodes, which run `Node.on_start` again. The default is
+            `crashes + fills`.
+        partitions: Network partitions into two sides. Client scripts can reach both sides.
+        heals: Partitions that heal. The default is `partitions`.
+        down_max: The most nodes that can be down at once. The default is `unlimited`.
+        crashable: The names of the nodes that can crash. The default is all nodes.
+        splits: The partitions to try, each given by the names on one side, as in
+            `(("n1",), ("n1", "n2"))`. The default is every way to split the nodes in two.
+        unsynced_loss: If True, a crash can lose any suffix of the durable writes since the last
+            `Host.sync`. A handler's writes up to each sync count as one write.
+        wipes: Restarts with an empty disk.
+        stales: Disk rollbacks: restarts with the disk as it was before its last sync.
+        tears: Torn writes: crashes that leave part of the first lost write. See `Host.torn`.
+        rots: Bit rot: restarts with a corrupted record. See `Host.damaged`.
+        misdirects: Misdirected writes: restarts at which one record has overwritten another.
+        lies: Lost fsyncs: crashes that also lose a write that was synced.
+        fills: Times that the disk of a crashable node becomes full, so that `Host.sync` raises
+            `DiskFull`. If a handler does not catch it, its effects since its last sync are
+            discarded and its node crashes. That crash uses no budget and ignores `down_max`.
+        frees: Times that a full disk gets free space again. The default is `fills`.
+        atlas: An `Atlas` that keeps a quorum of the copies of each record intact.
+        upgrades: Pairs of a node's name and a class that it may restart as, such as
+            `(("n1", RaftV2),)`. A node goes through its classes in order and never back. Durable
+            fields carry over by name, through the classmethod `migrate(fields)` if the new class
+            has one.
+        ignores_unknown: If True, a node drops messages that only another of its classes handles.
+            Otherwise they are an error.
+        partial_sends: Partial broadcasts: crashes that also keep some of a handler's messages from
+            being sent. A handler that sends to n nodes has 2^n - 1 such crashes. A crash inside the
+            first `Node.on_start` is explored only with this budget.
 
-    `upgrades` lists pairs of a node and a class that it may restart as: `(("n1", RaftV2),)`; of one
-    node in that order, and never back. Durable fields are carried over by name, through a
-    classmethod `migrate(fields)` where the class has one. A message that the class of a node does
-    not handle is an error; with `ignores_unknown`, it is dropped.
-
-    On an untimed unordered network a lost message is one that is never delivered: `drops` add no
-    safety violation there, only worlds (and quiescent ones).
+    Raises:
+        ScenarioError: If a budget is invalid, or lacks the crashes or restarts that it needs.
     """
 
     drops: float = 0
@@ -278,8 +330,8 @@ class Faults:
         for name, base in (*DISK_BUDGETS.items(), ("partial_sends", "crashes")):
             if getattr(self, name) and not getattr(self, base):
                 raise ScenarioError(
-                    f"Faults({name}={getattr(self, name)!r}) takes {base} that it can happen in; "
-                    f"give {base}= too"
+                    f"Faults({name}={getattr(self, name)!r}): this fault occurs only during "
+                    f"{base}; give {base}= too"
                 )
         if not isinstance(self.atlas, Atlas | None):
             raise ScenarioError(f"Faults(atlas={self.atlas!r}): write atlas=Atlas(quorum=2)")
@@ -294,32 +346,35 @@ class Faults:
         whole = isinstance(budget, int) and not isinstance(budget, bool)
         if not (budget == unlimited or (whole and budget >= 0)):
             raise ScenarioError(
-                f"Faults({name}={budget!r}): a budget is a whole number of at least 0, "
-                "or happysim.unlimited"
+                f"Faults({name}={budget!r}): a budget is a whole number of at least 0, or "
+                "happysim.unlimited"
             )
 
     @property
     def budgets(self) -> tuple[float, ...]:
-        """The budgets, in the order of `BUDGETS`."""
+        """For the engine: the budgets, in the order of `BUDGETS`."""
         return tuple(getattr(self, name) for name in BUDGETS)
 
     @property
     def tracks_writes(self) -> bool:
-        """True where a crash may lose writes that were not synced, in whole or in part."""
+        """For the engine.
+
+        True where a crash may lose writes that were not synced, in whole or in part.
+        """
         return self.unsynced_loss or self.tears > 0
 
     @cached_property
     def spoil_disks(self) -> bool:
-        """True where something may befall a disk, besides that writes are lost."""
+        """For the engine: true where something may befall a disk, besides that writes are lost."""
         return any(getattr(self, name) for name in DISK_BUDGETS)
 
     @property
     def images_kept(self) -> int:
-        """How many older synced images of each disk a fault may fall back to."""
+        """For the engine: how many older synced images of each disk a fault may fall back to."""
         older = int(self.stales > 0 or self.misdirects > 0)
         return max(older, int(min(self.lies, LIES_KEPT)))
 
     @property
     def damages(self) -> bool:
-        """True where records may be damaged."""
+        """For the engine: true where records may be damaged."""
         return self.tears > 0 or self.rots > 0 or self.misdirects > 0

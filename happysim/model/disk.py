@@ -90,12 +90,16 @@ def budget_of(what: str) -> str:
 
 @dataclass(frozen=True)
 class Atlas:
-    """Whose copy of which record may be damaged, so that a quorum of copies of each stays whole.
+    """Restricts disk corruption so that a quorum of the copies of each record stays intact.
 
-    Of each record, at most n - `quorum` of n nodes have a copy that may be damaged: by="record"
-    takes other nodes for each place in a list, by="node" the same ones for all records. Only with
-    the latter may whole disks be wiped or stale. Nodes are the peers of one protocol, by name.
-    Source of the idea: the fault atlas of TigerBeetle's simulator.
+    Among the n peers of a protocol, at most `n - quorum` can have a damaged copy of any one record.
+    The idea comes from the fault atlas of TigerBeetle's simulator.
+
+    Attributes:
+        quorum: The number of copies that stay intact.
+        by: With `"record"`, different nodes are affected for each index of a list. With `"node"`,
+            the same nodes are affected for all records. Only `"node"` lets a whole disk be wiped or
+            rolled back.
     """
 
     quorum: int
@@ -108,7 +112,10 @@ class Atlas:
             raise ScenarioError(f'Atlas(by={self.by!r}): write by="record" or by="node"')
 
     def allows(self, node: str, nodes: Sequence[str], address: str = "") -> bool:
-        """True where this node's copy of a record may be damaged; of no address: its whole disk."""
+        """Return whether the copy of the record at `address` on `node` may be damaged.
+
+        `nodes` are the names of all peers. An empty `address` means the whole disk.
+        """
         if not address and self.by == "record":
             return False
         first = place_of(address)[1] + 1 if self.by == "record" else 0

@@ -26,8 +26,8 @@ class Foreign:
             raise ProtocolError(f"{where}: {error}") from None
         if content.uncopied:
             raise ProtocolError(
-                f"{where}: the message holds a {content.uncopied}, of which no copy can be made; "
-                "send data"
+                f"{where}: the message holds a {content.uncopied}, which cannot be copied; send "
+                "plain data"
             )
         return cls(content)
 

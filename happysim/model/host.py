@@ -32,9 +32,10 @@ def _nothing() -> None:
 
 
 class Host:
-    """What a handler is handed: send, timers, chance, the disk, and answers to clients.
+    """A handler's interface to the outside: messages, timers, clocks, randomness and the disk.
 
-    Valid until the handler returns; a host kept beyond that raises `ProtocolError` when used.
+    Each handler receives a host as its first argument after `self`. The host is valid until the
+    handler returns. Using it later raises `ProtocolError`.
     """
 
     __slots__ = (
@@ -94,18 +95,27 @@ class Host:
 
     @property
     def name(self) -> str:
-        """This node's name."""
+        """The name of this node."""
         return self._site.name
 
     @property
     def peers(self) -> tuple[str, ...]:
-        """Names of the other nodes of the same protocol, in the order the world lists them."""
+        """The names of the other nodes of the same protocol, in the order given to `World.of`.
+
+        Nodes are of the same protocol if their classes derive from the same direct subclass of
+        `Node`.
+        """
         return self._site.peers
 
     # -- messages --------------------------------------------------------------------------------
 
     def send(self, to: str, message: Any) -> None:
-        """Put a message to the node `to` in flight. It may arrive late, out of order, or never."""
+        """Send `message` to the node named `to`. It may arrive late, out of order or never.
+
+        Raises:
+            ProtocolError: If there is no such node, it has no handler for the message, or the
+                message holds a mutable value.
+        """
         try:
             handlers = self._site.receivers.get(to)
         except TypeError:  # A list of names, say.
@@ -135,12 +145,18 @@ class Host:
         self._forged += ((source, to, frozen),)
 
     def broadcast(self, message: Any, to: Iterable[str] | None = None) -> None:
-        """Send a message to each of `to`: by default to all peers, not to this node itself."""
+        """Send `message` to each node named in `to`, or by default to all `peers`."""
         for name in self._site.peers if to is None else listed(to):
             self.send(name, message)
 
     def reply(self, message: Any) -> None:
-        """Send a message to the sender of the one being handled; a client script is answered."""
+        """Send `message` to the sender of the message being handled.
+
+        If that message is a client's call, this is the same as `respond`.
+
+        Raises:
+            ProtocolError: If no message is being handled, as in a timer or an action.
+        """
         if self._sender is None or self._closed:
             where = self._use("reply")
             raise ProtocolError(f"{where}: no message is being handled; use host.send(name, ...)")
@@ -153,18 +169,22 @@ class Host:
 
     @property
     def operation(self) -> Operation | None:
-        """The client operation that the message being handled asks for; None where it is none's.
+        """The client call being handled, or None if the current message is not a call.
 
-        Keep it (it is plain data) to answer later, or send it on for another node to answer.
+        It is plain data. Store it in a field to respond later, or send it to another node so that
+        it can respond.
         """
         return self._operation
 
     def respond(self, value: Any, to: Operation | None = None) -> None:
-        """Answer a client script: `value` is what its `yield` returns.
+        """Respond to a client's call. The response travels as a message.
 
-        `to` is the operation to answer, by default the one being handled. The answer travels as a
-        message. A client that has had an answer to that operation ignores others, and one that
-        posted the message being handled awaits none: it is sent none.
+        A client ignores all but the first response to a call. Nothing is sent in response to a
+        message from `post`.
+
+        Args:
+            value: The result of the client's `yield call(...)`. It must be immutable.
+            to: The `operation` to respond to. By default, the one being handled.
         """
         where = self._use("respond")
         target = self._respond_to(to, where)
@@ -181,8 +201,8 @@ class Host:
             return None
         if not isinstance(target, Operation):
             raise ProtocolError(
-                f"{where}: no client operation is being handled; keep host.operation while one is, "
-                "and pass it as to="
+                f"{where}: no client operation is being handled; to respond later, store "
+                "host.operation while handling the request and pass it as to="
             )
         if not self._site.is_client(target.client):
             raise ProtocolError(f"{where}: there is no client {target.client!r} in this world")
@@ -190,18 +210,18 @@ class Host:
 
     @property
     def is_posted(self) -> bool:
-        """True where the message being handled is one-way, from a client script."""
+        """True if the message being handled is a one-way message from a script's `post`."""
         sender = self._sender
         return self._operation is None and sender is not None and self._site.is_client(sender)
 
     def invoke(self, operation: Any) -> None:
-        """Record in the History that this node, as a client, has asked for `operation`."""
+        """Record in the history that this node, acting as a client, has invoked `operation`."""
         where = self._use("invoke")
         check_immutable(operation, f"{where}: the operation")
         self._events += (("invoke", self._site.name, freeze(operation, where)),)
 
     def complete(self, result: Any = None) -> None:
-        """Record in the History that this node's open operation has returned `result`."""
+        """Record in the history that this node's pending operation has returned `result`."""
         where = self._use("complete")
         check_immutable(result, f"{where}: the result")
         self._events += (("complete", self._site.name, freeze(result, where)),)
@@ -221,13 +241,23 @@ class Host:
     def set_timer(  # type: ignore[misc]
         self, name: str, data: Any = ..., seconds: Any = ...
     ) -> None:
-        """Let the timer `name` fire once, after `seconds` (or a draw from a range of seconds).
+        """Set a one-shot timer, or reset it if it is already set. There are two forms::
 
-        A timer of that name that is already set is set anew. In an untimed search the delay means
-        nothing: a set timer may fire at any later moment.
+            host.set_timer("election", seconds=(0.15, 0.3))
+            host.set_timer("lease", job, seconds=30)
 
-        With data, `host.set_timer("lease", job, seconds=30)`, the handler is given a copy of it:
-        `expire(self, host, job)`. Timers of one name with different data run beside each other.
+        A search ignores the delay: a pending timer can fire at any later step. A simulation fires
+        it in virtual time.
+
+        Args:
+            name: The name of a timer that has an `on.timer` handler.
+            data: A value for the handler, which is then called as `handler(self, host, data)` with
+                a copy. Timers with the same name and different data are independent. `seconds` is
+                required with `data`, and must be a keyword.
+            seconds: The delay, or a `(low, high)` range to draw it from. The default is 1 second.
+
+        Raises:
+            ProtocolError: If the timer has no handler, or `seconds` is not a valid delay.
         """
         where = self._use("set_timer")
         if seconds is ...:
@@ -259,15 +289,12 @@ class Host:
         if name not in self._site.timers:
             has = ", ".join(map(repr, self._site.timers)) or "none"
             raise ProtocolError(
-                f"{where}: no handler for the timer {name!r} (timers here: {has}); "
-                f"add one with @on.timer({name!r})"
+                f"{where}: no handler for the timer {name!r} (timers here: {has}); add one with "
+                f"@on.timer({name!r})"
             )
 
     def cancel_timer(self, name: str, data: Any = ...) -> None:
-        """Forget the timer `name`, whatever data it has, or that with this data alone.
-
-        Does nothing where it is not set.
-        """
+        """Cancel all timers called `name`, or only the one with `data`, if they are set."""
         where = self._use("cancel_timer")
         if data is ...:
             self._timers.discard(name)
@@ -281,25 +308,26 @@ class Host:
 
     @property
     def now_seconds(self) -> float:
-        """The node's monotonic clock in seconds, the unit of timers. Use it to measure durations.
+        """The node's monotonic clock, in seconds. Timers run on this clock.
 
-        Raises `NoClock` in a search, which is untimed.
+        Raises:
+            NoClock: In a search, which is untimed. The same applies to the other clocks.
         """
         return self._reading("now") / NS_PER_S
 
     @property
     def wall_seconds(self) -> float:
-        """The node's time of day in seconds. It may jump while `now_seconds` and timers go on."""
+        """The node's time of day, in seconds. It can jump independently of `now_seconds`."""
         return self._reading("wall_time") / NS_PER_S
 
     @property
     def now(self) -> int:
-        """`now_seconds` in whole **nanoseconds**. Do not add a timer's seconds to it."""
+        """The same as `now_seconds`, in integer **nanoseconds**. Timers take seconds."""
         return self._reading("now")
 
     @property
     def wall_time(self) -> int:
-        """`wall_seconds` in whole **nanoseconds**."""
+        """The same as `wall_seconds`, in integer **nanoseconds**."""
         return self._reading("wall_time")
 
     def _reading(self, clock: str) -> int:
@@ -310,14 +338,21 @@ class Host:
             assert isinstance(shown, int)
             return shown
         raise NoClock(
-            f"{where}: a search has no clock; use host.set_timer(name, seconds=...), "
-            "whose expiry a search tries at every moment"
+            f"{where}: a search has no clock; use host.set_timer(name, seconds=...), which a "
+            "search fires at every possible step, or run a simulation"
         )
 
     # -- chance ----------------------------------------------------------------------------------
 
     def choose(self, options: Iterable[_T]) -> _T:
-        """One of the options: in a search each is a branch of its own."""
+        """Return one of `options`, chosen nondeterministically.
+
+        A search explores each distinct option as a branch, and a simulation picks one at random.
+        This and `random` are the only sources of randomness that a handler may use.
+
+        Raises:
+            ProtocolError: If `options` is empty.
+        """
         kept, frozen = self._distinct(options, self._use("choose"))
         if len(kept) == 1:
             return kept[0]
@@ -340,25 +375,32 @@ class Host:
             distinct.setdefault(freeze(option, about), option)
         if not distinct:
             raise ProtocolError(
-                f"{where}: nothing to choose from; give at least one option (an action that may "
-                "have none is given a guard that tells: @action(when=...))"
+                f"{where}: nothing to choose from; give at least one option, or guard the action "
+                "with @action(when=...) so that it runs only if there is one"
             )
         return list(distinct.values()), list(distinct)
 
     @property
     def random(self) -> Chance:
-        """Draws for a randomized protocol; in a search each outcome is a branch."""
+        """A source of randomness that is built on `choose`, so a search explores each outcome.
+
+        It has `choice`, `randrange`, `randint` and `shuffle`, like the standard `random` module.
+        `random()` raises, because a search cannot try every float.
+        """
         self._use("random")
         return Chance(self)
 
     # -- disk ------------------------------------------------------------------------------------
 
     def sync(self) -> None:
-        """Wait until every durable field is on disk as it is now.
+        """Flush the durable fields to disk, like `fsync`.
 
-        Needed where a world's faults have `unsynced_loss`: a crash may then lose what was written
-        after the last sync. The node may crash here, with the messages sent so far in flight.
-        Raises `DiskFull` where a fault has filled the disk.
+        With `Faults(unsynced_loss=True)`, a crash can lose the writes since the last sync. The node
+        can also crash at this call, with the messages sent so far in flight. That exposes a reply
+        sent before its sync, and an update split across two syncs.
+
+        Raises:
+            DiskFull: If a fault has filled the disk.
         """
         where = self._use("sync")
         is_full = bool(self._readings) and self._readings[0] == FULL
@@ -370,19 +412,19 @@ class Host:
 
     @property
     def torn(self) -> tuple[str, ...]:
-        """Addresses, such as `log[3]`, of records of a write that a crash has cut short.
+        """The addresses, such as `log[3]`, of records that a crash left partly written.
 
-        The write was never confirmed, so to leave the record out harms nobody. It is here until it
-        is written again; until then it reads as some other value.
+        A torn write was never synced, so it is safe to discard the record. The record reads as a
+        wrong value, and is listed here, until it is rewritten.
         """
         self._use("torn")
         return tuple(bad.address for bad in self._bad_records if bad.what == TORN)
 
     @property
     def damaged(self) -> tuple[str, ...]:
-        """Addresses of durable records that were whole once, and whose checksum fails now.
+        """The addresses of durable records that were written correctly but now fail their checksum.
 
-        It is here until it is written again; until then it reads as some other value.
+        Such a record reads as a wrong value, and is listed here, until it is rewritten.
         """
         self._use("damaged")
         return tuple(bad.address for bad in self._bad_records if bad.what == DAMAGED)
@@ -392,7 +434,7 @@ class Host:
     def _use(self, what: str) -> str:
         where = f"{self._where}, host.{what}"
         if self._closed:
-            raise ProtocolError(f"{where}: a host is of no use after its handler has returned")
+            raise ProtocolError(f"{where}: a host cannot be used after its handler has returned")
         return where
 
 
@@ -413,7 +455,7 @@ def seconds_pair(seconds: Any, where: str) -> tuple[float, float]:
         raise ProtocolError(
             f"{where}: seconds={seconds!r} is not a delay; give a number, or a pair of numbers "
             "with 0 <= low <= high"
-            + "; data stands before it: set_timer(name, data, seconds=...)"
+            + "; to pass data, write set_timer(name, data, seconds=...)"
             * where.endswith("_timer")
         )
     return delay
@@ -438,7 +480,7 @@ def listed(options: Iterable[_T]) -> list[_T]:
 
 
 class Chance:
-    """Finite draws, each made by `Host.choose`."""
+    """Random draws with finitely many outcomes, made through `Host.choose`."""
 
     __slots__ = ("_host",)
 
@@ -446,25 +488,25 @@ class Chance:
         self._host = host
 
     def choice(self, options: Sequence[_T]) -> _T:
-        """One of the options."""
+        """Return one of `options`."""
         return self._host.choose(options)
 
     def randrange(self, start: int, stop: int | None = None) -> int:
-        """An integer in start .. stop - 1, or in 0 .. start - 1."""
+        """Return an integer in `range(start, stop)`, or in `range(start)` without `stop`."""
         return self._host.choose(range(start) if stop is None else range(start, stop))
 
     def randint(self, low: int, high: int) -> int:
-        """An integer in low .. high, both included."""
+        """Return an integer from `low` to `high`, inclusive."""
         return self._host.choose(range(low, high + 1))
 
     def shuffle(self, items: MutableSequence[Any]) -> None:
-        """Put the items in a random order, in place."""
+        """Shuffle `items` in place."""
         for last in range(len(items) - 1, 0, -1):
             other = self.randint(0, last)
             items[last], items[other] = items[other], items[last]
 
     def random(self) -> float:
-        """Not to be had in a search: it would be one branch for each float."""
+        """Raise `ProtocolError`, because a search cannot try every float."""
         raise ProtocolError(
             f"{self._host._where}, host.random.random(): a search cannot try every float; "
             "use host.choose([...]) or host.random.randrange(n)"

@@ -38,10 +38,15 @@ _DECIMAL = Context(prec=24)
 
 @dataclass(frozen=True, repr=False)
 class Latency:
-    """A distribution of delays. `ns_at` is its quantile function, linear between breakpoints.
+    """A probability distribution of delays, stored as a piecewise linear quantile function.
 
-    `text` says how it was made, `shares` are the breakpoints, from 0.0 up to 1.0, and `ns` the
-    delay in nanoseconds at each.
+    Create one with `constant`, `uniform_latency`, `exponential`, `lognormal` or `percentiles`,
+    which take seconds. Samples are the same on every machine.
+
+    Attributes:
+        text: The call that created it.
+        shares: The cumulative probability at each breakpoint, from 0.0 to 1.0.
+        ns: The delay at each breakpoint, in nanoseconds.
     """
 
     text: str
@@ -69,7 +74,7 @@ class Latency:
 
     @property
     def max_ns(self) -> int:
-        """The delay, in nanoseconds, that no draw exceeds."""
+        """The longest delay, in nanoseconds."""
         return self.ns[-1]
 
     @property
@@ -81,12 +86,14 @@ class Latency:
         )
 
     def ns_at(self, u: float) -> int:
-        """The quantile of `u` in [0, 1), in nanoseconds; never falls as `u` grows."""
+        """Return the delay at the quantile `u` in [0, 1), in nanoseconds."""
         at = bisect_right(self.shares, u) - 1
         return self.ns[at] + int((u - self.shares[at]) * self._slopes[at])
 
     def sampler(self, random_float: Callable[[], float]) -> Callable[[], int]:
-        """A function that draws a delay: `ns_at` of the next of `random_float`, made fast.
+        """For the engine.
+
+        A function that draws a delay: `ns_at` of the next of `random_float`, made fast.
 
         `random_float` returns numbers in [0, 1). A constant delay draws none.
         """
@@ -111,7 +118,9 @@ class Latency:
 
     @property
     def line(self) -> tuple[int, float] | None:
-        """The least delay and the slope, where a draw is one number on one line; else None.
+        """For the engine.
+
+        The least delay and the slope, where a draw is one number on one line; else None.
 
         The slope of a constant delay is 0, and it draws none.
         """
@@ -127,14 +136,14 @@ class Latency:
 
 
 def constant(seconds: float) -> Latency:
-    """Always the same delay."""
+    """Return a latency of exactly `seconds`."""
     text = f"constant({seconds!r})"
     ns = nanoseconds(seconds, text)
     return Latency(text, (0.0, 1.0), (ns, ns))
 
 
 def uniform_latency(low: float, high: float) -> Latency:
-    """Any delay between `low` and `high` seconds, each equally likely."""
+    """Return a latency that is uniformly distributed between `low` and `high` seconds."""
     text = f"uniform_latency({low!r}, {high!r})"
     ns = nanoseconds(low, text), nanoseconds(high, text)
     if ns[0] > ns[1]:
@@ -143,9 +152,13 @@ def uniform_latency(low: float, high: float) -> Latency:
 
 
 def exponential(mean: float, minimum: float = 0) -> Latency:
-    """`minimum` seconds plus an exponentially distributed delay; `mean` is that of the sum.
+    """Return a latency of `minimum` plus an exponentially distributed delay.
 
-    The tail is cut at 12.5 times the mean of the exponential part (4 draws in a million).
+    The tail is cut off at 12.5 times the mean of the exponential part (4 samples in a million).
+
+    Args:
+        mean: The mean of the total delay, in seconds.
+        minimum: The shortest delay, in seconds.
     """
     text = f"exponential({mean!r}{_and_minimum(minimum)})"
     base, spread = _above(mean, minimum, "mean", text)
@@ -160,16 +173,21 @@ def _exponential(text: str, base: int, spread: int) -> Latency:
 
 
 def lognormal(median: float, sigma: float, minimum: float = 0) -> Latency:
-    """`minimum` seconds plus a lognormally distributed delay; `median` is that of the sum.
+    """Return a latency of `minimum` plus a lognormally distributed delay.
 
-    `sigma` is the standard deviation of the logarithm: about 0.1 for a steady link, 1 for one with
-    a heavy tail. Both tails are cut at 4.5 sigma (3 draws in a million each).
+    Both tails are cut off at 4.5 sigma (3 samples in a million each).
+
+    Args:
+        median: The median of the total delay, in seconds.
+        sigma: The standard deviation of the logarithm, at most 5. Use about 0.1 for a steady link
+            and 1 for a heavy tail.
+        minimum: The shortest delay, in seconds.
     """
     text = f"lognormal({median!r}, {sigma!r}{_and_minimum(minimum)})"
     base, spread = _above(median, minimum, "median", text)
     _check_number(sigma, f"{text}: sigma", "write a standard deviation such as 0.5")
     if sigma > _SIGMA_MAX:
-        raise ScenarioError(f"{text}: sigma above {_SIGMA_MAX} gives delays of no network")
+        raise ScenarioError(f"{text}: sigma above {_SIGMA_MAX} gives unrealistic delays")
     return _lognormal(text, base, spread, sigma)
 
 
@@ -183,10 +201,13 @@ def _lognormal(text: str, base: int, spread: int, sigma: float) -> Latency:
 
 
 def percentiles(given: Mapping[float, float]) -> Latency:
-    """An empirical distribution: seconds by percentile, as `percentiles({50: 0.001, 99: 0.02})`.
+    """Return a latency with the given percentiles: `percentiles({50: 0.001, 99: 0.02})`.
 
-    Linear between the given percentiles. Below the lowest and above the highest given one the delay
-    is the same as there: give 0 and 100 to say otherwise.
+    The delay is linear between the percentiles, and constant below the lowest and above the
+    highest. Include 0 and 100 to shape the tails.
+
+    Args:
+        given: Delays in seconds, keyed by percentile in ascending order.
     """
     example = "write percentiles({50: 0.001, 99: 0.02})"
     if not isinstance(given, Mapping) or not given:
@@ -197,9 +218,11 @@ def percentiles(given: Mapping[float, float]) -> Latency:
         _check_number(percent, f"{text}: the percentile", "write a number from 0 to 100")
         ns = nanoseconds(seconds, f"{text}: at {percent!r}")
         if percent > 100:
-            raise ScenarioError(f"{text}: {percent!r} is no percentile; write one from 0 to 100")
+            raise ScenarioError(f"{text}: {percent!r} is not a percentile; use 0 to 100")
         if points and percent / 100 <= points[-1][0]:
-            raise ScenarioError(f"{text}: {percent!r} is not above the percentile before it; sort")
+            raise ScenarioError(
+                f"{text}: {percent!r} is not above the percentile before it; sort the percentiles"
+            )
         if points and ns < points[-1][1]:
             raise ScenarioError(
                 f"{text}: the delay at {percent!r} is below the one before it; delays may not fall "
@@ -235,8 +258,8 @@ def _above(middle: float, minimum: float, name: str, text: str) -> tuple[int, in
     base, whole = nanoseconds(minimum, text), nanoseconds(middle, text)
     if base > whole:
         raise ScenarioError(
-            f"{text}: the {name} counts the minimum too, so it cannot be less; "
-            f"write {name}={minimum + middle!r}"
+            f"{text}: the {name} includes the minimum, so it cannot be smaller; write "
+            f"{name}={minimum + middle!r}"
         )
     return base, whole - base
 

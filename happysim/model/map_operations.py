@@ -8,14 +8,14 @@ from typing import Any
 
 @dataclass(frozen=True)
 class Get:
-    """Read the value of `key`; the result is the value, or the default of the map."""
+    """Read `key`. The result is its value, or the map's default."""
 
     key: Any
 
 
 @dataclass(frozen=True)
 class Put:
-    """Set `key` to `value`; the result is None."""
+    """Set `key` to `value`. The result is None."""
 
     key: Any
     value: Any
@@ -23,7 +23,7 @@ class Put:
 
 @dataclass(frozen=True)
 class Append:
-    """Add `value` with `+` to the end of the value of `key`; the result is None."""
+    """Append `value` to the value of `key`, using `+`. The result is None."""
 
     key: Any
     value: Any
@@ -31,14 +31,14 @@ class Append:
 
 @dataclass(frozen=True)
 class Delete:
-    """Return `key` to the default of the map; the result is None."""
+    """Reset `key` to the map's default. The result is None."""
 
     key: Any
 
 
 @dataclass(frozen=True)
 class PutIf:
-    """Set `key` to `update` if it holds `expect`; the result says whether it did."""
+    """Set `key` to `update` if its value is `expect`. The result is True if it was set."""
 
     key: Any
     expect: Any

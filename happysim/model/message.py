@@ -13,16 +13,27 @@ _C = TypeVar("_C", bound=type[Any])
 
 @dataclass_transform(frozen_default=True)
 def message(cls: _C) -> _C:
-    """Make a class a message: a frozen dataclass whose instances nodes may send.
+    """Turn a class into a message: a frozen dataclass that nodes can send.
 
-    Fields hold immutable values: numbers, text, tuples, frozensets, enums, other messages.
+    Example::
+
+        @message
+        class Vote:
+            term: int
+            granted: bool = True
+
+    Fields must hold immutable values, such as numbers, strings, tuples, frozensets, enums and other
+    messages. Two messages are equal if they have the same class and equal fields.
+
+    Raises:
+        ProtocolError: If a field has a mutable default.
     """
     try:
         return dataclass(frozen=True)(cls)  # type: ignore[return-value]
     except ValueError as error:
         raise ProtocolError(
-            f"message {cls.__name__}: {error}; rather, a message holds a tuple for a list, and a "
-            "frozenset for a set"
+            f"message {cls.__name__}: {error}; messages are immutable, so use a tuple for a list "
+            "and a frozenset for a set"
         ) from None
 
 
@@ -36,8 +47,8 @@ def freeze_message(sent: object, where: str) -> Frozen:
     if params is None or not params.frozen or isinstance(sent, type):
         name = sent.__name__ if isinstance(sent, type) else kind.__name__
         raise ProtocolError(
-            f"{where}: a {name} {'class' if isinstance(sent, type) else 'object'} is no message; "
-            "send an instance of a class decorated with @message"
+            f"{where}: a {name} {'class' if isinstance(sent, type) else 'object'} is not a "
+            "message; send an instance of a class decorated with @message"
         )
     try:
         hash(sent)

@@ -142,15 +142,27 @@ _KINDS: tuple[Delivery, Delivery, Delivery] = (_Unordered(), _Ordered(), _Duplic
 
 
 def unordered() -> Delivery:
-    """A network that may deliver any message next (a multiset). The default."""
+    """Return the default delivery model, in which any message in flight can arrive next.
+
+    Each message arrives at most once, unless `Faults` has `duplicates`. Pass the result as
+    `network=` to `World.of`, or as `delivery=` to `Network`.
+    """
     return _KINDS[0]
 
 
 def ordered() -> Delivery:
-    """A network that keeps the order of messages on each link (FIFO per sender and receiver)."""
+    """Return a FIFO delivery model: messages from one sender to one receiver arrive in order.
+
+    A crash breaks the node's connections and discards the messages on them, in both directions.
+    Pass the result as `network=` to `World.of`, or as `delivery=` to `Network`.
+    """
     return _KINDS[1]
 
 
 def duplicating() -> Delivery:
-    """A network in which a message once sent may arrive any number of times (a set)."""
+    """Return an at-least-once delivery model: a sent message can arrive any number of times.
+
+    The messages in flight are a set, and only a drop removes one. Pass the result as `network=` to
+    `World.of`, or as `delivery=` to `Network`.
+    """
     return _KINDS[2]

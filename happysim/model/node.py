@@ -33,10 +33,10 @@ Guard = Callable[[Any], object]
 # How programs become nodes: for a search, for a run in time, or all as one whatever is beside them.
 SEARCHED, IN_TIME, ONE_NODE = "searched", "in time", "one node"
 _TAKEN = {
-    "name": "every node has this field already; drop it",
-    "timers": "a world shows a node's set timers under this name; give the field some other name",
-    "unsynced": "a world shows unsynced writes under this name; give the field some other name",
-    "is_up": "a world says under this name whether a node is up; give the field some other name",
+    "name": "every node already has this field; remove it",
+    "timers": "this name is reserved for the node's pending timers; rename the field",
+    "unsynced": "this name is reserved for the node's unsynced writes; rename the field",
+    "is_up": "this name is reserved for whether the node is up; rename the field",
 }
 
 
@@ -47,10 +47,20 @@ def durable(default: _T) -> _T: ...
 @overload
 def durable(*, factory: Callable[[], _T]) -> _T: ...
 def durable(default: Any = dataclasses.MISSING, *, factory: Any = dataclasses.MISSING) -> Any:
-    """Declare a field that survives a crash: `term: int = durable(0)`.
+    """Declare a field of a node that survives a crash: `term: int = durable(0)`.
 
-    `default` may be a list, dict, set or dataclass: every node gets a copy of its own. `factory` is
-    called with nothing for each node instead. With neither, a node must be given the value.
+    A write reaches the disk when the handler returns. If the scenario has
+    `Faults(unsynced_loss=True)`, only `Host.sync` makes it safe.
+
+    With neither argument, the field is a required argument of the node's constructor. Type checkers
+    treat it as optional all the same, so declare it after the other required fields.
+
+    Args:
+        default: The initial value. Each node gets its own copy of a list, dict, set or dataclass.
+        factory: A function without arguments that returns the initial value, called once per node.
+
+    Raises:
+        ProtocolError: If both `default` and `factory` are given.
     """
     if default is not dataclasses.MISSING and factory is not dataclasses.MISSING:
         raise ProtocolError("durable() takes a default or a factory, not both")
@@ -80,10 +90,29 @@ def _copier(default: Any) -> Callable[[], Any]:
 
 
 class _On:
-    """`@on(Message)` marks the handler of a message, `@on.timer(name)` that of a timer."""
+    """Register a method of a node as the handler of a message or a timer.
+
+    - `@on(Message, ...)` handles instances of these `@message` classes. The method is called as
+      `handler(self, host, sender, message)`, where `sender` is the name of the sender.
+    - `@on.timer(name, ...)` runs when one of these timers fires. The method is called as
+      `handler(self, host)`, or as `handler(self, host, data)` if the timer was set with data.
+    - `@on.foreign` handles anything that a node sends and that no other handler accepts, such as a
+      dict or bytes. The method is called as `handler(self, host, sender, copy)`.
+
+    Example::
+
+        class Server(Node):
+            @on(Ping)
+            def ping(self, host: Host, sender: str, ping: Ping) -> None:
+                host.reply(Pong())
+
+    A class has one handler per message class and per timer. A subclass overrides a handler by
+    defining a method of the same name, without a decorator. An exception that escapes from a
+    handler is reported as a violation.
+    """
 
     def __call__(self, *messages: type) -> Callable[[_OnMessage], _OnMessage]:
-        """The method below handles these messages: `handler(self, host, sender, message)`."""
+        """Handle these message classes: `handler(self, host, sender, message)`."""
         for kind in messages:
             if not (isinstance(kind, type) and dataclasses.is_dataclass(kind)):
                 shown = getattr(kind, "__name__", repr(kind))
@@ -91,22 +120,22 @@ class _On:
                     f"@on({shown}): not a message class; decorate the class with @message first"
                 )
         if not messages:
-            raise ProtocolError("@on() names no message class; write @on(SomeMessage)")
+            raise ProtocolError("@on() needs a message class; write @on(SomeMessage)")
         return _marker("message", messages)
 
     def timer(self, *names: str) -> Callable[[_OnTimer], _OnTimer]:
-        """The method below runs when a timer of that name fires: `handler(self, host)`.
+        """Handle the timers called `names`: `handler(self, host)`.
 
-        Where the timer was set with data, it is called as `handler(self, host, data)`.
+        If the timer was set with data, the method is called as `handler(self, host, data)`.
         """
         if not names or not all(isinstance(n, str) and n.isprintable() and n for n in names):
-            raise ProtocolError('@on.timer takes names of timers: @on.timer("election")')
+            raise ProtocolError('@on.timer takes names of timers, as in @on.timer("election")')
         return _marker("timer", names)
 
     def foreign(self, method: _OnMessage) -> _OnMessage:
-        """The method below takes whatever no other handler does: a dict, bytes, any object.
+        """Handle any object that no other handler accepts, such as a dict or bytes.
 
-        It is called as `handler(self, host, sender, copy)`, with a copy of what was sent.
+        The method is called as `handler(self, host, sender, copy)`, with a copy of what was sent.
         """
         return _marker("message", (Foreign,))(method)
 
@@ -119,10 +148,22 @@ def action(method: _Action, *, when: Guard | None = None) -> _Action: ...
 @overload
 def action(method: None = None, *, when: Guard | None = None) -> Callable[[_Action], _Action]: ...
 def action(method: Any = None, *, when: Guard | None = None) -> Any:
-    """Mark a method that may run at any moment at which `when(self)` holds: `method(self, host)`.
+    """Mark a method of a node as a guarded action, which can run whenever it is enabled.
 
-    `@action` alone may always run. An action is how a node acts by itself: a client's next request,
-    an internal step, a transition of a raw transition system.
+    An action is a step that a node takes on its own, such as a client's next request. A single node
+    with only actions is a plain transition system, like a TLA+ specification::
+
+        class Puzzle(Node):
+            left: int = 3
+
+            @action(when=lambda self: self.left > 0)
+            def move(self, host: Host) -> None:
+                self.left -= host.choose([1, 2])
+
+    Args:
+        method: The method, called as `method(self, host)`. A bare `@action` is always enabled.
+        when: The guard. It receives the node, and the action is enabled if it returns a true value.
+            It may only read the node's fields.
     """
     mark: Callable[[Any], Any] = _marker("action", (when,))
     return mark if method is None else mark(method)
@@ -157,14 +198,42 @@ class Handlers:
 @dataclass_transform(eq_default=False, field_specifiers=(field,))
 @dataclass(eq=False)
 class Node:
-    """One process of a protocol: typed fields and handlers; deterministic; no I/O of its own.
+    """The base class of a process in a protocol: typed fields, and handlers that change them.
 
-    A subclass is a dataclass whose first field is `name`. Fields declared with `durable(...)`
-    survive a crash; every other field returns to the value it was made with. Handlers change
-    `self` and speak through the `Host` they are given, and through nothing else.
+    A subclass is a dataclass whose first field is `name`, so it needs no `__init__`::
 
-    Fields hold ordinary values: numbers, text, lists, dicts, sets, deques, dataclasses, nested.
-    The engine keeps their content and hands every handler fresh copies.
+        class Store(Node):
+            fenced: bool
+            term: int = durable(0)
+            writes: list[int] = []
+
+        Store("store", fenced=True)
+
+    Each node gets its own copy of a mutable default. A required field cannot follow a field with a
+    default, even an inherited one, unless it is keyword-only (`_: dataclasses.KW_ONLY`). To change
+    an inherited default, repeat the annotation. The field names `name`, `timers`, `unsynced` and
+    `is_up` are reserved.
+
+    Declare handlers with `on` and `action`. A crash cancels the node's timers and resets each field
+    that is not `durable` to the value that the node was constructed with.
+
+    **Values.** Fields are compared by value, and each handler gets fresh copies. They can hold
+    numbers, strings, bytes, enums, the built-in containers, deques, dataclasses, `Decimal`,
+    `Fraction`, `UUID`, `Path` and the `datetime` classes (with a `timezone` or a `ZoneInfo`).
+    Values that code can distinguish are different states: `1`, `1.0` and `True`, or dicts with
+    different insertion orders. Two fields must not share a mutable object.
+
+    To store any other object, wrap it in `adopt`. It is faster to give its class a method
+    `__freeze__(self)`, which returns its state as plain data, and a classmethod
+    `__thaw__(cls, state)`, which rebuilds it.
+
+    **Determinism.** A handler must keep its state in the node's fields and perform all effects
+    through its `Host`. Using a clock, randomness, the network, a process or a thread, or writing a
+    file, raises `DeterminismError`. Reading files, importing and logging are allowed. See `allows`
+    in `World.of` for exceptions.
+
+    Attributes:
+        name: The node's unique name: a printable string without spaces, `|` or `~`.
     """
 
     name: str
@@ -194,7 +263,7 @@ class Node:
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
-        refuse_kind(cls, "a node's state is its own, so keep the other node's name")
+        refuse_kind(cls, "a node cannot hold another node; store that node's name instead")
         for taken in sorted(_TAKEN.keys() & inspect.get_annotations(cls).keys()):
             raise ProtocolError(f"{cls.__name__}.{taken}: {_TAKEN[taken]}")
         _own_defaults(cls)
@@ -241,7 +310,7 @@ class Node:
         return None
 
     def on_start(self, host: Host) -> None:
-        """Run once when the node starts, and again after each restart. Does nothing here."""
+        """Run when the node starts, and again after each restart. Does nothing by default."""
 
     def happysim_check_together(self, peers: Sequence[Node]) -> None:
         """Run by `World.of`, with the other nodes of this protocol, before anything starts.
@@ -267,8 +336,8 @@ def _own_defaults(cls: type) -> None:
     inherited = {name for base in cls.__mro__[1:] for name in _declared(base)}
     for name in sorted(inherited & cls.__dict__.keys() - _declared(cls)):
         raise ProtocolError(
-            f"{cls.__name__}.{name} is a field of its base class, and keeps the default it has "
-            f"there unless it has a type here too: `{name}: ... = ...`"
+            f"{cls.__name__}.{name} is a field of its base class; to override its default, repeat "
+            f"the annotation: `{name}: ... = ...`"
         )
     for name in _declared(cls):
         default = cls.__dict__.get(name)

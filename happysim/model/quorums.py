@@ -19,7 +19,7 @@ from happysim.errors import HappysimError
 
 
 class QuorumError(HappysimError):
-    """A quorum system that makes no sense."""
+    """A quorum system is invalid."""
 
 
 @dataclass(frozen=True)
@@ -37,7 +37,7 @@ class Quorums:
             raise QuorumError(f"needed={self.needed!r}: give a whole number of votes")
         for part, vote in self.parts:
             if not isinstance(part, str | Quorums):
-                raise QuorumError(f"{part!r} is no node; give names of nodes, or quorum systems")
+                raise QuorumError(f"{part!r} is not a node; give node names or quorum systems")
             if not isinstance(vote, int) or vote < 0:
                 raise QuorumError(f"{part} has {vote!r} votes; give a whole number of at least 0")
 
@@ -102,14 +102,14 @@ def hierarchy(groups: Sequence[str | Quorums], needed: int) -> Quorums:
 def _names(nodes: Sequence[str]) -> Sequence[str]:
     one_each = not isinstance(nodes, str) and all(isinstance(name, str) for name in nodes)
     if not one_each or len(set(nodes)) < len(nodes) or not nodes:
-        raise QuorumError(f"{nodes!r}: give the names of the nodes, each once, at least one")
+        raise QuorumError(f"{nodes!r}: give one or more node names, without duplicates")
     return nodes
 
 
 def listed(*quorums: Sequence[str]) -> Quorums:
     """These quorums, and all sets that contain one of them."""
     if not quorums:
-        raise QuorumError("listed() holds no quorum; give at least one, as names of nodes")
+        raise QuorumError("listed() has no quorum; give at least one, as a list of node names")
     return Quorums(1, tuple((sizes(quorum, len(quorum)), 1) for quorum in quorums))
 
 

@@ -59,9 +59,10 @@ class Sleep(Awaited):
 
 @dataclass(frozen=True)
 class TimedOut:
-    """What a client script gets in the place of an answer that did not come in time; it is falsy.
+    """The result of a `call` that got no response before its timeout. It is falsy.
 
-    The call may still take effect, now or later: its history says that it never returned.
+    The call is indeterminate (Jepsen's `:info`): it may still take effect, now or later, and it
+    stays open in the history. Use `isinstance` to distinguish it from a falsy response.
     """
 
     def __bool__(self) -> bool:
@@ -69,12 +70,20 @@ class TimedOut:
 
 
 def call(to: str, message: Any, timeout: float | None = None) -> Request:
-    """The request that a client script yields: `answer = yield call("server", Read())`.
+    """Send a request to a node and wait for the response: `value = yield call("server", Read())`.
 
-    Where no answer came within `timeout` seconds, the script gets `TimedOut()`, and an answer that
-    comes later is ignored. A search has no time: there the timeout may fire at any moment while the
-    call is open. Without a timeout the script waits for ever. Raises `ProtocolError` for a timeout
-    that is no number of at least 0.
+    A `Script` yields the call, and a coroutine in a `program` or under `spawn` awaits it. The
+    result is the value that the node passes to `Host.respond`.
+
+    Args:
+        to: The name of the node.
+        message: The request.
+        timeout: Seconds to wait, by default forever. After a timeout the result is `TimedOut()`,
+            and a late response is ignored. A search is untimed, so it fires the timeout at every
+            possible step while the call is open.
+
+    Raises:
+        ProtocolError: If `timeout` is not a non-negative number.
     """
     if timeout is None:
         return Request(to, message)
@@ -83,25 +92,30 @@ def call(to: str, message: Any, timeout: float | None = None) -> Request:
 
 
 def post(to: str, message: Any) -> Post:
-    """What a client script yields to send a message and go on at once: `yield post("log", Line())`.
+    """Send a one-way `message` to the node named `to`: `yield post("log", Line())`.
 
-    The message is one-way: its receiver finds no `host.operation` to answer, and the history does
-    not know of it. The script gets None.
+    The script continues at once, and the result is None. The receiver has no `Host.operation` to
+    respond to, and the message is not recorded in the history.
     """
     return Post(to, message)
 
 
 def sleep(seconds: float | tuple[float, float]) -> Sleep:
-    """What a client script yields to wait, for some seconds or a draw from a range of them.
+    """Pause a client script: `yield sleep(0.5)`.
 
-    A search has no time: there the script may wake at any moment. The script gets None. Raises
-    `ProtocolError` unless 0 <= low <= high.
+    A search is untimed, so the script can wake at any step. The result is None.
+
+    Args:
+        seconds: The delay, or a `(low, high)` range to draw it from.
+
+    Raises:
+        ProtocolError: If a delay is negative, or `low` is greater than `high`.
     """
     pair = seconds if isinstance(seconds, tuple) else (seconds, seconds)
     example = "sleep(0.5) or sleep((0.1, 0.5))"
     times = _nanoseconds(pair, f"sleep({seconds!r})", example)
     if len(times) != 2 or times[0] > times[1]:
-        raise ProtocolError(f"sleep({seconds!r}) is no range of seconds; write {example}")
+        raise ProtocolError(f"sleep({seconds!r}) is not a range of seconds; write {example}")
     return Sleep(*times)
 
 
@@ -109,13 +123,18 @@ def _nanoseconds(seconds: tuple[float, ...], what: str, example: str) -> tuple[i
     for each in seconds:
         number = isinstance(each, int | float) and not isinstance(each, bool)
         if not number or not isfinite(each) or each < 0:
-            raise ProtocolError(f"{what}: {each!r} is no number of seconds; write {example}")
+            raise ProtocolError(f"{what}: {each!r} is not a number of seconds; write {example}")
     return tuple(round(each * NS_PER_S) for each in seconds)
 
 
 @dataclass(frozen=True)
 class Operation:
-    """Which operation of which client: the address of an answer. Numbers start at 1."""
+    """Identifies a client's call, so that a node can respond to it later. See `Host.operation`.
+
+    Attributes:
+        client: The name of the client.
+        number: The number of the call among that client's calls, starting at 1.
+    """
 
     client: str
     number: int
@@ -130,17 +149,34 @@ class Response:
 
 
 class Script:
-    """A client that runs a generator function: `Script("c1", function, *arguments)`.
+    """A client written as a generator, which yields requests and receives the responses.
 
-    The generator yields `call(node, message)`; the value that the node gives to `host.respond` is
-    sent back in. Making a request is a choice of the schedule, and so is the arrival of an answer.
-    One operation is open at a time. The calls and answers form the world's History. It may also
-    yield `post(node, message)`, which awaits no answer, and `sleep(seconds)`.
+    Example::
 
-    An answer whose class has a method `__bind__(outbox)` reaches the generator as what that method
-    returns. Requests that code appends to the outbox, the list that it is handed, are sent one-way
-    in the step that runs the code: `grant.release()`. One that is yielded as well is an ordinary
-    request: `yield grant.release()`.
+        def writer(value: int) -> Generator[Any, Any, None]:
+            yield call("server", Write(value))
+            seen = yield call("server", Read())
+
+        World.of(Server("server"), Script("c1", writer, 1))
+
+    The generator can yield `call`, `post` and `sleep`, and has at most one call open at a time.
+    Sending a request and receiving its response are separate steps. The calls and responses form
+    `World.history`.
+
+    A search restores a script by running it again, so it must depend only on its arguments and on
+    the responses.
+
+    If the class of a response has a method `__bind__(outbox)`, the generator receives the result of
+    that method instead. Requests appended to the list `outbox` are sent one-way in the same step,
+    as in `grant.release()`. If such a request is also yielded, it is an ordinary call.
+
+    Args:
+        name: The client's unique name.
+        function: A generator function. Pass the function, not the result of calling it.
+        arguments: The arguments for `function`. They must be plain data.
+
+    Raises:
+        ProtocolError: If `function` is not callable, or it makes a request without yielding it.
     """
 
     def __init__(
@@ -255,6 +291,6 @@ class LiveScript:
     def _check(self, asked: object, kinds: tuple[type, ...], did: str) -> None:
         if not isinstance(asked, kinds):
             raise ProtocolError(
-                f"script {self.script.name} {did} a {type(asked).__name__}; "
-                "yield call(node, message), as returned by happysim.call; or post(...), sleep(...)"
+                f"script {self.script.name} {did} a {type(asked).__name__}; yield call(node, "
+                "message), post(node, message) or sleep(seconds)"
             )

@@ -14,9 +14,16 @@ from happysim.errors import ProtocolError
 
 @dataclass(frozen=True)
 class HttpRequest:
-    """`yield call("shop", HttpRequest("POST", "/buy/pear"))`; `headers` are lines.
+    """An HTTP request from a script or a node to a `program`, answered by an `HttpResponse`.
 
-    A `body` is taken for JSON, unless a header says otherwise.
+    Each request opens its own connection: `yield call("shop", HttpRequest("POST", "/buy/pear"))`.
+
+    Attributes:
+        method: The HTTP method.
+        path: The path, starting with a slash.
+        body: The body. It is sent as JSON unless a header says otherwise.
+        headers: Header lines, such as `("name: value",)`.
+        port: The server's port. It can be omitted if the program listens on only one.
     """
 
     method: str
@@ -37,19 +44,34 @@ class HttpRequest:
 
 @dataclass(frozen=True)
 class HttpResponse:
-    """The `status` is 0 where the connection was refused, or closed without a whole response."""
+    """The response to an `HttpRequest`.
+
+    Attributes:
+        status: The status code, or 0 if the connection was refused or closed before the response
+            was complete.
+        text: The body.
+    """
 
     status: int
     text: str = ""
 
     def json(self) -> Any:
-        """The body, read as JSON."""
+        """Return the body, parsed as JSON."""
         return json.loads(self.text)
 
 
 @dataclass(frozen=True)
 class TcpRequest:
-    """Bytes for a server. Its answer is read up to `until`; with b"", until it closes."""
+    """Bytes that a script or a node sends to a `program`, answered by a `TcpResponse`.
+
+    Each request opens its own connection.
+
+    Attributes:
+        data: The bytes to send.
+        until: The delimiter that ends the response, by default a newline. If it is empty, the
+            response ends when the server closes the connection.
+        port: The server's port. It can be omitted if the program listens on only one.
+    """
 
     data: bytes
     until: bytes = b"\n"
@@ -62,6 +84,10 @@ class TcpRequest:
 
 @dataclass(frozen=True)
 class TcpResponse:
-    """What the server wrote; nothing where the connection was refused."""
+    """The response to a `TcpRequest`.
+
+    Attributes:
+        data: The bytes that the server wrote. Empty if the connection was refused.
+    """
 
     data: bytes

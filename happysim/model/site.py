@@ -55,8 +55,8 @@ class Site:
         """Raise `ProtocolError` where `to` is unknown or has no handler for the message."""
         if not isinstance(to, str):
             raise ProtocolError(
-                f"{where}: a message goes to one node, by its name, not to {to!r}; "
-                "host.broadcast(message, to=[...]) sends it to several"
+                f"{where}: the receiver must be the name of one node, not {to!r}; use "
+                "host.broadcast(message, to=[...]) to send to several"
             )
         if to not in self.receivers:
             known = ", ".join(self.receivers)
@@ -64,8 +64,8 @@ class Site:
         handlers = self.receivers[to]
         if handlers is None:
             raise ProtocolError(
-                f"{where}: {to} is a client script and takes no messages; "
-                "answer it with host.respond(value)"
+                f"{where}: {to} is a client script and cannot receive messages; answer it with "
+                "host.respond(value)"
             )
         if type(sent) not in handlers.messages:
             name = type(sent).__name__
@@ -75,7 +75,7 @@ class Site:
             for kind in handlers.messages:
                 if kind.__name__ == name:
                     here, there = kind.__module__, type(sent).__module__
-                    advice = f"the {name} it takes is that of {here}, not of {there}"
+                    advice = f"it handles the {name} from {here}, not the one from {there}"
             raise ProtocolError(
                 f"{where}: {to} has no handler for {name} (it takes {takes}); {advice}"
             )

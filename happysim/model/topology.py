@@ -21,12 +21,19 @@ _LOCAL = local_network()
 
 
 class Network:
-    """A network of nodes and client scripts: a default link, and links of their own for some.
+    """A network topology: a default `Link`, and specific links between some of the nodes.
 
-    `default` is the link between any two that have none of their own; None leaves them without a
-    route. `delivery` is the kind of network, `unordered()`, `ordered()` or `duplicating()`.
-    Methods that take nodes take their names as well. They raise `ScenarioError` for bad names, for
-    what is no Link, and where the network is that of a world.
+    Pass it as `network=` to `World.of`, which keeps a read-only copy. Links matter only in a
+    simulation. A search is untimed and uses only `delivery`.
+
+    The methods accept nodes, scripts or their names. They raise `ScenarioError` for an invalid name
+    or link, and on an attempt to change a world's copy.
+
+    Args:
+        name: A name for error messages.
+        default: The link between nodes that have no specific one, by default `local_network()`.
+            With None, such nodes have no route.
+        delivery: `unordered()` (the default), `ordered()` or `duplicating()`.
     """
 
     def __init__(
@@ -37,7 +44,7 @@ class Network:
         delivery: Delivery | None = None,
     ) -> None:
         if not isinstance(name, str):
-            raise ScenarioError(f"Network({name!r}): the name comes first, as text")
+            raise ScenarioError(f"Network({name!r}): the first argument is the name, a string")
         if default is not None:
             _check_link(default, f"Network {name!r}: default")
         delivery = unordered() if delivery is None else delivery
@@ -56,10 +63,10 @@ class Network:
     # -- who is in it ----------------------------------------------------------------------------
 
     def join(self, member: _Member) -> _Member:
-        """Add a node or client script to every world made on this network; returns it."""
+        """Add `member`, a node or a script, to every world created on this network. Return it."""
         self._check_open()
         if not isinstance(member, Node | Script):
-            raise ScenarioError(f"{self}: nodes and client scripts join it, not {member!r}")
+            raise ScenarioError(f"{self}: only nodes and client scripts can join, not {member!r}")
         if any(member.name == other.name for other in self._members):
             raise ScenarioError(f"{self}: a node named {member.name!r} has joined it already")
         self._members.append(member)
@@ -67,7 +74,7 @@ class Network:
 
     @property
     def members(self) -> tuple[Node | Script, ...]:
-        """What has joined, in that order."""
+        """The nodes and scripts that have joined, in order."""
         return tuple(self._members)
 
     # -- links -----------------------------------------------------------------------------------
@@ -75,7 +82,7 @@ class Network:
     def add_link(
         self, source: Node | Script | str, target: Node | Script | str, link: Link
     ) -> None:
-        """Let messages from `source` to `target`, that way only, go over `link`."""
+        """Use `link` for messages from `source` to `target`, in that direction only."""
         self._check_open()
         ends = self._name_of(source), self._name_of(target)
         _check_link(link, f"{self}: the link from {ends[0]} to {ends[1]}")
@@ -86,12 +93,12 @@ class Network:
     def add_bidirectional_link(
         self, one: Node | Script | str, other: Node | Script | str, link: Link
     ) -> None:
-        """Let messages between the two go over a link of this kind, one each way."""
+        """Use `link` for messages between `one` and `other`, in both directions."""
         self.add_link(one, other, link)
         self.add_link(other, one, link)
 
     def connect_all(self, nodes: Iterable[Node | Script | str], link: Link) -> None:
-        """Connect each of `nodes` with every other by a link of this kind, one each way."""
+        """Use `link` between every pair of `nodes`, in both directions."""
         if isinstance(nodes, str):
             raise ScenarioError(f"{self}: connect_all({nodes!r}): give a list of nodes or names")
         names = list(dict.fromkeys(self._name_of(node) for node in nodes))
@@ -101,9 +108,9 @@ class Network:
                     self.add_link(source, target, link)
 
     def link(self, source: Node | Script | str, target: Node | Script | str) -> Link | None:
-        """The link from `source` to `target`: its own, else the default; None: there is no route.
+        """Return the link from `source` to `target`, or None if there is no route.
 
-        What a node sends to itself arrives at once, whatever the default is.
+        Messages that a node sends to itself arrive at once, whatever the default is.
         """
         ends = self._name_of(source), self._name_of(target)
         if ends[0] == ends[1]:
@@ -112,7 +119,7 @@ class Network:
 
     @property
     def links(self) -> dict[tuple[str, str], Link]:
-        """The links set, by the names of their two ends, in order of names."""
+        """The specific links, keyed and sorted by the names of their source and target."""
         return dict(sorted(self._links.items()))
 
     # -- for worlds ------------------------------------------------------------------------------
@@ -148,14 +155,14 @@ class Network:
     def _check_open(self) -> None:
         if self._is_kept:
             raise ScenarioError(
-                f"{self}: it is that of a world and does not change; make another Network, and a "
-                "world of it"
+                f"{self} belongs to a world and is read-only; create another Network and pass it "
+                "to World.of"
             )
 
     def _name_of(self, node: Node | Script | str) -> str:
         name = node.name if isinstance(node, Node | Script) else node
         if not isinstance(name, str) or not name:
-            raise ScenarioError(f"{self}: {node!r} is no node; give a node or its name")
+            raise ScenarioError(f"{self}: {node!r} is not a node; give a node or its name")
         return name
 
     def __repr__(self) -> str:

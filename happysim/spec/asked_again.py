@@ -15,8 +15,8 @@ from happysim.spec.property import PropertyError
 from happysim.worlds.world import World
 
 STATELESS = (
-    "a property keeps nothing between its calls (in a global, a mutable default, an attribute): "
-    "make it a function of its worlds alone, or write a @monitor, which has a memory"
+    "a property must not keep state between calls (in a global, a mutable default or an "
+    "attribute): make it depend only on its worlds, or write a @monitor, which can keep state"
 )
 
 _TIMES = 8
@@ -49,10 +49,10 @@ class AskedAgain:
             for world in watched:
                 world.end_watch(self.ended)
             if is_well != was_well:
-                said = [("it is wrong", "all is well")[each] for each in (was_well, is_well)]
+                said = [("failed", "passed")[each] for each in (was_well, is_well)]
                 raise PropertyError(
-                    f"property {self.name} said that {said[0]}, and of the same world later that "
-                    f"{said[1]}; {STATELESS}"
+                    f"property {self.name} {said[0]} and later {said[1]} in the same state; "
+                    f"{STATELESS}"
                 )
 
 

@@ -15,7 +15,7 @@ def assumption(
     """What is assumed of handlers that may reach these, of links, and of a scenario that draws."""
     assumed = [f"no handler depends on {' or '.join(allows)}"] if allows else []
     assumed += [f"no link {does} a message" for does in links]
-    assumed += ["what the scenario drew by chance stands for all it can draw"] * is_drawn
+    assumed += ["the scenario's random draws are representative"] * is_drawn
     return f"assuming that {' and '.join(assumed)}" if assumed else ""
 
 

@@ -33,8 +33,8 @@ class CalmRuns:
         """True where a calm run gets there, else what is wrong."""
         if not isinstance(world, World):
             raise PropertyError(
-                f"{self.goal.name}: @recovers tries out what can follow, which a run in time "
-                "cannot; judge it by a search, or write @eventually"
+                f"{self.goal.name}: @recovers explores possible futures, which a simulation "
+                "cannot do; check it with a search, or use @eventually"
             )
         numbers = world.numbers
         if world.history_number >= 0:

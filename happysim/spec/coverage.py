@@ -25,10 +25,13 @@ class Goal(NamedTuple):
 
 @dataclass(frozen=True)
 class Coverage:
-    """For each goal what did not happen, the first cause first; nothing where it did.
+    """Which messages, timers, actions, faults and branches a search exercised.
 
-    The first cause is "" for a branch that lies inside another which was never taken.
-    `one | other` is the coverage of both searches together.
+    `one | other` is the combined coverage of two searches.
+
+    Attributes:
+        goals: For each item, the reasons why it was not covered, root cause first, or an empty
+            tuple if it was. The root cause is empty for a branch inside another uncovered branch.
     """
 
     goals: Mapping[Goal, tuple[str, ...]] = field(default_factory=dict)
@@ -41,7 +44,7 @@ class Coverage:
 
     @property
     def never(self) -> list[str]:
-        """A line for each thing that never happened, but for what lies inside another."""
+        """One line for each uncovered item, except those inside another uncovered item."""
         missed = [(goal, lacks[0]) for goal, lacks in self.goals.items() if lacks and lacks[0]]
         return [f"{goal} {why}" for goal, why in sorted(missed, key=lambda each: each[0][1:])]
 

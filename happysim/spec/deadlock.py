@@ -33,12 +33,31 @@ def no_deadlock(
     done: Callable[[World], Answer] | None = None,
     **arguments: Any,
 ) -> Property:
-    """No run stops before its work is done: `never_stuck = no_deadlock(philosophers)`.
+    """Return the property that the scenario has no deadlock.
 
-    A deadlock is a state in which only new faults can happen, while a call is unanswered, a program
-    is blocked, or `done(world)` is not true. `done` is written like a property: it returns True,
-    False or a text, or it asserts. Without `done`, and without clients or programs, every such
-    state is a deadlock, as in TLC. Other keyword arguments are passed to the scenario.
+    It checks each terminal state: one in which only a new fault can happen. A state in which a node
+    can still restart, or a partition can still heal, is not terminal. A terminal state is a
+    deadlock if:
+
+    - a client script, or a node that called `Host.invoke`, is waiting for a response;
+    - a task of a program is blocked, for example on a lock, a queue or a socket;
+    - `done(world)` is not true;
+    - or there is no `done`, no client and no program. Every terminal state is then a deadlock, as
+      in TLC.
+
+    The reason names what is waiting, the nodes that stay down, a partition that never heals, and
+    the messages that cannot be delivered.
+
+    The whole system must have stopped. If a timer keeps firing or other nodes keep working, use
+    `every_call_is_answered` or `leads_to`. A simulation checks for deadlock at the end of a run, if
+    all nodes are up and no event is pending. `smt` does not check for it.
+
+    Args:
+        scenario: The scenario, as for `always`.
+        name: The name of the property.
+        done: Says whether a terminal state is a proper termination. Like a `Property`, it returns
+            True, False or a message, or uses assertions.
+        arguments: Keyword arguments for the scenario.
     """
     if done is not None and not callable(done):
         raise PropertyError(

@@ -19,7 +19,7 @@ Strength = Literal["weak", "strong"]
 
 @dataclass(frozen=True)
 class Fairness:
-    """One rule for `fair=`; see `weakly_fair`, `strongly_fair`, `unfair` and `patient`."""
+    """A rule for `fair=`. See `weakly_fair`, `strongly_fair`, `unfair` and `patient`."""
 
     how: Literal["weakly_fair", "strongly_fair", "unfair", "patient"]
     steps: tuple[str, ...]
@@ -82,43 +82,58 @@ def _names(steps: Iterable[object]) -> tuple[str, ...]:
     for step in steps:
         if not isinstance(step, str | type):
             raise ScenarioError(
-                f"{step!r:.60} names no step; write the name of a timer, an action or a node, "
-                "or a class of messages"
+                f"{step!r:.60} does not name a step; write the name of a timer, an action or a "
+                "node, or a message class"
             )
         names.append(step if isinstance(step, str) else step.__name__)
     return tuple(names)
 
 
 def weakly_fair(*steps: str | type) -> Fairness:
-    """Each of these steps that stays possible is taken in the end: `weakly_fair("restart")`.
+    """Return a weak fairness rule: a step that stays enabled is eventually taken.
 
-    Steps are named by a timer, an action, a class of messages, or a kind of choice ("deliver",
-    "restart", "heal"); by one of these after a node ("n1 retry"); or by a node alone, for all that
-    it does. Without any it is all steps but faults and their ends.
+    This is the default for deliveries, timers, actions, starts and client requests. Use
+    `weakly_fair("restart", "heal")` to assume that faults end too, as long as their budgets last.
+    `Host.choose` is never assumed to be fair.
+
+    Args:
+        steps: The steps that the rule applies to. Each is a timer, an action, a message class, a
+            kind of choice (`"deliver"`, `"restart"`, `"heal"`), one of these at a node
+            (`"n1 retry"`), or a node. A script's timeout is the timer `"timeout"`. An unknown name
+            is an error. The default is all steps except faults, restarts and heals.
     """
     return Fairness("weakly_fair", _names(steps))
 
 
 def strongly_fair(*steps: str | type) -> Fairness:
-    """Each of these steps that is possible again and again is taken again and again.
+    """Return a strong fairness rule: a step that is enabled infinitely often is taken.
 
-    `strongly_fair("deliver")`: of a message that is sent for ever, a link does not lose every copy.
-    Steps are named as for `weakly_fair`. A timer that is named fires even if handlers keep setting
-    it anew; under any other rule that puts it off.
+    With `strongly_fair("deliver")`, a link cannot lose every copy of a message that is resent
+    forever. A timer that is named here fires even if handlers keep resetting it, which postpones it
+    under any other rule.
+
+    Args:
+        steps: The steps that the rule applies to, as for `weakly_fair`.
     """
     return Fairness("strongly_fair", _names(steps))
 
 
 def unfair(*steps: str | type) -> Fairness:
-    """These steps may be taken, and need never be. They are named as for `weakly_fair`."""
+    """Return a rule that `steps`, named as for `weakly_fair`, never have to be taken."""
     return Fairness("unfair", _names(steps))
 
 
 def patient(*timers: str, awaits: Iterable[str | type] | type | None = None) -> Fairness:
-    """These timers, or all, are slower than messages: one fires only where none can be delivered.
+    """Return a rule that timers are slower than messages, so they never fire prematurely.
 
-    So no two of them expire at once either. `awaits=[Vote]` assumes less, one round trip: the timer
-    waits only for what its own node has sent, and for messages of these classes to that node.
+    Such a timer fires only if no message can be delivered. This also rules out two of them expiring
+    at once. Most protocols with timeouts need this assumption to make progress.
+
+    Args:
+        timers: The names of the timers. The default is all timers.
+        awaits: Message classes, as in `awaits=[Vote]`, for the weaker assumption of one round trip.
+            The timer then waits only for the messages that its own node has sent, and for messages
+            of these classes to that node.
     """
     if isinstance(awaits, str | type):
         awaits = [awaits]

@@ -9,11 +9,19 @@ from happysim.spec.property import Property, PropertyError
 
 @dataclass(frozen=True)
 class Hazard:
-    """A mistake that was made before, with the properties that a variant with it breaks.
+    """A known bug in a protocol, with the properties that catch it.
 
-    `number` names it in a catalogue, `mistake` says in a line what goes wrong, and `caught_by` are
-    properties that `must_break`. Each of these judges as some property does that the correct
-    protocol has. Raises `PropertyError` where one is none that must break, or none is given.
+    `happysim list --hazards` prints these.
+
+    Args:
+        number: Its number in the catalogue.
+        protocol: The name of the protocol.
+        mistake: A one-line description of the bug.
+        caught_by: One or more `must_break` properties over a variant with the bug. Each should be a
+            property that the correct protocol satisfies.
+
+    Raises:
+        PropertyError: If no property is given, or one is not `must_break`.
     """
 
     number: int
@@ -33,4 +41,4 @@ class Hazard:
             raise PropertyError(f"hazard {number}: nothing catches it; name a property")
         for prop in caught_by:
             if not isinstance(prop, Property) or not prop.must_break:
-                raise PropertyError(f"hazard {number}: {prop!r} is no property that must break")
+                raise PropertyError(f"hazard {number}: {prop!r} is not a must_break property")

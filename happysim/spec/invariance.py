@@ -101,10 +101,10 @@ class Invariant:
         said, instead = (each.wrong is None for each in (judged, found))
         shown = "\n    and\n    ".join("\n    ".join(each[-1].lines()) for each in (worlds, image))
         return (
-            f"property {self.remembered.name} tells symmetric nodes apart ({self.symmetry}): it "
-            f"{_accepts(said)} the first of these worlds and {_accepts(instead)} the other, which "
-            "differs only by which node is which. Judge all of them alike, or leave symmetric=... "
-            f"out of World.of.\n    {shown}"
+            f"property {self.remembered.name} is not symmetric ({self.symmetry}): it "
+            f"{_accepts(said)} the first of these states and {_accepts(instead)} the second, "
+            "which differs only by a permutation of the nodes. Treat all of them alike, or "
+            f"remove symmetric=... from World.of.\n    {shown}"
         )
 
 

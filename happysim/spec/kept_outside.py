@@ -70,7 +70,7 @@ def check_outside(scenario: Scenario, tables: Tables) -> None:
     kinds, changed = _CHANGES.get(scenario.function, ((), ""))
     if kinds == hidden.kinds:
         raise DeterminismError(
-            f"{changed}: what handlers keep outside their fields is part of no world, and lasts "
-            "from one run to the next, so it makes wrong verdicts. Declare a field; or, if nothing "
-            'depends on it, as on a cache, write World.of(..., allows=["state"])'
+            f"{changed}: state outside a node's fields is not saved or restored by the search, so "
+            "verdicts could be wrong. Declare a field; or, if no behaviour depends on it, as "
+            'with a cache, write World.of(..., allows=["state"])'
         )

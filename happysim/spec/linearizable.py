@@ -7,7 +7,7 @@ from typing import Any
 from happysim.spec.linearizability import Outcome, linearize
 from happysim.spec.linearizability.frontier import Frontiers
 from happysim.spec.linearizability.timeouts import LastMoments
-from happysim.spec.objects import SequentialObject, as_object
+from happysim.spec.objects import SequentialObject, StateMachine, as_object
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import ScenarioLike, scenario_of
 from happysim.worlds.world import World
@@ -15,18 +15,25 @@ from happysim.worlds.world import World
 
 def linearizable(
     scenario: ScenarioLike,
-    object: SequentialObject,
+    object: SequentialObject | StateMachine,
     name: str = "",
     *,
     late_effects: bool = True,
     **arguments: Any,
 ) -> Property:
-    """The history of the scenario's clients is linearizable with respect to a sequential object.
+    """Return the property that the clients' history is linearizable in every state.
 
-    `answers_are_atomic = linearizable(two_clients, Register())`. Herlihy and Wing 1990: each
-    completed operation takes effect at one moment between its call and its answer; an open one
-    takes effect at some later moment, or never. Without `late_effects`, one that its client gave up
-    does so before the next call of that client, or never.
+    Each completed operation must appear to take effect atomically between its call and its response
+    (Herlihy and Wing 1990). An open operation may take effect at any later time, or never.
+
+    Args:
+        scenario: The scenario, as for `always`.
+        object: The sequential specification, such as `Register()`. Any state machine with `initial`
+            and `apply` works.
+        name: The name of the property.
+        late_effects: If False, a call that timed out takes effect before its client's next call, or
+            never.
+        arguments: Keyword arguments for the scenario.
     """
     kind = type(object).__name__
     object = as_object(object)
@@ -42,6 +49,6 @@ def linearizable(
         return str(found.explanation)
 
     fits.__name__ = name or f"linearizable_{kind}"
-    fits.__doc__ = f"Every history fits a sequential {kind}."
+    fits.__doc__ = f"Every history is linearizable with respect to {kind}."
     fits.__module__ = getattr(scenario, "__module__", "")
     return Property(Sort.LINEARIZABLE, scenario_of(scenario, arguments), fits)

@@ -22,9 +22,17 @@ def leads_to(
     view: View | None = None,
     **arguments: Any,
 ) -> Callable[[Callable[[World], Answer]], Property]:
-    """`@leads_to(scenario, when=...)`: whenever `when(world)`, the function is true then or later.
+    """Declare that whenever `when(world)` is true, `function(world)` is true then or later.
 
-    On every fair run of a search; `fair` and `view` are those of `eventually`.
+    This is the leads-to operator `P ~> Q` of TLA+. A search checks it on every fair run, and a
+    simulation rejects it. For "infinitely often", use `when=lambda world: True`.
+
+    Args:
+        scenario: The scenario, as for `always`.
+        when: The trigger, a predicate on a state.
+        fair: The fairness assumption, as for `eventually`.
+        view: An abstraction function, as for `eventually`.
+        arguments: Keyword arguments for the scenario.
     """
     if not callable(when):
         raise PropertyError(
@@ -45,10 +53,15 @@ def every_call_is_answered(
     view: View | None = None,
     **arguments: Any,
 ) -> Property:
-    """No call of a client stays open for ever: `answered = every_call_is_answered(two_clients)`.
+    """Return the liveness property that every client call eventually gets a response.
 
-    A call that timed out, or whose client crashed, was not answered; with `may_give_up` it need not
-    be. `fair` and `view` are those of `eventually`.
+    Args:
+        scenario: The scenario, as for `always`.
+        name: The name of the property.
+        may_give_up: If True, a call that timed out, or whose client crashed, needs no response.
+        fair: The fairness assumption, as for `eventually`.
+        view: An abstraction function, as for `eventually`.
+        arguments: Keyword arguments for the scenario.
     """
 
     def answered(world: World) -> bool | str:
@@ -71,11 +84,18 @@ def every_call_is_answered(
 def recovers(
     scenario: ScenarioLike, *, calm_worlds: int = 2000, **arguments: Any
 ) -> Callable[[Callable[[World], Answer]], Property]:
-    """`@recovers(scenario)`: from every world some calm run leads to where the function is true.
+    """Declare that from every state, some fault-free run makes `function(world)` true.
 
-    In a calm run nodes restart and partitions heal, as far as their budgets go, and no fault
-    begins. It may leave the bounds of the search; `calm_worlds` worlds are looked at to find one.
-    This asks for no fairness: it finds what is lost for good, and not what bad luck can put off.
+    In such a run, nodes restart and partitions heal as far as their budgets allow, and no new fault
+    occurs. The run may leave the bounds of the search. This is like `AG EF` in CTL and needs no
+    fairness: it finds a lost token or a missing retry, but accepts a split vote. It needs a search,
+    not a simulation.
+
+    Args:
+        scenario: The scenario, as for `always`.
+        calm_worlds: The most states to visit when looking for one such run. If none is found, the
+            verdict is `Broken` and names this limit.
+        arguments: Keyword arguments for the scenario.
     """
     if isinstance(calm_worlds, bool) or not isinstance(calm_worlds, int) or calm_worlds < 1:
         raise PropertyError(f"recovers(calm_worlds={calm_worlds!r}): give a whole number above 0")

@@ -18,27 +18,28 @@ from happysim.worlds.events import Events
 
 
 class NondeterministicObject(SequentialObject):
-    """An object with a choice, such as a pool that hands out any of its items.
+    """A sequential specification in which an operation can have several outcomes.
 
-    Set `initial`, and write `outcomes` in the place of `apply`. Of the hints only `key` is used.
+    An example is a pool that hands out any of its items. Set `initial`, and implement `outcomes`
+    instead of `apply`. Of the optional methods of `SequentialObject`, only `key` is used.
     """
 
     @abstractmethod
     def outcomes(self, state: Any, operation: Any) -> Iterable[tuple[Any, Any]]:
-        """Each next state that is allowed, with its result. None at all: the operation waits."""
+        """Yield each allowed pair of next state and result. Yield none if `operation` blocks."""
 
     def states_after(self, state: Any, operation: Any, result: Any) -> Iterable[Any]:
-        """The states that may follow where `operation` gave `result`; none where it cannot.
+        """Return the states that can follow `state` if `operation` returned `result`.
 
-        Write it where results are too many to list, such as any larger number. `outcomes` is then
-        asked only what a call without an answer may have done.
+        Override this if there are too many results to list, such as any larger number. `outcomes`
+        is then used only for calls without a response.
         """
         wanted = freeze(result)
         return [thaw(after) for after, gave in _outcomes(self, state, operation) if gave == wanted]
 
     def apply(self, state: Any, operation: Any) -> tuple[Any, Any]:
-        """Raises `ObjectError`: there is not one answer."""
-        raise ObjectError(f"{type(self).__name__} allows several results; ask its outcomes()")
+        """Raise `ObjectError`, because there is no single outcome."""
+        raise ObjectError(f"{type(self).__name__} allows several results; use its outcomes()")
 
 
 def _outcomes(
@@ -108,7 +109,7 @@ class Subsets(WrappedObject):
         if not isinstance(given, Iterable) or isinstance(given, str):
             raise ObjectError(
                 f"{type(self.wrapped).__name__}.states_after() returned {given!r:.60} for "
-                f"{call!r:.60}; return a list of states, an empty one where the result is wrong"
+                f"{call!r:.60}; return a list of states, an empty one if the result is wrong"
             )
         return [freeze(each, "the state") for each in given]
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Protocol
 
 from happysim.content.describe import describe
 from happysim.content.freeze import freeze
@@ -22,53 +22,75 @@ from happysim.model.map_operations import PutIf as PutIf  # noqa: PLC0414
 
 
 class UnknownOperation(HappysimError, TypeError):
-    """A sequential object was given an operation that it does not take."""
+    """A sequential specification was given an operation that it does not support."""
 
 
 class ObjectError(HappysimError):
-    """What is no sequential object, or breaks its own contract."""
+    """A sequential specification is invalid, or returned an invalid result."""
 
 
 class SequentialObject(ABC):
-    """A type of object, by its sequential specification (Herlihy and Wing 1990, section 2.2).
+    """The base class of a sequential specification (a model) to check histories against.
 
-    To define one, set `initial`, the state before the first operation, and write `apply`. States
-    and results are values that `freeze` takes; states that freeze to one key are one state. `apply`
-    is given a copy of the state, which it may change and return.
+    To define one, set `initial` and implement `apply`::
+
+        class Counter(SequentialObject):
+            initial = 0
+
+            def apply(self, state, operation):
+                return state + 1, state + 1
+
+    States and results must be plain data, like the fields of a `Node`, and are compared by value.
+    `key`, `observes` and `unreachable` are optional, and only speed up the checker.
+
+    Attributes:
+        initial: The state before the first operation.
     """
 
     initial: Any
 
     @abstractmethod
     def apply(self, state: Any, operation: Any) -> tuple[Any, Any]:
-        """The next state and the result of `operation` in `state`, and a function of these alone.
+        """Return the next state and the result of applying `operation` to `state`.
 
-        Raises UnknownOperation for an operation that the object does not take.
+        It must depend only on its arguments. `state` is a copy, which it may change and return.
+
+        Raises:
+            UnknownOperation: If the operation is not supported.
         """
 
     def key(self, operation: Any) -> Hashable:
-        """The part of the object that `operation` reads and changes, or None if it has no parts.
+        """Return the independent part of the object that `operation` uses, or None for all of it.
 
-        An object with parts is linearizable if each part is (locality: Herlihy and Wing 1990,
-        theorem 1), which is far cheaper to check. Give a key to every operation or to none.
+        The checker checks each part separately, which is much faster (locality: Herlihy and Wing
+        1990, theorem 1). Return a key for every operation or for none.
         """
         return None
 
     def observes(self, operation: Any, result: Any) -> bool:
-        """Whether `operation`, wherever it gives `result`, leaves the state as it was.
+        """Return whether `operation` leaves the state unchanged whenever it returns `result`.
 
-        Only makes the checker faster: such a call may take effect as soon as its result is right,
-        without trying the alternatives. False is always correct.
+        The checker linearizes such a call as soon as its result is correct, without trying
+        alternatives. False is always safe.
         """
         return False
 
     def unreachable(self, state: Any, operation: Any, result: Any, others: Sequence[Any]) -> bool:
-        """Whether `operation` cannot give `result` from `state`, whichever `others` come before it.
+        """Return whether `operation` cannot return `result` from `state`, even after `others`.
 
-        Only makes the checker faster: it gives up an order of calls that has ruled out one of those
-        that are left. False is always correct.
+        That must be so for any subset of `others` in any order. The checker uses it to backtrack
+        early. False is always safe.
         """
         return False
+
+
+class StateMachine(Protocol):
+    """What `as_object` accepts besides a `SequentialObject`."""
+
+    @property
+    def initial(self) -> Any: ...
+
+    def apply(self, state: Any, operation: Any, /) -> tuple[Any, Any]: ...
 
 
 class WrappedObject(SequentialObject):
@@ -113,29 +135,33 @@ def as_object(given: Any) -> SequentialObject:
         raise ObjectError(f"{name} is a class; give an instance, {name}()")
     if not hasattr(given, "apply"):
         raise ObjectError(
-            f"{name} is no sequential object; give one such as Register(), or your own class with "
-            "`initial` and `apply(state, operation)`, which returns the next state and a result"
+            f"{name} is not a sequential specification; give one such as Register(), or your own "
+            "class with `initial` and `apply(state, operation)`, which returns the next state "
+            "and a result"
         )
     if not hasattr(given, "initial"):
-        raise ObjectError(f"{name} has no state to start from; set its class attribute `initial`")
+        raise ObjectError(f"{name} has no initial state; set its class attribute `initial`")
     return given if isinstance(given, SequentialObject) else _Machine(given)
 
 
 @dataclass(frozen=True)
 class Read:
-    """Read a register; the result is its value."""
+    """Read a register. The result is its value."""
 
 
 @dataclass(frozen=True)
 class Write:
-    """Set a register to `value`; the result is None."""
+    """Set a register to `value`. The result is None."""
 
     value: Any
 
 
 @dataclass(frozen=True)
 class Cas:
-    """Set a register to `update` if it holds `expect`; the result says whether it did."""
+    """Compare and swap: set a register to `update` if its value is `expect`.
+
+    The result is True if it was set.
+    """
 
     expect: Any
     update: Any
@@ -143,7 +169,7 @@ class Cas:
 
 @dataclass(frozen=True)
 class Register(SequentialObject):
-    """A register with `Read` and `Write`."""
+    """A register that supports `Read` and `Write`, and starts with the value `initial`."""
 
     initial: Any = None
 
@@ -164,7 +190,7 @@ class Register(SequentialObject):
 
 @dataclass(frozen=True)
 class CasRegister(SequentialObject):
-    """A register with `Read`, `Write` and `Cas`."""
+    """A register that supports `Read`, `Write` and `Cas`, and starts with the value `initial`."""
 
     initial: Any = None
 
@@ -187,10 +213,14 @@ class CasRegister(SequentialObject):
 
 @dataclass(frozen=True)
 class KeyValue(SequentialObject):
-    """A map with `Get`, `Put`, `Append`, `Delete` and `PutIf`; each key is a part of its own.
+    """A key-value store that supports `Get`, `Put`, `Append`, `Delete` and `PutIf`.
 
-    A key that was never written, or was deleted, holds `default`. The state is a tuple of
-    (key, value) pairs, without those that hold the default, in order of the content of the keys.
+    Each key is checked separately. The state is a sorted tuple of `(key, value)` pairs, without the
+    keys that have the default value.
+
+    Attributes:
+        default: The value of a key that was never written, or was deleted. `Append` needs a default
+            of the type that it appends, such as an empty string.
     """
 
     default: Any = None

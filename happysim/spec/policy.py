@@ -16,11 +16,10 @@ from happysim.spec.scenario import Bounds, Scenario
 
 
 class Policy(Protocol):
-    """What `by=...` takes.
+    """The interface of a search strategy, as passed to `by=`.
 
-    With an attribute `judges_runs = False` it is not asked for properties that are judged along one
-    run as it unfolds (`monitor`, `eventually`); without that attribute it is. For the searches of
-    happysim, `search/liveness/` judges these instead.
+    A policy with the attribute `judges_runs = False` is not given `monitor` and `eventually`
+    properties. The built-in liveness search checks those instead.
     """
 
     def explore(
@@ -30,10 +29,10 @@ class Policy(Protocol):
         bounds: Bounds,
         progress: Callable[[Any], None] | None = None,
     ) -> Report:
-        """The verdicts on these properties of one scenario, within these bounds.
+        """Check `properties` over `scenario` within `bounds`, and return the report.
 
-        `progress` is called now and then with an object that says how far it is: it has `worlds`,
-        `steps` and `depth`.
+        If `progress` is given, call it periodically with an object that has the attributes
+        `worlds`, `steps` and `depth`.
         """
 
 
@@ -44,6 +43,6 @@ POLICIES: dict[str, Callable[..., Policy]] = {}
 
 
 def register_policy(make: _Maker) -> _Maker:
-    """Decorate a function that makes a policy, so that it can be chosen by its name."""
+    """Register `make`, a function that returns a `Policy`, so that `--by` accepts its name."""
     POLICIES[make.__name__] = make
     return make

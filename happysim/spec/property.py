@@ -33,7 +33,10 @@ Answer = bool | str | None
 
 
 class PropertyError(HappysimError):
-    """A property raised, or returned something that is no judgement."""
+    """A property is defined incorrectly, raised an exception, or returned an invalid result.
+
+    A failed assertion in a property is a violation, not an error.
+    """
 
     def __init__(self, *args: object, of: Property | None = None) -> None:
         super().__init__(*args)
@@ -76,7 +79,29 @@ _THIS_PROCESS = object()
 
 @dataclass(eq=False)
 class Property:
-    """A named judgement over a scenario. Make one with the decorators of this file."""
+    """A named condition that is checked over a scenario.
+
+    Create one with `always`, `step_always`, `reachable`, `quiescent`, `no_deadlock`, `eventually`,
+    `leads_to`, `recovers`, `monitor` or `linearizable`, among others. Check it with `check`,
+    `happysim check` or pytest.
+
+    The function returns True if the condition is met, and otherwise False or a message that says
+    what is wrong. It can use `assert` or `pytest.fail` instead, and the verdict then shows the
+    values as pytest does. The failed expression is evaluated again for that, so keep side effects
+    out of it. Returning None passes only if the function, or a helper that it names, contains an
+    assertion. An assertion that fails in `when=`, `within=`, `view=`, `is_hot` or a sequential
+    specification is an error.
+
+    The function must depend only on its worlds, because results are cached by the fields that it
+    read. Use a `monitor` to keep state along a run. Calling a property calls its function.
+
+    Attributes:
+        sort: The kind of property.
+        scenario: The `Scenario` that it is checked over.
+        function: The decorated function.
+        name: The name in reports, by default that of the function.
+        must_break: True if a violation is expected. See `must_break`.
+    """
 
     sort: Sort
     scenario: Scenario
@@ -107,29 +132,42 @@ class Property:
         return self.function(*worlds)
 
     def over(self, scenario: ScenarioLike, name: str = "", **arguments: Any) -> Property:
-        """The same judgement over another scenario, for instance one with a broken variant."""
+        """Return the same property over another scenario, such as one with a buggy variant.
+
+        Args:
+            scenario: The other scenario.
+            name: The name of the new property, by default the same.
+            arguments: Keyword arguments for the scenario.
+        """
         made = scenario_of(scenario, arguments)
         return Property(self.sort, made, self.function, name or self.name, liveness=self.liveness)
 
     def assuming(self, *fair: Fairness | Strength) -> Property:
-        """The same property under other fairness: `chosen.assuming(patient("retry"))`."""
+        """Return the same property under other fairness rules: `prop.assuming(patient("retry"))`.
+
+        Raises:
+            PropertyError: If this is not a liveness property or a monitor.
+        """
         if not self.sort.is_of_runs:
             raise PropertyError(
-                f"{self.name} is no property of runs, so fairness has no part in it"
+                f"{self.name} is not a liveness property, so fairness does not apply to it"
             )
         return replace(self, liveness=replace(self.liveness, rules=Liveness.of(fair).rules))
 
     def check_in_time(self) -> None:
-        """Raise `PropertyError` for a demand that a single run cannot be judged by."""
+        """For the engine.
+
+        Raise `PropertyError` for a demand that a single run cannot be judged by.
+        """
         if not self.liveness.in_time:
             raise PropertyError(
-                f"{self.name} is judged by a search, such as by=bfs() or by=uniform(1); "
-                "in time write @eventually"
+                f"{self.name} needs a search, such as by=bfs() or by=uniform(1); in a simulation, "
+                "use @eventually"
             )
 
     @property
     def is_of_liveness(self) -> bool:
-        """True where something has to happen in the end; so it is of a monitor with `is_hot`."""
+        """True if this is a liveness property, which includes a monitor with `is_hot`."""
         if self.sort is Sort.MONITOR:
             return callable(getattr(self.function, "is_hot", None))
         return self.sort is Sort.EVENTUALLY
@@ -141,14 +179,14 @@ class Property:
 
     @property
     def module(self) -> str:
-        """The module that defines the property."""
+        """The name of the module that defines the property."""
         return str(getattr(self.function, "__module__", ""))
 
     def __repr__(self) -> str:
         return f"<{self.sort.value} {self.name} over {self.scenario}>"
 
     def judge(self, *worlds: World) -> str | None:
-        """None where all is well, else what is wrong (perhaps an empty text).
+        """For the engine: none where all is well, else what is wrong (perhaps an empty text).
 
         For `reachable`: None where the world is *not* the wanted one. Raises `PropertyError`.
         """
@@ -158,7 +196,10 @@ class Property:
             return noted(error, worlds[0])
 
     def ask(self, function: Callable[..., Any], *arguments: Any) -> str | None:
-        """What a function that judges for this property says, as `judge` returns it."""
+        """For the engine.
+
+        What a function that judges for this property says, as `judge` returns it.
+        """
         if self._prepared_in is not _THIS_PROCESS:
             self.prepare()
         try:
@@ -168,7 +209,9 @@ class Property:
         return self.meaning(said, arguments[0])
 
     def meaning_of_error(self, error: BaseException, function: object) -> str | None:
-        """Return what `judge` does if `error` is a failed assertion, which counts as False.
+        """For the engine.
+
+        Return what `judge` does if `error` is a failed assertion, which counts as False.
 
         Raises `PropertyError` for other errors of `function`, and passes interrupts on.
         """
@@ -184,13 +227,16 @@ class Property:
         if only_asserts(self.function):
             return None
         raise PropertyError(
-            f"property {self.name}: {explain(error)}; a @reachable describes its "
-            "goal either by asserts or by the value it returns, so state an invariant with @always",
+            f"property {self.name}: {explain(error)}; a @reachable describes its goal either with "
+            "asserts or with its return value, not both; to state an invariant, use @always",
             of=self,
         ) from error
 
     def blame(self, error: BaseException) -> NoReturn:
-        """Raise `PropertyError`: a function that judges for this property has raised."""
+        """For the engine.
+
+        Raise `PropertyError`: a function that judges for this property has raised.
+        """
         if isinstance(error, PropertyError):
             error.of = self
             raise error  # One of several that are judged together: it has said whose it is.
@@ -198,13 +244,16 @@ class Property:
             raise PropertyError(f"property {self.name}: {error}", of=self) from error
         said = f": {error}" if str(error) else ""
         raise PropertyError(
-            f"property {self.name} raised {type(error).__name__}{said}; "
-            "a property returns True, False or a text that says what is wrong",
+            f"property {self.name} raised {type(error).__name__}{said}; a property returns True, "
+            "False or a message that says what is wrong",
             of=self,
         ) from error
 
     def meaning(self, said: Any, world: NodesByName | None = None) -> str | None:
-        """What it means that a function said this of `world`, as `judge` returns it."""
+        """For the engine.
+
+        What it means that a function said this of `world`, as `judge` returns it.
+        """
         if said is None and (self._may_return_none or self._asserts(world)):
             said = True
         if said is True or said is False:
@@ -212,7 +261,7 @@ class Property:
         if isinstance(said, str) and said and self.sort is not Sort.REACHABLE:
             return said
         forgot = " (is a `return` missing?)" if said is None else ""
-        wanted = "True, False or a text that says what is wrong"
+        wanted = "True, False or a message that says what is wrong"
         if self.sort is Sort.REACHABLE:
             wanted = "True or False"
         raise PropertyError(
@@ -227,15 +276,21 @@ class Property:
 
     @property
     def is_of_deadlock(self) -> bool:
-        """True for `no_deadlock`, which is also checked if a client still awaits an answer."""
+        """For the engine.
+
+        True for `no_deadlock`, which is also checked if a client still awaits an answer.
+        """
         return hasattr(self.function, "happysim_finds_deadlocks")
 
     def applies_to(self, world: Any) -> bool:
-        """Return whether a `quiescent` property is checked in `world`."""
+        """For the engine: return whether a `quiescent` property is checked in `world`."""
         return bool(world.is_terminal if self.is_of_deadlock else world.is_quiescent)
 
     def is_broken_by(self, raised: Raised) -> bool:
-        """Return whether an exception from a handler or a program violates this property."""
+        """For the engine.
+
+        Return whether an exception from a handler or a program violates this property.
+        """
         return self.sort is Sort.NO_RAISE or (raised.is_deadlock and self.is_of_deadlock)
 
 
@@ -252,8 +307,8 @@ def check_property(prop: object) -> Property:
     """Return `prop`, or raise `PropertyError` if it is not a property."""
     if not isinstance(prop, Property):
         raise PropertyError(
-            f"a {type(prop).__name__} is no property; decorate the function with "
-            "@always(scenario), @reachable(scenario) or another sort of property"
+            f"a {type(prop).__name__} is not a property; decorate the function with "
+            "@always(scenario), @reachable(scenario) or another property decorator"
         )
     return prop
 
@@ -278,9 +333,20 @@ def _decorator(
 def always(
     scenario: ScenarioLike, **arguments: Any
 ) -> Callable[[Callable[[World], Answer]], Property]:
-    """`@always(scenario)`: the function below is true of every world.
+    """Declare an invariant: `function(world)` must be true in every reachable state.
 
-    Keyword arguments are passed to the scenario.
+    Example::
+
+        @always(cluster, size=3)
+        def one_leader(world: World) -> bool:
+            return sum(node.is_leader for node in world.nodes(Server)) <= 1
+
+    See `Property` for what the function may return.
+
+    Args:
+        scenario: A function that returns the initial `World`, or a dict of several by name. A
+            `World` or a `Scenario` works too.
+        arguments: Keyword arguments for the scenario.
     """
     return _decorator(Sort.ALWAYS, scenario, arguments)
 
@@ -288,24 +354,48 @@ def always(
 def step_always(
     scenario: ScenarioLike, **arguments: Any
 ) -> Callable[[Callable[[World, World], Answer]], Property]:
-    """`@step_always(scenario)`: `function(before, after)` is true of every single step."""
+    """Declare an action property: `function(before, after)` must be true of every step.
+
+    Args:
+        scenario: The scenario, as for `always`.
+        arguments: Keyword arguments for the scenario.
+    """
     return _decorator(Sort.STEP_ALWAYS, scenario, arguments)
 
 
 def reachable(
     scenario: ScenarioLike, **arguments: Any
 ) -> Callable[[Callable[[World], bool | None]], Property]:
-    """`@reachable(scenario)`: some world satisfies the function. Keeps other properties honest."""
+    """Declare that `function(world)` is true in at least one reachable state.
+
+    Use it to show that invariants do not hold vacuously. If it holds, `Holds.schedule` is the
+    witness. The function either returns a bool or uses assertions, where a failed assertion means
+    "not this state". Mixing the two is an error.
+
+    Args:
+        scenario: The scenario, as for `always`.
+        arguments: Keyword arguments for the scenario.
+    """
     return _decorator(Sort.REACHABLE, scenario, arguments)
 
 
 def quiescent(
     scenario: ScenarioLike, **arguments: Any
 ) -> Callable[[Callable[[World], Answer]], Property]:
-    """`@quiescent(scenario)`: true of every world in which nothing is left to happen.
+    """Declare that `function(world)` is true in every quiescent state, as for convergence.
 
-    That is: no message in flight that would change anything, no timer set or action enabled, and
-    no client script awaiting an answer; only faults could lead on. Convergence is stated so.
+    In a quiescent state, no message in flight would change anything, no timer is pending, no action
+    is enabled and no client script is waiting. Faults may still be possible, and a crashed node
+    need not have restarted, so check `NodeView.is_up` if that matters. A message that its receiver
+    ignored counts as delivered.
+
+    The verdict reports the states in which a client waits forever, but does not fail on them: use
+    `no_deadlock` for that. It also says if the first thousand states contain a run that never
+    becomes quiescent.
+
+    Args:
+        scenario: The scenario, as for `always`.
+        arguments: Keyword arguments for the scenario.
     """
     return _decorator(Sort.QUIESCENT, scenario, arguments)
 
@@ -313,34 +403,56 @@ def quiescent(
 def eventually(
     scenario: ScenarioLike, **arguments: Any
 ) -> Callable[[Callable[[World], Answer]], Property]:
-    """`@eventually(scenario)`: becomes true, and is found true, once faults have stopped.
+    """Declare a liveness property: `function(world)` must become true once faults stop.
 
-    A demand on liveness. A simulation judges it after a quorum was healed and left alone. A search
-    demands it of every fair run: at some time, and again after each fault. For a search
-    `fair=` is "weak", "strong" or rules such as `patient("retry")`, and `view=` a function that is
-    equal for worlds that are to count as one, such as `by_rank("term")`.
+    A search requires this of every fair run, from the initial state and again after each fault. The
+    counterexample is a lasso, or a run that ends too early. A simulation requires it during the
+    fault-free period at the end of a run. A failed assertion means "not yet".
+
+    Args:
+        scenario: The scenario, as for `always`.
+        arguments: Keyword arguments for the scenario, and the two below unless the scenario has
+            parameters of these names.
+
+    Keyword Args:
+        fair: The fairness assumption of a search: `"weak"` (the default), `"strong"`, or a rule or
+            list of rules from `weakly_fair`, `strongly_fair`, `unfair` and `patient`. The last rule
+            that matches a step applies. By default, no fault, restart or heal has to happen.
+        view: An abstraction function for a search, such as `by_rank("term")`. States with equal
+            views count as one. The verdict names this assumption, and is `Unknown` if a test of it
+            fails.
     """
     return _decorator(Sort.EVENTUALLY, scenario, arguments)
 
 
 def monitor(scenario: ScenarioLike, **arguments: Any) -> Callable[[type], Property]:
-    """`@monitor(scenario)` on a class: its instances watch one run each, with a memory.
+    """Declare a stateful property (a runtime monitor), written as a class.
 
-    An instance is made without arguments where a run begins. Its `__call__(self, world, name)` is
-    then called after each step with the name of the process that moved, and for each process in the
-    first world. It returns True, False or a text that says what is wrong. A monitor costs little
-    even where logs are long: it looks at what is new. A search copies and compares it.
+    Each run gets its own instance, constructed without arguments. Its `__call__(self, world, name)`
+    is called for each process in the initial state, and then after each step with the name of the
+    process that took it. It returns True, False or a failure message, like any `Property`.
 
-    With a method `is_hot(self)`, which returns True or a text while something is awaited, no fair
-    run of a search may stay hot for ever; `fair=` and `view=` are those of `eventually`.
+    A search copies and compares the instance as part of the state, so the search ends only if the
+    monitor has finitely many states.
+
+    For liveness, add a method `is_hot(self)` that returns True or a message while the monitor is
+    waiting for something. No fair run of a search may stay hot forever. A simulation only warns
+    about it.
+
+    mypy ignores class decorators. To use `Property.over` under mypy, write
+    `prop = monitor(scenario)(MyMonitor)`.
+
+    Args:
+        scenario: The scenario, as for `always`.
+        arguments: Keyword arguments for the scenario, and `fair` and `view` as for `eventually`.
     """
     made = _decorator(Sort.MONITOR, scenario, arguments)
 
     def watching(kind: type) -> Property:
         if not isinstance(kind, type):
             raise PropertyError(
-                "@monitor(scenario) goes on a class with `__call__(self, world, name)`; "
-                f"{getattr(kind, '__name__', kind)} is none, so try @always(scenario)"
+                "@monitor(scenario) decorates a class with `__call__(self, world, name)`; "
+                f"{getattr(kind, '__name__', kind)} is not a class, so try @always(scenario)"
             )
         return made(kind)
 
@@ -350,17 +462,23 @@ def monitor(scenario: ScenarioLike, **arguments: Any) -> Callable[[type], Proper
 def together(
     scenario: ScenarioLike, *props: Property, name: str = "", **arguments: Any
 ) -> Property:
-    """Several properties as one, which is broken where one of them is, and says which.
+    """Return the conjunction of several properties. A violation names the one that failed.
 
-    `every_theorem = together(rough_seas, agreement, validity)`. They are judged in this order over
-    `scenario`, whatever they were stated over. Raises `PropertyError` unless all are `always`, or
-    all `step_always`.
+    Args:
+        scenario: The scenario to check them over, in place of their own.
+        props: The properties, in the order to check them. They must all be `always`, or all be
+            `step_always`.
+        name: The name of the new property.
+        arguments: Keyword arguments for the scenario.
+
+    Raises:
+        PropertyError: If the properties are not of one of these two kinds.
     """
     sorts = {each.sort if isinstance(each, Property) else None for each in props}
     if sorts not in ({Sort.ALWAYS}, {Sort.STEP_ALWAYS}):
         raise PropertyError(
-            f"together(..., {', '.join(map(repr, props))}): name properties after the scenario, "
-            "all of them `always` or all of them `step_always`"
+            f"together(..., {', '.join(map(repr, props))}): pass the properties after the "
+            "scenario; they must all be `always` or all be `step_always`"
         )
 
     def hold_together(*worlds: World) -> bool | str:
@@ -378,9 +496,10 @@ def together(
 
 
 def must_break(prop: Property | type) -> Property:
-    """Expect the property to be broken: its scenario holds a mistake that it has to catch.
+    """Return a copy of `prop` that is expected to be violated.
 
-    A test of it passes where the verdict is `Broken`, and fails on anything else.
+    Its test passes only if the verdict is `Broken`. Use it to show that a property catches a known
+    bug: `must_break(prop.over(two_clients, server=NeverExpires))`.
     """
     return replace(check_property(prop), must_break=True)
 

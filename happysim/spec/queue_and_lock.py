@@ -12,7 +12,7 @@ from happysim.spec.objects import SequentialObject, UnknownOperation
 
 @dataclass(frozen=True)
 class Enqueue:
-    """Add `value` at the end of a queue; the result is None."""
+    """Add `value` to the end of the queue `key`. The result is None."""
 
     value: Any
     key: Any = None
@@ -20,28 +20,32 @@ class Enqueue:
 
 @dataclass(frozen=True)
 class Dequeue:
-    """Take the first value from a queue; the result is that value, or None if there is none."""
+    """Remove the first value of the queue `key`. The result is that value, or None."""
 
     key: Any = None
 
 
 @dataclass(frozen=True)
 class Acquire:
-    """Take a lock if it is free; the result says whether it was."""
+    """Try to acquire the lock `key`. The result is True if it was free."""
 
     key: Any = None
 
 
 @dataclass(frozen=True)
 class Release:
-    """Free a lock; the result says whether it was taken."""
+    """Release the lock `key`. The result is True if it was held."""
 
     key: Any = None
 
 
 @dataclass(frozen=True)
 class Queue(SequentialObject):
-    """First in, first out, with `Enqueue` and `Dequeue`; each key is a queue of its own."""
+    """A FIFO queue that supports `Enqueue` and `Dequeue`. Each key is a separate queue.
+
+    Attributes:
+        initial: The values that the queue starts with.
+    """
 
     initial: tuple[Any, ...] = ()
 
@@ -72,7 +76,11 @@ class Queue(SequentialObject):
 
 @dataclass(frozen=True)
 class Lock(SequentialObject):
-    """A lock with `Acquire` and `Release`, free at first; each key is a lock of its own."""
+    """A mutex that supports `Acquire` and `Release`. Each key is a separate lock.
+
+    Attributes:
+        initial: True if the lock is held at the start.
+    """
 
     initial: bool = False
 

@@ -25,10 +25,15 @@ _Part = tuple[int, tuple[int, ...]]
 
 
 def by_rank(*fields: str) -> View:
-    """For `view=`: worlds are the same that differ only in how large some counters are.
+    """Return a `view=` function that abstracts unbounded counters, such as terms, to their order.
 
-    `by_rank("ballot", "promised")` names fields of nodes, messages and other records. Of the whole
-    numbers in them it keeps their order, which are 0, and which follow right upon each other.
+    The view keeps the order of the counters, which of them are 0, and which are consecutive. It
+    keeps the rest of the state as it is. This lets a search find a livelock in which ballots grow
+    forever.
+
+    Args:
+        fields: The names of the counter fields in nodes, messages and other records, as in
+            `by_rank("ballot", "promised")`.
     """
     if not fields or not all(isinstance(each, str) for each in fields):
         raise ScenarioError("by_rank takes the names of fields, as in by_rank('term', 'last_term')")

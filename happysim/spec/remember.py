@@ -160,7 +160,7 @@ class Remembered:
         if before is not keys and (before := before[:depth]) != keys[:depth]:
             if not _covers(keys, before):
                 raise PropertyError(
-                    f"property {self.name} read other parts of equal worlds in two runs; "
+                    f"property {self.name} read different fields in two calls on equal states; "
                     f"{STATELESS}"
                 )
             keys = (*before, *[key for key in keys if key not in before])

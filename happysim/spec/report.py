@@ -15,21 +15,47 @@ from happysim.spec.verdict import Unknown, Verdict
 
 @dataclass(frozen=True)
 class Report:
-    """The verdicts of one search, and its measure.
+    """The verdicts and statistics of one search. `report[prop]` is the verdict on a property.
 
-    `worlds` were visited, `steps` taken (a step back to a known world counts), the farthest world
-    lay at `depth` (the first has depth 1; depth first it is the length of the longest path taken).
-    `handler_calls` says how often Python code of the protocol had to run, `evaluations` that of the
-    properties. `warnings` name what was vacuous.
-    `reduction` says which worlds were taken together; empty where each was visited. `in_full` is
-    how many worlds there are where one was visited of those that differ only by which of some
-    symmetric nodes is which; None in any other search, and where that number is not known.
-    `starts_outside` is how many of the first worlds an exhaustive search left out by `within`.
-    `allows` names what handlers were allowed to reach; nothing depends on it, says the scenario.
-    `links` says what links do to messages in time, and did not do here: "loses", "duplicates".
-    `runs` counts random and simulated runs. A simulation has no depth, and repeats `runs` there.
-    `handlers` says of each of your own whether it ever ran in a search or a random run.
-    `coverage` says what never happened, if that was asked for.
+    `worlds`, `generated` and `depth` are what TLC calls distinct states, states generated and
+    diameter. When you compare them with another tool, note that:
+
+    - the remaining fault budgets are part of a state, so use `unlimited` if the other tool does not
+      count faults;
+    - the insertion order of a dict is part of its value;
+    - the history is part of a state only if a property reads it, or with `history=True`;
+    - a step that leaves the state constraint `within` is not counted, although TLC counts it;
+    - a delivery that changes nothing is counted only on an ordered network, if a property is
+      `quiescent`, or on an unordered network if a property reads `World.in_flight`;
+    - a search ends once all its properties are decided, so check `complete`.
+
+    Attributes:
+        scenario: The scenario that was searched.
+        verdicts: The verdict on each property. If a handler raised, that has its own verdict.
+        worlds: The number of distinct states visited.
+        steps: The number of transitions taken, including those to states already visited.
+        depth: The depth of the farthest state, where the initial state has depth 1. For `dfs`
+            without deepening, the length of the longest path. A simulation repeats `runs` here.
+        seconds: The duration of the search.
+        complete: True if every state within the bounds was visited.
+        stopped: What ended the search early, such as `"worlds"`, `"seconds"`, `"memory"` or
+            `"interrupt"`, or None.
+        handler_calls: The number of times that the protocol's Python code ran.
+        evaluations: The number of times that a property's function ran.
+        quiescent_worlds: The number of quiescent states that were checked.
+        warnings: Warnings, for example about properties that hold vacuously.
+        reduction: The state space reduction that was used, or an empty string.
+        in_full: The number of states without symmetry reduction. None if it was not used, or the
+            number is not known.
+        starts_outside: The number of initial states that `within` excluded.
+        allows: The side effects that the scenario allowed. See `World.of`.
+        links: The link behaviour that the search ignored: `"loses"` or `"duplicates"`.
+        runs: The number of random or simulated runs.
+        handlers: For each of your handlers, whether it ran in a search or a random run.
+        coverage: With `coverage=True`, the messages, timers, actions, faults and branches that were
+            exercised. Its `never` lists those that were not, and `|` merges two.
+        held_fixed: For programs, the sources of nondeterminism that were not varied.
+        is_simulated: True if the runs were in virtual time.
     """
 
     scenario: Scenario
@@ -60,7 +86,10 @@ class Report:
         return self.verdicts[prop]
 
     def stopped_by(self, cause: str) -> Report:
-        """Return the report with `cause` as what stopped the search, in its verdicts too."""
+        """For the engine.
+
+        Return the report with `cause` as what stopped the search, in its verdicts too.
+        """
 
         def reworded(verdict: Verdict) -> Verdict:
             if isinstance(verdict, Unknown) and (stop := stop_in(verdict.reason)):
@@ -72,15 +101,15 @@ class Report:
 
     @property
     def assumption(self) -> str:
-        """What the verdicts assume of handlers and links, and nobody has checked; or nothing."""
+        """The unchecked assumptions about handlers and links, or an empty string."""
         return assumption(self.allows, self.links, is_drawn=self.scenario.is_drawn)
 
     @property
     def notes(self) -> tuple[str, ...]:
-        """What goes with each verdict: what was assumed, and what was vacuous."""
+        """The assumptions and warnings that apply to every verdict."""
         return tuple(filter(None, (self.assumption, *self.held_fixed, *self.warnings)))
 
     @property
     def generated(self) -> int:
-        """Worlds generated, as other tools count: the first ones, and one for each step."""
+        """The number of states generated: the initial states, plus one for each step."""
         return self.steps + len(self.scenario.worlds) - self.starts_outside

@@ -33,10 +33,24 @@ class Turn(float):
 
 @dataclass(frozen=True)
 class Bounds:
-    """How a scenario asks to be searched; see `bounded`. None is no bound.
+    """The search options that a `Policy` receives. None means no limit.
 
-    `history`, `symmetry`, `coverage` and `samples` are those of one call of `explore`. `uses_up`
-    says whether an ignored message is used up, by default only if a property is checked at rest.
+    The first seven are the arguments of `bounded`.
+
+    Attributes:
+        max_depth: The depth bound.
+        max_worlds: The budget of distinct states.
+        seconds: The time budget.
+        memory_mib: The memory budget.
+        within: The state constraint.
+        by: The search strategy.
+        unknown_passes: Whether an `Unknown` verdict passes.
+        history: Whether the history is part of the state. None means only if a property reads it.
+        symmetry: Whether to use symmetry reduction.
+        uses_up: Whether delivering an ignored message is a step. None means only if a property is
+            checked in quiescent states.
+        coverage: Whether to measure coverage.
+        samples: The limit on samples of a program's large random draws.
     """
 
     max_depth: int | None = None
@@ -63,13 +77,26 @@ def bounded(
     within: Callable[[World], bool] | None = None,
     unknown_passes: bool = False,
 ) -> Callable[[_F], _F]:
-    """Say on a scenario how it is searched by default.
+    """Set a scenario's default search strategy and bounds, for all properties over it.
 
-    `by` is a policy such as `bfs()` or `uniform(seed=1)`. `max_depth` counts the first world as 1.
-    Worlds for which `within(world)` is False are neither counted nor expanded. A verdict reached
-    within `max_depth` or `within` is `Holds` and says so. The budgets `max_worlds`, `seconds`,
-    `memory_mib`, and a random policy, end in `Unknown` where nothing was found; that fails a test,
-    unless `unknown_passes` says that looking so far is what this scenario is for.
+    Example::
+
+        @bounded(within=lambda world: world["n1"].term <= 3)
+        def cluster() -> World: ...
+
+    If nothing is found, `max_depth` and `within` give a `Holds` verdict that names the bound. An
+    exhausted budget or a random strategy gives `Unknown`.
+
+    Args:
+        by: The search strategy, such as `bfs()` or `uniform(seed=1)`. The default is `portfolio()`.
+        max_depth: The depth bound. The initial state has depth 1.
+        max_worlds: The budget of distinct states.
+        seconds: The time budget. It also stops a handler or a property that never returns.
+        memory_mib: The memory budget, in MiB.
+        within: A state constraint. States for which it returns False are neither counted nor
+            expanded.
+        unknown_passes: If True, an `Unknown` verdict does not fail a test, unless no state was
+            visited.
     """
     bounds = Bounds(max_depth, max_worlds, seconds, memory_mib, within, by, unknown_passes)
 
@@ -92,10 +119,14 @@ class _Noted(Surroundings):
 
 @dataclass(frozen=True)
 class Scenario:
-    """A function that makes the world a run starts from, and the arguments to call it with.
+    """A function that creates the initial state, together with its arguments.
 
-    The function returns a World, or a dict of worlds by name for several to start from. With
-    `loose`, faults cost nothing, whatever budgets the function gives them.
+    Properties create this from the function that you pass to them.
+
+    Attributes:
+        function: Returns a `World`, or a dict of several initial states by name.
+        arguments: The keyword arguments for `function`, as pairs of name and value.
+        loose: If True, all fault budgets are unlimited, as in a simulation.
     """
 
     function: Callable[..., World | Mapping[str, World]]
@@ -110,14 +141,11 @@ class Scenario:
     kept_apart: dict[str, str] = field(default_factory=dict, compare=False, repr=False)
 
     def loosened(self) -> Scenario:
-        """The same scenario with an unlimited budget of each fault, as a simulation has it."""
+        """Return the same scenario with unlimited fault budgets, as in a simulation."""
         return replace(self, loose=True)
 
     def renew(self) -> None:
-        """Forget the worlds, and with them all steps computed so far.
-
-        The scenario, its nodes and what they read may have changed since.
-        """
+        """Discard the cached states and steps, for example because the code has changed."""
         vars(self).pop("worlds", None)
 
     def __getstate__(self) -> dict[str, Any]:
@@ -125,11 +153,14 @@ class Scenario:
         return {name: each for name, each in vars(self).items() if name != "worlds"}
 
     def afresh(self) -> Scenario:
-        """The same scenario, its worlds made anew: nothing is known of what was searched before."""
+        """Return a copy of the scenario without cached states and steps."""
         return replace(self)
 
     def with_new_tables(self) -> Scenario:
-        """Return the scenario with the same worlds and programs, but no cached handler calls."""
+        """For the engine.
+
+        Return the scenario with the same worlds and programs, but no cached handler calls.
+        """
         old = next(iter(self.worlds.values())).tables
         made, tables = replace(self), with_faults(old, old.faults)
         tables.in_use, tables.errors, tables.hidden_state = True, old.errors, old.hidden_state
@@ -138,7 +169,7 @@ class Scenario:
 
     @property
     def name(self) -> str:
-        """The function's name: `properties.lock:two_clients`, without its arguments."""
+        """The module and name of the function, such as `properties.lock:two_clients`."""
         return f"{self.function.__module__}:{self.function.__qualname__}"
 
     def __str__(self) -> str:
@@ -155,26 +186,30 @@ class Scenario:
         return bounds
 
     def check_arguments(self, more_may_come: bool = False) -> None:
-        """Raise `ScenarioError` where the function does not take the arguments, or needs more."""
+        """Raise `ScenarioError` if the function cannot be called with the arguments.
+
+        With `more_may_come`, missing arguments are allowed.
+        """
         try:
             signature = inspect.signature(self.function)
             (signature.bind_partial if more_may_come else signature.bind)(**dict(self.arguments))
         except TypeError as error:
             raise ScenarioError(
-                f"{self}: the scenario cannot be called so: {error}; give a property its "
-                "arguments, as in @always(scenario, key=value), or give them defaults"
+                f"{self}: wrong arguments for the scenario: {error}; pass them to the property, "
+                "as in @always(scenario, key=value), or give them defaults"
             ) from None
 
     @cached_property
     def is_drawn(self) -> bool:
-        """True where the scenario drew by chance when its worlds were made, without a seed."""
+        """True if the function used unseeded randomness to create the initial states."""
         return False
 
     @cached_property
     def worlds(self) -> dict[str, World]:
-        """The worlds to start from, by name; one world alone has the name "".
+        """The initial states by name. A single one has an empty name.
 
-        Raises `ScenarioError` where the function needs other arguments, or returns something else.
+        Raises:
+            ScenarioError: If the function needs other arguments, or does not return worlds.
         """
         self.check_arguments()
         watch()
@@ -190,13 +225,16 @@ class Scenario:
                     '{"empty": World.of(...), ...}'
                 )
         if not worlds:
-            raise ScenarioError(f"{self} returned no world at all; return at least one")
+            raise ScenarioError(f"{self} returned no worlds; return at least one")
         if self.loose or self.form:
             worlds = {name: in_form(each, self.form or IN_TIME) for name, each in worlds.items()}
         first = next(iter(worlds.values()))
         name, times = Counter(map(str, worlds)).most_common(1)[0]
         if times > 1:
-            raise ScenarioError(f"{self} names {name!r} twice; a world's name is a text")
+            raise ScenarioError(
+                f"{self} uses the name {name!r} twice; names of initial states are compared as "
+                "strings"
+            )
         tables = loosened(first.tables) if self.loose else first.tables
         if tables.in_use:
             # A world that was made earlier remembers steps of the code as it was then.
@@ -235,7 +273,7 @@ def scenario_of(what: object, arguments: Mapping[str, Any] | None = None) -> Sce
     if callable(what):
         if not hasattr(what, "__qualname__"):
             raise ScenarioError(
-                f"a scenario needs a name, which a {type(what).__name__} has not; write a def, and "
+                f"a scenario needs a name, and a {type(what).__name__} has none; write a def, and "
                 "pass its arguments to the property: @always(scenario, key=value)"
             )
         made = Scenario(what, tuple(sorted((arguments or {}).items())))

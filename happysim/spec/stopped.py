@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 # By the value of `Report.stopped`.
 STOPPED = {
-    "worlds": "the budget of worlds ran out",
+    "worlds": "the state budget ran out",
     "seconds": "the time ran out",
     "memory": "the memory budget ran out",
     "disk full": "the disk is full",

@@ -17,21 +17,32 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, repr=False)
 class Verdict:
-    """What a check says of one property. Not a bool: ask `.holds`, `.broken` or `.unknown`."""
+    """The result of checking one property: `Holds`, `Broken` or `Unknown`.
+
+    A verdict has no truth value, and `if verdict:` raises `TypeError`. Test `holds`, `broken` or
+    `unknown` before you read the attributes of a subclass.
+
+    Attributes:
+        of: The property that was checked.
+        notes: Assumptions and warnings that qualify the result.
+    """
 
     of: Property
     notes: tuple[str, ...] = field(default=(), kw_only=True)
 
     @property
     def holds(self) -> bool:
+        """True if the verdict is `Holds`."""
         return isinstance(self, Holds)
 
     @property
     def broken(self) -> bool:
+        """True if the verdict is `Broken`: the property is violated."""
         return isinstance(self, Broken)
 
     @property
     def unknown(self) -> bool:
+        """True if the verdict is `Unknown`: the check was inconclusive."""
         return isinstance(self, Unknown)
 
     if TYPE_CHECKING:
@@ -61,21 +72,27 @@ class Verdict:
 
     def __bool__(self) -> bool:
         raise TypeError(
-            "a verdict is one of three, not true or false; "
-            "write `verdict.holds`, `verdict.broken` or `verdict.unknown`"
+            "a verdict is Holds, Broken or Unknown, not true or false; write `verdict.holds`, "
+            "`verdict.broken` or `verdict.unknown`"
         )
 
 
 @dataclass(frozen=True, repr=False)
 class Holds(Verdict):
-    """The property holds in every world there is; `bounds` names the bounds this is true within.
+    """The property holds in every reachable state of the scenario, within `bounds`.
 
-    A `reachable` property holds by a witness: `schedule` leads to a world that satisfies it.
-    `proved` says that no world was visited: a solver proved it of them all. `reduction` says which
-    worlds were taken together, of which one was visited. `waiting` counts worlds that a `quiescent`
-    property did not judge: nothing is left to happen there, and a client still awaits an answer.
-    `endless` is what a run can repeat for ever that comes to no such world, if one was found.
-    `assumed` says which runs count for a property of runs: the fairness, and the view.
+    Attributes:
+        bounds: The depth bound or state constraint that limited the search, or an empty string.
+        schedule: For a `reachable` property, the steps to a state that satisfies it. Otherwise
+            None.
+        start: The name of the initial state of `schedule`, if the scenario has several.
+        proved: True if a solver proved the property instead of visiting states.
+        reduction: The state space reduction that was used, or an empty string.
+        waiting: For a `quiescent` property, the number of states that were not checked because a
+            client is deadlocked: it waits for a response, and only faults are enabled.
+        endless: For a `quiescent` property, a cycle of steps that never reaches quiescence, if one
+            was found.
+        assumed: Further assumptions, such as the fairness and the view of a liveness property.
     """
 
     bounds: str = ""
@@ -89,7 +106,7 @@ class Holds(Verdict):
 
     @property
     def exhaustive(self) -> bool:
-        """True where no bound but the scenario's own fault budgets was set."""
+        """True if nothing but the scenario's own fault budgets bounded the search."""
         return not self.bounds
 
     def __str__(self) -> str:
@@ -98,9 +115,9 @@ class Holds(Verdict):
         how = "proved" if self.proved else "exhaustive"
         within = f" within {self.bounds}" if self.bounds else ""
         reduction = f", {self.reduction}" if self.reduction else ""
-        worlds = f"{self.waiting:,} world{'s' * (self.waiting != 1)}"
-        waiting = f"; in {worlds} a client waits for ever" if self.waiting else ""
-        endless = "; some runs never rest" if self.endless else ""
+        states = f"{self.waiting:,} state{'s' * (self.waiting != 1)}"
+        waiting = f"; deadlock in {states}: a client waits forever" if self.waiting else ""
+        endless = "; some runs never become quiescent" if self.endless else ""
         assumed = f", {self.assumed}" if self.assumed else ""
         return f"Holds ({how}{within}{reduction}{assumed}{waiting}{endless})"
 
@@ -125,16 +142,21 @@ class Course:
 
 @dataclass(frozen=True, repr=False)
 class Broken(Verdict):
-    """The property is broken: `schedule` leads from the scenario's world to the violation.
+    """The property is violated. `show` draws the counterexample, and `shrink` minimizes it.
 
-    `start` is the name of the first world, where the scenario has several. `reason` is what the
-    property said. `shortest` is True where an exhaustive search proved that no schedule is shorter,
-    `minimal` where a shrinker found that no single choice can be left out. A `reachable` property
-    that no world satisfies has no schedule.
-
-    Where a search finds that something never happens, the last `cycle` choices can repeat for ever.
-    With a cycle of 0 nothing more has to happen; or, with `hot`, the run was followed fairly for
-    so many more steps, and neither got there nor came round.
+    Attributes:
+        reason: The property's failure message, which may be empty.
+        schedule: The counterexample: the steps from the initial state to the violation. It is None
+            only for a `reachable` property that no state satisfies.
+        start: The name of the initial state, if the scenario has several.
+        shortest: True if an exhaustive search proved that no counterexample is shorter.
+        minimal: True if shrinking found that no single step can be removed.
+        within: The state constraint of the search, which shrinking also respects.
+        course: For a simulation, how the run would have continued. Used by shrinking.
+        cycle: For a liveness violation, the number of steps at the end of `schedule` that can
+            repeat forever (a lasso), or 0 if the run ends. Otherwise None.
+        hot: If not 0, no cycle was found, but the run continued fairly for this many more steps
+            without reaching the goal.
     """
 
     reason: str = ""
@@ -160,7 +182,11 @@ class Broken(Verdict):
 
 @dataclass(frozen=True, repr=False)
 class Unknown(Verdict):
-    """Not decided, and why."""
+    """The check was inconclusive: it found no violation, but did not cover every state.
+
+    Attributes:
+        reason: Why, for example because a budget ran out or the runs were random.
+    """
 
     reason: str = ""
 

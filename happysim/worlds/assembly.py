@@ -89,17 +89,17 @@ def _processes_of(
                 "in the class instead, with types: a node needs no __init__"
             )
         if not isinstance(each.name, str) or not each.name or not each.name.isprintable():
-            raise ScenarioError(f"a node's name is printable text, not {each.name!r}")
+            raise ScenarioError(f"a node's name must be a printable string, not {each.name!r}")
         if set(each.name) & set(" |\t~") or each.name in receivers:
-            why = "is there twice" if each.name in receivers else "holds a blank, a bar or a tilde"
-            raise ScenarioError(f"the name {each.name!r} {why}; names tell nodes apart in traces")
+            why = "is used twice" if each.name in receivers else "contains a space, '|' or '~'"
+            raise ScenarioError(f"the name {each.name!r} {why}; traces identify nodes by name")
         handlers = each.happysim_handlers if isinstance(each, Node) else None
         receivers[each.name] = handlers and replace(handlers, messages=handlers.receives)
     if not given:
-        raise ScenarioError("World.of() holds no node; pass at least one")
+        raise ScenarioError("World.of() has no nodes; pass at least one")
     for name in faults.crashable:
         if receivers.get(name) is None:
-            raise ScenarioError(f"Faults(crashable=...): {name!r} is no node of this world")
+            raise ScenarioError(f"Faults(crashable=...): {name!r} is not a node of this world")
     _add_upgrades(faults, receivers)
     _check_together([each for each in given if isinstance(each, Node)])
     swapped = {name for names in symmetric for name in names}
@@ -129,7 +129,7 @@ def _allowed(declared: str | Iterable[str]) -> frozenset[str]:
     kinds = frozenset((declared,) if isinstance(declared, str) else declared)
     for kind in kinds - set(KINDS):
         raise ScenarioError(
-            f"World.of(allows=...): {kind!r} is no kind of calls to the outside; these are "
+            f"World.of(allows=...): {kind!r} is not a kind of side effect; choose from "
             f"{', '.join(KINDS)}"
         )
     return kinds
@@ -150,23 +150,23 @@ def _symmetric_sets(
         names = (group,) if isinstance(group, str) else tuple(group)
         for name in names:
             if name not in known or name in before:
-                why = "is declared twice" if name in before else "is no node of this world"
+                why = "is declared twice" if name in before else "is not a node of this world"
                 raise ScenarioError(
-                    f"World.of(symmetric=...): {name!r} {why}; write the names of interchangeable "
-                    'nodes once each: symmetric=("n1", "n2", "n3")'
+                    f"World.of(symmetric=...): {name!r} {why}; list each symmetric node once: "
+                    'symmetric=("n1", "n2", "n3")'
                 )
             before.add(name)
         if len(names) > _SYMMETRIC_MAX:
             raise ScenarioError(
-                f"World.of(symmetric=...): {len(names)} nodes of one set are more than can be "
-                f"told apart by sight; declare at most {_SYMMETRIC_MAX}"
+                f"World.of(symmetric=...): {len(names)} nodes in one set are too many; declare at "
+                f"most {_SYMMETRIC_MAX}"
             )
         if len(names) > 1:
             sets.append(tuple(str(name) for name in names))
     if prod(factorial(len(names)) for names in sets) >= _PERMUTATIONS_MAX:
         raise ScenarioError(
-            f"World.of(symmetric=...): these {len(sets)} sets have more permutations than can be "
-            "counted; declare fewer nodes"
+            f"World.of(symmetric=...): these {len(sets)} sets have too many permutations; declare "
+            "fewer nodes"
         )
     return tuple(sets)
 
@@ -185,9 +185,9 @@ def _add_upgrades(faults: Faults, receivers: dict[str, Any]) -> None:
     """Let a node also take the messages of the classes that it may become."""
     for name, kind in faults.upgrades:
         if receivers.get(name) is None:
-            raise ScenarioError(f"Faults(upgrades=...): {name!r} is no node of this world")
+            raise ScenarioError(f"Faults(upgrades=...): {name!r} is not a node of this world")
         if not (isinstance(kind, type) and issubclass(kind, Node)):
-            raise ScenarioError(f"Faults(upgrades=...): {kind!r} is no class of nodes")
+            raise ScenarioError(f"Faults(upgrades=...): {kind!r} is not a subclass of Node")
         known = receivers[name]
         messages = {**kind.happysim_handlers.messages, **known.messages}
         receivers[name] = replace(known, messages=messages)

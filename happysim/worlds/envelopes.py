@@ -36,7 +36,8 @@ class Envelopes(Numbering):
             self.rank[number] = source, text
             if self._by_text.setdefault((source, target, text), number) != number:
                 raise ProtocolError(
-                    f"two different messages read {text}; give the two classes different names"
+                    f"two different messages are both written as {text}; give the two classes "
+                    "different names"
                 )
             # Last, so that what was refused, or interrupted, is done again.
             known = self._sent[source, target, what] = number

@@ -23,7 +23,7 @@ from happysim.errors import HappysimError
 
 
 class HistoryError(HappysimError):
-    """A history that no clients can make, such as two calls of one client at once."""
+    """A history is impossible (one client has two open calls, say), or its file is unreadable."""
 
 
 class Events(NamedTuple):
@@ -72,8 +72,8 @@ def recorded(calls: Iterable[Any]) -> Events:
             order, begins, ends = _numbered(lanes, invoked, returned)
         except TypeError:
             raise HistoryError(
-                "the times of these calls cannot be compared with each other; give all of them as "
-                "numbers of one unit"
+                "the times of these calls cannot be compared with each other; give them all as "
+                "numbers in the same unit"
             ) from None
         try:
             contents = _contents(operations), _contents(results)
@@ -109,8 +109,8 @@ def _columns(rows: list[Any]) -> Sequence[Any]:
         pass
     culprit = next((row for row in rows if not _is_call(row)), rows[0])
     raise HistoryError(
-        f"{culprit!r} is no call with its times; give (client, operation, invoked, returned, "
-        "result), with returned=None where no answer came, and else no less than invoked"
+        f"{culprit!r} is not a valid timed call; give (client, operation, invoked, returned, "
+        "result), where returned is at least invoked, or None if there was no response"
     )
 
 
@@ -195,7 +195,7 @@ def check_value(value: Hashable, where: str) -> None:
         hash(value)
     except TypeError:
         raise HistoryError(
-            f"{where} cannot be hashed: {value!r}; "
-            "use a frozen dataclass, with tuples and frozensets in the place of lists and sets"
+            f"{where} cannot be hashed: {value!r}; use a frozen dataclass, with tuples and "
+            "frozensets instead of lists and sets"
         ) from None
     freeze(value, where)

@@ -110,8 +110,8 @@ class FaultBudgets(Numbering):
         known = next((each for each in self.splits if each in (side, rest)), None)
         if known is None:
             raise ScenarioError(
-                f"Faults(splits=...) lists no partition {self.cut_text(side)}, but one that "
-                "symmetric nodes turn into it; list both, or leave splits out"
+                f"Faults(splits=...) lacks the partition {self.cut_text(side)}, but lists a "
+                "symmetric one; list both, or leave splits out"
             )
         return known
 
@@ -136,10 +136,10 @@ class FaultBudgets(Numbering):
         slots = {self.names[slot]: slot for slot in self._nodes}
         for name in names:
             if name not in slots:
-                raise ScenarioError(f"Faults(splits=...): {name!r} is no node of this world")
+                raise ScenarioError(f"Faults(splits=...): {name!r} is not a node of this world")
         side = frozenset(slots[name] for name in names)
         if not side or side == set(self._nodes):
-            where = "names nobody" if not side else "leaves nobody on the other side"
+            where = "is empty" if not side else "leaves no node on the other side"
             raise ScenarioError(f"Faults(splits=...): the side {names!r} {where}")
         return side
 

@@ -39,11 +39,16 @@ class _Kept:
 
 @dataclass(frozen=True, slots=True)
 class Call(_Kept):
-    """One operation of one client. Two calls are equal only if the types of their values are too.
+    """One operation in a `History`. Equality also compares the types of the values.
 
-    `after` holds, for every *other* client that had completed a call when this one was invoked, in
-    order of name, that client and the index of its last completed call. `done` is False while the
-    call is open: it may have taken effect already, may do so later, or never.
+    Attributes:
+        client: The name of the client.
+        operation: The request.
+        after: The real-time order. For each other client that had completed a call when this one
+            was invoked, its name and the index of its last completed call, sorted by name.
+        done: False while the call is open. An open call may have taken effect, may do so later, or
+            may never do so.
+        result: The response, if the call is done.
     """
 
     client: str
@@ -54,7 +59,7 @@ class Call(_Kept):
 
     @property
     def content(self) -> Frozen:
-        """All of the call as a hashable key, types included."""
+        """For the engine: all of the call as a hashable key, types included."""
         try:
             return self._content  # type: ignore[no-any-return]
         except AttributeError:
@@ -96,9 +101,13 @@ class SharedRecord:
 
 @dataclass(frozen=True, slots=True)
 class Span:
-    """A call, the `index`-th of its client from 0, with its place in one order of all events.
+    """A call with its position in a total order of the history's events.
 
-    `invoked` and `returned` number the events from 0. `returned` is None for an open call.
+    Attributes:
+        call: The call.
+        index: Its index among its client's calls, starting at 0.
+        invoked: The number of its invocation event, starting at 0.
+        returned: The number of its response event, or None if the call is open.
     """
 
     call: Call
@@ -120,9 +129,15 @@ class _Grown(_Kept):
 
 @dataclass(frozen=True, slots=True)
 class History(_Grown):
-    """The calls of every client: `lanes`, in order of client, each with its calls in order.
+    """An immutable history of concurrent client operations, as used to check linearizability.
 
-    Only the last call of a lane may be open.
+    Get one from `World.history`, `History.read` or `History.timed`, or build one from `History()`
+    with `invoke` and `complete`. It stores no timestamps, only which calls had completed before
+    each call was invoked.
+
+    Attributes:
+        lanes: Pairs of a client's name and its calls in order, sorted by name. Only the last call
+            of a lane can be open. An indeterminate call has its own lane, such as `c1~1`.
     """
 
     lanes: tuple[Lane, ...] = ()
@@ -137,12 +152,17 @@ class History(_Grown):
 
     @classmethod
     def timed(cls, calls: Iterable[tuple[str, Hashable, float, float | None, Hashable]]) -> History:
-        """The history of calls that were recorded with times: in any unit, of one clock.
+        """Build a history from calls with timestamps, in any unit but from a single clock.
 
-        Each is (client, operation, invoked, returned, result). `returned` is None where no answer
-        came: the call may take effect at any later time, or never. A call is after another where it
-        was invoked later than that one returned, and not at the same time; so calls of one client
-        may overlap, in lanes `c1`, `c1/2` and so on. Raises HistoryError for what is no such call.
+        One call precedes another only if it returned strictly before the other was invoked.
+        Overlapping calls of one client go into the lanes `c1`, `c1/2` and so on.
+
+        Args:
+            calls: Tuples of `(client, operation, invoked, returned, result)`. If `returned` is
+                None, the call is indeterminate: it may take effect at any later time, or never.
+
+        Raises:
+            HistoryError: If a call is malformed.
         """
         history: History = cls.__new__(cls)
         _set_events(history, recorded(calls))
@@ -152,10 +172,14 @@ class History(_Grown):
     def read(
         cls, path: str | Path, operations: Mapping[str, Callable[..., Any]] | None = None
     ) -> History:
-        """The history in a file: EDN or a log of Jepsen, JSON, CSV and the like.
+        """Read a history from a file, such as a Jepsen EDN file or log, JSON or CSV.
 
-        `operations` has the classes of operations of your own, by their names in the file. Raises
-        HistoryError, with the line and the cause, for a file that may mean two things or nothing.
+        Args:
+            path: The file. Its format is detected automatically.
+            operations: Your own operation classes, keyed by their names in the file.
+
+        Raises:
+            HistoryError: If the file is malformed or ambiguous. The message gives the line.
         """
         from happysim.histories.files import read_history  # noqa: PLC0415 - it knows operations
 
@@ -172,17 +196,18 @@ class History(_Grown):
             return lanes
 
     def invoke(self, client: str, operation: Hashable) -> History:
-        """The history in which `client` has also invoked `operation`.
+        """Return a new history in which `client` has also invoked `operation`.
 
-        Raises HistoryError if the client has an open call or the operation cannot be hashed, and
-        FreezeError if it holds something without content, such as a function.
+        Raises:
+            HistoryError: If the client has an open call, or the operation is not hashable.
+            FreezeError: If the operation holds something that is not data, such as a function.
         """
         check_value(operation, f"the operation of client {client!r}")
         calls = self.of(client)
         if calls and not calls[-1].done:
             raise HistoryError(
                 f"client {client!r} invoked {operation!r} while its {calls[-1].operation!r} is "
-                "open; complete that call first, or let a client of another name invoke this one"
+                "open; complete that call first, or invoke this one from another client"
             )
         return self._with(client, (*calls, Call(client, operation, self._returned_to(client))))
 
@@ -197,10 +222,11 @@ class History(_Grown):
         )
 
     def complete(self, client: str, result: Hashable) -> History:
-        """The history in which the open call of `client` has returned `result`.
+        """Return a new history in which the open call of `client` has returned `result`.
 
-        Raises HistoryError if the client has no open call or the result cannot be hashed, and
-        FreezeError if it holds something without content, such as a function.
+        Raises:
+            HistoryError: If the client has no open call, or the result is not hashable.
+            FreezeError: If the result holds something that is not data, such as a function.
         """
         check_value(result, f"the result of client {client!r}")
         calls = self.of(client)
@@ -212,7 +238,9 @@ class History(_Grown):
         return self._with(client, (*calls[:-1], call))
 
     def recorded(self, what: str, client: str, frozen: Frozen, known: object) -> History:
-        """For a search: the history after "invoke", "complete" or "abandon", with frozen content.
+        """For the engine.
+
+        the history after "invoke", "complete" or "abandon", with frozen content.
 
         Raises what those methods raise. `known` is not used; older programs pass it.
         """
@@ -224,7 +252,9 @@ class History(_Grown):
 
     @property
     def before(self) -> tuple[History, str] | None:
-        """The history one event before this one, where it was kept, and the client that returned.
+        """For the engine.
+
+        The history one event before this one, where it was kept, and the client that returned.
 
         The client is empty where the event was an invocation.
         """
@@ -237,7 +267,7 @@ class History(_Grown):
         return history, client if what == "complete" else ""
 
     def grown(self, lanes: tuple[Lane, ...], records: tuple[SharedRecord, ...]) -> History:
-        """For a search: the history of those lanes, which these records make of this one."""
+        """For the engine: the history of those lanes, which these records make of this one."""
         first, before = self.origin
         made = object.__new__(History)
         _set_lanes(made, lanes)
@@ -246,14 +276,14 @@ class History(_Grown):
 
     @property
     def origin(self) -> tuple[History, tuple[SharedRecord, ...]]:
-        """For a search: a history, perhaps this one, and the records that make this one of it."""
+        """For the engine: a history, perhaps this one, and the records that make this one of it."""
         return getattr(self, "_origin", None) or (self, ())
 
     def abandon(self, client: str) -> History:
-        """The history in which `client` has crashed or given up: its open call stays open for ever.
+        """Return a new history in which the open call of `client` is indeterminate.
 
-        The call moves to a lane of its own, named `client~1` and so on, so that the client may
-        invoke again: what it asked before may take effect at any later time, or never.
+        Use this if the client crashed or timed out. The call may take effect at any later time, or
+        never. It moves to its own lane, such as `client~1`, so that the client can invoke again.
         """
         calls = self.of(client)
         if not calls or calls[-1].done:
@@ -276,7 +306,7 @@ class History(_Grown):
         return History((*lanes[:at], (client, calls), *lanes[following:]))
 
     def of(self, client: str) -> tuple[Call, ...]:
-        """The calls of one client in their order; none if it has invoked nothing."""
+        """Return the calls of `client` in order, or an empty tuple if it has made none."""
         at = bisect_left(self.lanes, client, key=_first)
         if at < len(self.lanes) and self.lanes[at][0] == client:
             return self.lanes[at][1]
@@ -284,25 +314,27 @@ class History(_Grown):
 
     @property
     def calls(self) -> tuple[Call, ...]:
-        """Every call, client by client."""
+        """All calls, grouped by client."""
         return tuple(call for _, calls in self.lanes for call in calls)
 
     @property
     def completed(self) -> tuple[Call, ...]:
-        """Every call that has returned, client by client."""
+        """The calls that have returned, grouped by client."""
         return tuple(call for call in self.calls if call.done)
 
     @property
     def open(self) -> tuple[str, ...]:
-        """The clients with an open call, in order of name."""
+        """The names of the lanes that have an open call, sorted."""
         return tuple(client for client, calls in self.lanes if not calls[-1].done)
 
     def spans(self) -> tuple[Span, ...]:
-        """Every call with its place in one order of events that makes this history, as invoked.
+        """Return the calls in order of invocation, with their positions in one order of events.
 
-        Real time is a partial order here; where it says nothing, the order goes by client. Raises
-        HistoryError if no order of events makes this history; what `invoke` and `complete` built
-        always has one.
+        Concurrent events are ordered by client.
+
+        Raises:
+            HistoryError: If no order of events is consistent with the history. This cannot happen
+                if it was built with `invoke` and `complete`.
         """
         lanes, events = dict(self.lanes), self.events
         rows = zip(events.clients, events.indexes, events.invoked, events.returned, strict=True)
@@ -310,7 +342,7 @@ class History(_Grown):
 
     @property
     def events(self) -> Events:
-        """The same as columns, which for a recorded history costs nothing."""
+        """For the engine: the same as columns, which for a recorded history costs nothing."""
         try:
             return self._events
         except AttributeError:

@@ -40,7 +40,7 @@ def redo(tables: Tables, entries: Sequence[Entry], digests: Sequence[str]) -> No
     known = tables.journal
     if any(ours != theirs for ours, theirs in zip(known, entries, strict=False)):
         raise CheckpointError(
-            "the world has been searched in another way since it was made; make it anew"
+            "this world has already been used by another kind of search; create a new one"
         )
     for entry, digest in zip(entries, digests, strict=True):
         try:
@@ -51,8 +51,8 @@ def redo(tables: Tables, entries: Sequence[Entry], digests: Sequence[str]) -> No
         if again != digest:
             kind = HasCrashPoints if again and _has_crash_points(tables, entry) else CheckpointError
             raise kind(
-                f"{_entry_text(tables, entry)} does something else than it did when the checkpoint "
-                "was written: the protocol has changed, or is not deterministic; start a new search"
+                f"{_entry_text(tables, entry)} behaves differently than when the checkpoint was "
+                "written: the protocol has changed, or is not deterministic; start a new search"
             )
 
 
@@ -144,10 +144,12 @@ def ledgers_from_data(tables: Tables, data: dict[str, Any]) -> None:
         # A checkpoint of an earlier release lacks the budgets that were added since.
         left += (0,) * (len(tables.budgets) - len(left))
         if ledgers.number(Ledger(left, down, frozenset(cut))) != number:
-            raise CheckpointError("the faults of the scenario are not those of the checkpoint")
+            raise CheckpointError("the faults of the scenario differ from those of the checkpoint")
     for ledger, cost, after in data["paid"]:
         if ledgers.pay(ledger, cost) != after:
-            raise CheckpointError("the faults of the scenario are not those of the checkpoint")
+            raise CheckpointError("the faults of the scenario differ from those of the checkpoint")
     for ledger, after in data.get("moves", ()):
         if ledgers.moves(ledger) != tuple(after):
-            raise CheckpointError("the partitions of the scenario are not those of the checkpoint")
+            raise CheckpointError(
+                "the partitions of the scenario differ from those of the checkpoint"
+            )

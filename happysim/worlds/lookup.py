@@ -94,8 +94,8 @@ def not_enabled(choice: Choice | str, world: World) -> str:
     wanted = choice if isinstance(choice, Choice) else Choice.parse(choice)
     if wanted is not None and wanted.kind.is_timed:
         return (
-            f"{choice}: that is of simulated time, and a world has none; "
-            "check(prop, by=replay(run.schedule)) follows a run and passes over it"
+            f"{choice}: this step exists only in a simulation; check(prop, "
+            "by=replay(run.schedule)) replays a simulated run and skips such steps"
         )
     slot = -1 if wanted is None or wanted.reading else world.tables.slot_of.get(wanted.node, -1)
     if wanted is not None and slot >= 0 and slot not in world.tables.joint:
@@ -103,8 +103,8 @@ def not_enabled(choice: Choice | str, world: World) -> str:
     try:
         enabled = "".join(f"\n    {each}" for each in world.choices()) or "\n    (nothing)"
     except NoClock:
-        return f"not enabled here: {choice}\n  (it takes a clock to say what is)"
-    return f"not enabled here: {choice}\n  enabled are:{enabled}"
+        return f"not enabled here: {choice}\n  (listing the enabled steps would need a clock)"
+    return f"not enabled here: {choice}\n  enabled steps:{enabled}"
 
 
 def _moves_wanted(tables: Tables, slot: int, cell: int, wanted: Choice) -> Sequence[Move]:

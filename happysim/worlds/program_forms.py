@@ -28,8 +28,8 @@ def in_form(world: World, form: str = IN_TIME) -> World:
         return made
     if tables.joint:
         raise ScenarioError(
-            "programs beside nodes run in time only from their start; give the simulation "
-            "World.of(...) without .after(...)"
+            "a world with both programs and nodes can only be simulated from its initial state; "
+            "give the simulation World.of(...) without .after(...)"
         )
     return world
 

@@ -22,9 +22,9 @@ def renumber(world: World, tables: Tables, loose: bool = False) -> World:
     own = world.tables
     if not loose and _shape(own) != _shape(tables):
         raise ScenarioError(
-            "worlds of one scenario have the same nodes, classes, network, links and faults; only "
-            "what the nodes hold may differ (where nodes crash, not what a crash falls back to: "
-            "the values that fields which are not durable were made with)"
+            "the initial states of a scenario must have the same nodes, classes, network, links "
+            "and faults; only field values may differ (and if nodes can crash, not the "
+            "constructor values of fields that are not durable, because a crash restores those)"
         )
     numbers = {}
     for number, (source, target, message, operation, _) in enumerate(own.envelopes.values):

@@ -168,9 +168,9 @@ class Symmetry:
             ) == (other.script.function, other.script.arguments)  # type: ignore[union-attr]
         if not same:
             raise ScenarioError(
-                f"World.of(symmetric=...): {one.name} and {other.name} are not interchangeable: "
-                "they are made of another class or function, or with other values; "
-                'a value that names one of them is written Name("n1"), and several are a frozenset'
+                f"World.of(symmetric=...): {one.name} and {other.name} are not symmetric: they "
+                'have different classes, functions or initial values; write Name("n1") for a '
+                "value that refers to one of them, and a frozenset for several"
             )
 
     # -- images ----------------------------------------------------------------------------------
@@ -334,10 +334,10 @@ class Symmetry:
             if image != numbers:
                 one, other = (self.tables.names[slot] for slot in self.swaps[swap])
                 raise ScenarioError(
-                    f"World.of(symmetric=...): {one} and {other} are not interchangeable: once "
-                    f"all have started, {next(self._differences(numbers, image))}; what depends "
-                    "on the order of names (a list of them, the first of the peers) tells nodes "
-                    "apart: keep a set, or a dict keyed by names"
+                    f"World.of(symmetric=...): {one} and {other} are not symmetric: after all "
+                    f"nodes have started, {next(self._differences(numbers, image))}; anything "
+                    "that depends on the order of names (a list of them, the first peer) breaks "
+                    "symmetry: use a set, or a dict keyed by name"
                 )
 
     def is_closed(self, worlds: Collection[tuple[int, ...]]) -> bool:
@@ -355,7 +355,7 @@ class Symmetry:
                 texts, tables.state_text(slot, was_in), strict=True
             ):
                 if text != swapped:
-                    yield f"{name}.{field} is {text:.80}, and swapped it is {swapped:.80}"
+                    yield f"{name}.{field} is {text:.80}, but {swapped:.80} if they are swapped"
             if cell != other:
-                yield f"other messages wait for {name} when they are swapped"
+                yield f"the messages in flight to {name} differ when they are swapped"
         yield "the faults or the history differ when they are swapped"

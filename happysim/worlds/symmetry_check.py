@@ -135,12 +135,12 @@ class SymmetryCheck:
         before = self.symmetry.state(swap, slot, state)
         raise ScenarioError(
             f"{one} and {other} are declared symmetric, but {_made_of(tables, slot)} "
-            "tells them apart:\n"
-            f"  where {node} is ({held:.600})\n"
+            "treats them differently:\n"
+            f"  in the state {node} = ({held:.600})\n"
             f"  there is the step `{wrong.choice}`;\n"
             f"  with {one} and {other} swapped {self._what_differs(to, before, wanted, nearest)}\n"
-            "  A step may compare names for equality only. What depends on their order (a list of "
-            "names, the largest, the first of the peers) tells nodes apart."
+            "  A step may compare names for equality only. Anything that depends on their order (a "
+            "list of names, the largest, the first peer) breaks symmetry."
         )
 
     def _what_differs(
@@ -151,17 +151,17 @@ class SymmetryCheck:
         node = tables.names[slot]
         if found is None:
             missed = "" if wanted[0] < 0 else self._first_difference(slot, wanted[0], before)
-            return f"there is no step of {node} like it{missed and f'; {missed}'}"
+            return f"{node} has no matching step{missed and f'; {missed}'}"
         if wanted[0] < 0 or found[0] < 0:
             return f"{node} {'raises' if found[0] < 0 else 'does not raise'}, unlike before"
         if wanted[0] != found[0] and (differs := self._first_difference(slot, wanted[0], found[0])):
             return differs
         if wanted[1:3] != found[1:3]:
             should, does = (self._sent_text(each) for each in (wanted, found))
-            return f"{node} should send {should:.200}, and sends {does:.200}"
+            return f"{node} should send {should:.200}, but sends {does:.200}"
         if wanted[3] != found[3]:
-            return f"the history should record {wanted[3]!r:.80}, and records {found[3]!r:.80}"
-        return f"{node} should have other steps than it has"
+            return f"the history should record {wanted[3]!r:.80}, but records {found[3]!r:.80}"
+        return f"{node} has different steps than expected"
 
     def _first_difference(self, slot: int, wanted: int, found: int) -> str:
         """The first field that two local states differ in; empty where text shows none."""
@@ -169,7 +169,7 @@ class SymmetryCheck:
         pairs = zip(state_text(slot, wanted), state_text(slot, found), strict=False)
         for (field, text), (_, instead) in pairs:
             if text != instead:
-                return f"{name}.{field} should become {text:.80}, and is {instead:.80}"
+                return f"{name}.{field} should become {text:.80}, but is {instead:.80}"
         return ""
 
     def _sent_text(self, effect: _Content) -> str:

@@ -26,7 +26,7 @@ def events_of(lanes: tuple[tuple[str, tuple[Any, ...]], ...]) -> Events:
                 timing.return_up_to(other, last)
         if timing.returns != returns or len(timing.invoked[client]) != index:
             raise HistoryError(
-                f"no order of events makes this history: {client}[{index}] {call} is after "
+                f"no order of events fits this history: {client}[{index}] {call} is after "
                 f"{call.after!r}; build histories with invoke() and complete()"
             )
         timing.invoked[client].append(timing.tick())

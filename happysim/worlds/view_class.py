@@ -31,10 +31,25 @@ _OVERRIDABLE = ("__eq__", "__hash__", "__repr__", "__copy__", "__deepcopy__")
 
 
 class NodeView(_View):
-    """A node of a world, read-only: an instance of the node's class, with `is_up` and `timers`.
+    """A read-only view of a node in one state, as returned by `world[name]` and `World.nodes`.
 
-    Assigning raises. In a search, a mutable field is a fresh copy each time it is read. Unless the
-    class defines `__eq__`, two views are equal if they show the same node in the same local state.
+    A view is also an instance of the node's class. So `isinstance`, `match`, `vars`,
+    `dataclasses.asdict` and the node's own methods, properties and operators all work on it. It
+    differs from a node in these ways:
+
+    - It has `is_up` and `timers`. If the class defines one of them with a different value, reading
+      it is an error.
+    - Assignment and `del` raise `AttributeError`.
+    - In a search, each read of a mutable field returns a fresh copy. In a simulation it returns the
+      field itself, which you must not change.
+    - `==`, `hash` and `repr` use the name and the local state, unless the class defines its own.
+    - `copy.copy` and `copy.deepcopy` return a read-only view of the node at that moment.
+    - A `cached_property` is computed on each read.
+    - `type(view)` is the node's class inside a property and the helpers that it names, and a
+      subclass with the same name elsewhere. `isinstance` and `__class__` work everywhere.
+
+    Type checkers accept any attribute of `world[name]`. To have the fields checked, write
+    `store: Store = world["store"]` or use `world.nodes(Store)`.
     """
 
     __slots__ = ()
@@ -51,16 +66,17 @@ class NodeView(_View):
 
     @property
     def name(self) -> str:
+        """The name of the node."""
         raise NotImplementedError
 
     @property
     def is_up(self) -> bool:
-        """False while the node is crashed (or has not started)."""
+        """False if the node has crashed or has not started yet."""
         raise NotImplementedError
 
     @property
     def timers(self) -> tuple[str, ...]:
-        """Names of the timers that are set, sorted."""
+        """The pending timers, sorted. One with data reads like `lease Job(number=1)`."""
         raise NotImplementedError
 
     def __getattr__(self, name: str) -> FieldValue:
@@ -118,7 +134,7 @@ def view_class(
     metaclass: Any = type(kind)
     new: Any = ABCMeta.__new__ if isinstance(kind, ABCMeta) else type.__new__
     made = new(metaclass, kind.__name__, bases, namespace)
-    refuse_kind(made, "a node's state is its own, so keep the other node's name")
+    refuse_kind(made, "a node cannot hold another node; store that node's name instead")
     return made
 
 

@@ -24,7 +24,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from functools import cache, partial
-from typing import Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from happysim.content.describe import digest
 from happysim.content.freeze import Frozen
@@ -51,9 +51,30 @@ _N = TypeVar("_N", bound=Node)
 
 
 class World(WorldParts, NodesByName):
-    """One global state. Make the first with `World.of(...)`, others with `step` and `after`."""
+    """An immutable global state of a protocol. Create the initial state with `World.of`.
+
+    A state consists of the fields and timers of the nodes, the messages in flight, the nodes that
+    are down, the partition, the remaining fault budgets and the clients' history. Worlds are
+    compared by value.
+
+    `world[name]` returns a read-only `NodeView`, and `name in world` tests whether there is such a
+    node or program. A world is not iterable and has no length: use `nodes`. To step through a
+    protocol by hand, use `choices` and `step`.
+
+    In a simulation, the world that a property receives also has `now_seconds` and `now` (the
+    virtual time in seconds and in nanoseconds) and `names` (of all nodes and scripts).
+    """
 
     __slots__ = ()
+
+    if TYPE_CHECKING:
+        # Only the worlds of a simulation have these, but properties name both kinds `World`.
+        now: int
+
+        @property
+        def now_seconds(self) -> float: ...
+        @property
+        def names(self) -> tuple[str, ...]: ...
 
     @classmethod
     def of(
@@ -64,22 +85,47 @@ class World(WorldParts, NodesByName):
         symmetric: Iterable[str | Iterable[str]] = (),
         allows: str | Iterable[str] = (),
     ) -> World:
-        """The world in which these nodes and client scripts have just started.
+        """Return the initial state, in which the given nodes and clients have just started.
 
-        Each node's `on_start` has run, in the order given; where it chooses, starting it is left
-        as a first choice. `network` is `unordered()` (default), `ordered()`, `duplicating()`, or a
-        `Network` with links: what joined it is added, and a copy of it is kept. A search knows no
-        time: it uses the kind of delivery alone, and leaves the links to simulation.
+        Each node's `Node.on_start` has run, in the order given. If it makes a nondeterministic
+        choice, starting that node is left as a step.
 
-        `symmetric=("n1", "n2", "n3")` declares nodes interchangeable, several tuples several sets
-        of them: an exhaustive search then visits one world of all those that differ only by which
-        is which. That they are is checked as the search goes on. A dict keyed by their names is in
-        order of these names then, as a set is. Raises `ScenarioError` where they start unalike.
+        **Symmetry reduction.** With `symmetric`, an exhaustive search visits only one of the states
+        that differ by a permutation of those nodes. It verifies the symmetry by rerunning each
+        handler with the names swapped, and reports any difference as an error. To keep nodes
+        symmetric:
 
-        Handlers and scripts that reach outside are refused, with a `DeterminismError`, before
-        anything happens. `allows=["time"]` says that nothing depends on the clocks that they read,
-        which a verdict then notes; so do "chance", "files", "network", "processes", "threads" and
-        "state", for what they keep outside their fields.
+        - Compare names only for equality. Do not use `min`, `<` or the first of `Host.peers`.
+        - Store names in sets or as dict keys, not in lists. Such dicts are kept sorted by name.
+        - Write `Name("n1")` for a name in an initial value, and a frozenset for several.
+        - State properties over `world.nodes(Voter)`, not over `world["v1"]`.
+
+        **Determinism.** Handlers, guards and scripts that use a clock, randomness or I/O raise
+        `DeterminismError`. So do handlers that change class attributes, defaults, closures or
+        globals, although `functools.cache` is allowed. These cases are not detected:
+
+        - writes to a file that was already open, and work passed to a thread through a queue;
+        - a function such as `time.time` that was stored before the first `World.of`, if no name in
+          the handler's code leads to it;
+        - randomness in C libraries other than `numpy.random`, unless two runs differ;
+        - state kept in an installed library or an iterator, changed by `Node.on_start` before the
+          search, or changed during `simulate`;
+        - the contents of files and folders, and thread ids;
+        - the iteration order of a set that a handler has just built: use `sorted`.
+
+        Args:
+            processes: Nodes, client scripts and programs, with unique names.
+            faults: The fault budgets for a search. By default there are no faults.
+            network: `unordered()` (the default), `ordered()`, `duplicating()` or a `Network`. The
+                members of a `Network` are added to the world.
+            symmetric: The names of symmetric nodes or scripts, as in `("n1", "n2", "n3")`, or
+                several such tuples.
+            allows: The kinds of side effects that handlers may have because no behaviour depends on
+                them: `"time"`, `"chance"` (randomness), `"files"`, `"network"`, `"processes"`,
+                `"threads"` and `"state"` (outside the fields). The verdict notes this assumption.
+
+        Raises:
+            ScenarioError: If an argument is invalid, or symmetric nodes start in different states.
         """
         make = partial(tables_of, processes, faults, network, symmetric, allows)
         tables = make()
@@ -102,18 +148,19 @@ class World(WorldParts, NodesByName):
     # -- what may happen -------------------------------------------------------------------------
 
     def choices(self) -> tuple[Choice, ...]:
-        """Everything that may happen next: by node, then faults, each in order of content.
+        """Return the enabled transitions: those of each node in turn, then the faults.
 
-        A delivery that would be ignored is not listed, for it leads on nowhere by itself; `step`
-        takes it.
+        A delivery that would have no effect is not listed, but `step` accepts it.
         """
         self._read_all()
         return tuple(choice for choice, _, move in self.enabled() if not is_ignored(move))
 
     def step(self, choice: Choice | str) -> World:
-        """The world after a choice, given as such or as its text.
+        """Return the state after `choice`, which is a `Choice` or its text.
 
-        Raises `ScheduleError` where it is not enabled, `HandlerRaised` where the handler raises.
+        Raises:
+            ScheduleError: If the choice is not enabled.
+            HandlerRaised: If the handler raises an exception.
         """
         self._read(("history",))
         self._read_all()
@@ -123,18 +170,21 @@ class World(WorldParts, NodesByName):
         return self.take(*found)
 
     def after(self, *schedule: Choice | str) -> World:
-        """The world after several choices: a scenario may start from an interesting one."""
+        """Return the state after all the steps of `schedule`. Raises the same errors as `step`.
+
+        A scenario can use this to start the search from a later state.
+        """
         world = self
         for number, choice in enumerate(schedule, 1):
             try:
                 world = world.step(choice)
             except (ScheduleError, HandlerRaised) as error:
-                error.add_note(f"at choice {number} of {len(schedule)}")
+                error.add_note(f"at step {number} of {len(schedule)}")
                 raise
         return world
 
     def steps(self) -> Iterator[tuple[Choice, World]]:
-        """Each of the `choices` with the world after it; a handler that raises is left out."""
+        """Yield each of `choices` with its successor state, skipping handlers that raise."""
         self._read(("history",))
         self._read_all()
         for choice, slot, move in self.enabled():
@@ -204,7 +254,7 @@ class World(WorldParts, NodesByName):
     # -- what there is ---------------------------------------------------------------------------
 
     def __getitem__(self, name: str) -> NodeView:
-        """The node of that name, to read. Raises `ScenarioError` for an unknown name."""
+        """Return a view of the node called `name`. Raises `ScenarioError` if there is none."""
         slot = self.tables.slot_of.get(name)
         if slot is None:
             members = {each: node for node in self.own_nodes() for each in node.happysim_members}
@@ -231,7 +281,10 @@ class World(WorldParts, NodesByName):
     @overload
     def nodes(self, kind: type[_N]) -> tuple[_N, ...]: ...
     def nodes(self, kind: type[Node] = Node) -> tuple[Any, ...]:
-        """The nodes that run a class now, or a subclass of it, in the order of the world."""
+        """Return views of the nodes that are instances of `kind`, in the order given to `of`.
+
+        Client scripts are not included. Type checkers treat the results as instances of `kind`.
+        """
         fixed = self.tables.slots_of(kind)
         if fixed is not None and not self.tables.has_programs:
             return views_of(self, fixed)
@@ -253,14 +306,22 @@ class World(WorldParts, NodesByName):
 
     @property
     def in_flight(self) -> tuple[Message, ...]:
-        """Every message sent and not yet delivered or dropped, each copy, by receiver."""
+        """The messages that were sent but not yet delivered or dropped, ordered by receiver.
+
+        Each has the attributes `source`, `target` and `message`. A duplicate is listed twice.
+        """
         return sum(map(self.in_flight_to, self.tables.names), ())
 
     def in_flight_to(self, name: str) -> tuple[Message, ...]:
-        """Those for one process: a property that reads no others is judged far less often."""
+        """Return the messages in flight to the process called `name`.
+
+        A property that uses this instead of `in_flight` is evaluated much less often.
+        """
         names, slot = self.tables.names, self.tables.slot_of.get(name)
         if slot is None:
-            raise ScenarioError(f"no messages go to {name!r}; this world has {', '.join(names)}")
+            raise ScenarioError(
+                f"there is no process {name!r} in this world; it has {', '.join(names)}"
+            )
         found = []
         if self._read(("inbox", slot)):
             for envelope, copies in self._waiting(slot):
@@ -269,25 +330,25 @@ class World(WorldParts, NodesByName):
 
     @property
     def history(self) -> History:
-        """What clients invoked and got back so far."""
+        """The clients' calls and their results so far."""
         history: History = self._read(("history",))
         return history
 
     @property
     def network(self) -> Network:
-        """The links between the nodes, as they were when the world was made; not to be changed."""
+        """A read-only copy of the `Network` that this world was created on."""
         return self.tables.topology
 
     @property
     def faults_left(self) -> dict[str, float]:
-        """The budget left of each kind of fault."""
+        """The remaining fault budgets, keyed by their names in `Faults`."""
         ledger: Ledger = self._read(("ledger",))
         left = dict(zip(BUDGETS, ledger.budgets, strict=True))
         return left | self._of_programs()[0]
 
     @property
     def partition(self) -> str | None:
-        """The partition in force, as `n1 | n2 n3`, or None."""
+        """The current network partition, written as `n1 | n2 n3`, or None."""
         ledger: Ledger = self._read(("ledger",))
         return (
             self.tables.fault_budgets.cut_text(ledger.cut) if ledger.cut else self._of_programs()[1]
@@ -302,10 +363,10 @@ class World(WorldParts, NodesByName):
 
     @property
     def is_quiescent(self) -> bool:
-        """True where nothing but faults can happen and no client script awaits an answer.
+        """True if only faults are enabled and no client script is waiting for a response.
 
-        A message whose delivery would change nothing may still be in flight. What a partition
-        holds back is in flight too; what was sent to a node that is down is lost with it.
+        Messages whose delivery would change nothing may still be in flight, and so may messages to
+        a node that is down. A message that a partition holds back prevents quiescence.
         """
         self._read_all()
         try:
@@ -343,12 +404,12 @@ class World(WorldParts, NodesByName):
     # -- as content ------------------------------------------------------------------------------
 
     def lines(self) -> list[str]:
-        """The world as text, a line for each fact, in a fixed order. The history is not in it."""
+        """Return the state as lines of text, in a fixed order and without the history."""
         self._read_all()
         return lines_of(self.tables, self.cells, self.ledger)
 
     def digest(self) -> str:
-        """A digest of the content, 32 hexadecimal digits: the same on every machine."""
+        """Return a hash of `lines` as 32 hexadecimal digits, the same on every machine."""
         return digest("\n".join(self.lines()))
 
     def __str__(self) -> str:

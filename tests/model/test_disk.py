@@ -230,7 +230,7 @@ def test_the_text_of_a_disk_fault_says_which_budget_pays_for_it() -> None:
 
 @pytest.mark.parametrize("name", ["wipes", "stales", "tears", "rots", "misdirects", "lies"])
 def test_a_disk_fault_takes_a_crash_or_a_restart_to_happen_in(name: str) -> None:
-    with pytest.raises(ScenarioError, match=f"Faults\\({name}=1\\) takes (crashes|restarts)"):
+    with pytest.raises(ScenarioError, match=f"Faults\\({name}=1\\): .* during (crashes|restarts)"):
         Faults(**{name: 1})  # type: ignore[arg-type]
 
 

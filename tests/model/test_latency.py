@@ -159,7 +159,7 @@ GOLDEN: dict[str, list[int]] = {
         (lambda: lognormal(1, 6), ["sigma above 5"]),
         (lambda: percentiles({}), ["percentiles({})", "percentiles({50: 0.001"]),
         (lambda: percentiles([1, 2]), ["percentiles([1, 2])", "percentiles({50: 0.001"]),
-        (lambda: percentiles({101: 1}), ["101 is no percentile", "0 to 100"]),
+        (lambda: percentiles({101: 1}), ["101 is not a percentile", "0 to 100"]),
         (lambda: percentiles({-1: 1}), ["the percentile is -1", "0 to 100"]),
         (lambda: percentiles({90: 1, 50: 2}), ["50 is not above the percentile before it"]),
         (lambda: percentiles({50: 2, 90: 1}), ["the delay at 90 is below the one before it"]),

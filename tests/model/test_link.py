@@ -90,11 +90,11 @@ def test_a_message_is_held_back_by_the_latency_where_nothing_else_is_said() -> N
 @pytest.mark.parametrize(
     ("change", "parts"),
     [
-        ({"latency": 0.02}, ["latency=0.02 is no latency", "latency=constant(0.02)"]),
+        ({"latency": 0.02}, ["latency=0.02 is not a latency", "latency=constant(0.02)"]),
         ({"latency": None}, ["latency=None", "latency=constant("]),
         ({"jitter": "much"}, ["jitter='much'", "jitter=constant("]),
         ({"reorder_by": 3}, ["reorder_by=constant(3)"]),
-        ({"loss": 1.5}, ["loss=1.5 is no probability", "from 0 to 1"]),
+        ({"loss": 1.5}, ["loss=1.5 is not a probability", "from 0 to 1"]),
         ({"duplicate": -0.1}, ["duplicate=-0.1"]),
         ({"reorder": math.nan}, ["reorder=nan"]),
         ({"corrupt": True}, ["corrupt=True"]),

@@ -193,7 +193,7 @@ def field_hidden_by_a_view(field: str) -> None:
     [
         (two_for_a_message, ["Twice", "one", "two", "Ping", "keep one"]),
         (two_for_a_timer, ["Twice", "one", "two", "tick", "keep one"]),
-        (name_declared_again, ["Named.name", "drop it"]),
+        (name_declared_again, ["Named.name", "remove it"]),
         (lambda: on(int), ["@on(int)", "@message"]),
         (lambda: on(Ping()), ["@on(", "@message"]),
         (on, ["@on()", "@on(SomeMessage)"]),
@@ -204,8 +204,8 @@ def field_hidden_by_a_view(field: str) -> None:
         # A bare `limit = 5` is not a field's default to a dataclass: the variant would be silent.
         (unannotated_override, ["Variant.limit", "limit: "]),
         # world["n"].timers and .is_up mean something else.
-        (lambda: field_hidden_by_a_view("timers"), ["Hidden.timers", "other name"]),
-        (lambda: field_hidden_by_a_view("is_up"), ["Hidden.is_up", "other name"]),
+        (lambda: field_hidden_by_a_view("timers"), ["Hidden.timers", "rename the field"]),
+        (lambda: field_hidden_by_a_view("is_up"), ["Hidden.is_up", "rename the field"]),
     ],
 )
 def test_a_class_that_cannot_be_meant_is_refused_with_the_remedy(

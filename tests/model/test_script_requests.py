@@ -241,8 +241,8 @@ class Junk:
         (lambda: call("s", Ping(), timeout=-1), ["timeout=-1", "write timeout=2.0"]),
         (lambda: call("s", Ping(), timeout=True), ["timeout=True"]),
         (lambda: sleep(float("nan")), ["sleep(nan)", "write sleep(0.5)"]),
-        (lambda: sleep((2, 1)), ["sleep((2, 1))", "no range", "sleep((0.1, 0.5))"]),
-        (lambda: sleep((1, 2, 3)), ["no range"]),
+        (lambda: sleep((2, 1)), ["sleep((2, 1))", "not a range", "sleep((0.1, 0.5))"]),
+        (lambda: sleep((1, 2, 3)), ["not a range"]),
     ],
 )
 def test_what_is_no_time_is_refused_with_the_remedy(make: Any, parts: list[str]) -> None:

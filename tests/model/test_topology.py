@@ -102,7 +102,7 @@ def test_a_world_keeps_the_links_it_was_made_with() -> None:
         lambda: world.network.add_link("a", "b", SLOW),
         lambda: world.network.join(Sink("c")),
     ):
-        with pytest.raises(ScenarioError, match="that of a world and does not change"):
+        with pytest.raises(ScenarioError, match="belongs to a world and is read-only"):
             change()
 
 
@@ -129,14 +129,14 @@ def test_worlds_of_one_scenario_share_their_links() -> None:
 @pytest.mark.parametrize(
     ("make", "parts"),
     [
-        (lambda: Network(3), ["Network(3)", "as text"]),
+        (lambda: Network(3), ["Network(3)", "a string"]),
         (lambda: Network(default=0.1), ["Network 'cluster': default is 0.1", "Link(constant("]),
         (lambda: Network(delivery="fifo"), ["delivery='fifo'", "ordered()"]),
-        (lambda: Network().join("a"), ["nodes and client scripts join it, not 'a'"]),
-        (lambda: Network().join(Sink), ["nodes and client scripts join it"]),
+        (lambda: Network().join("a"), ["nodes and client scripts can join, not 'a'"]),
+        (lambda: Network().join(Sink), ["nodes and client scripts can join"]),
         (lambda: Network().add_link("a", "b", 0.1), ["from a to b is 0.1", "Link(constant("]),
         (lambda: Network().add_link("a", "a", FAST), ["a needs no link to itself"]),
-        (lambda: Network().add_link(Sink, "a", FAST), ["is no node", "a node or its name"]),
+        (lambda: Network().add_link(Sink, "a", FAST), ["is not a node", "a node or its name"]),
         (lambda: Network().connect_all("abc", FAST), ["connect_all('abc')", "a list"]),
     ],
 )
@@ -163,5 +163,5 @@ def test_a_link_to_a_node_that_is_not_there_is_refused_before_anything_runs() ->
 
 
 def test_no_node_at_all_is_refused() -> None:
-    with pytest.raises(ScenarioError, match="holds no node"):
+    with pytest.raises(ScenarioError, match="has no nodes"):
         World.of(network=Network())

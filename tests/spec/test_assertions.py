@@ -94,7 +94,7 @@ def test_an_assert_is_not_swallowed_by_a_predicate_that_returns_its_answer():
         dark(world)
         return world["b"].lit and world["a"].lit
 
-    with pytest.raises(PropertyError, match="state an invariant with @always"):
+    with pytest.raises(PropertyError, match="state an invariant, use @always"):
         check(reachable(lamps)(mixed))
     with pytest.raises(PropertyError, match="AssertionError"):
         check(leads_to(lamps, mixed)(lit))

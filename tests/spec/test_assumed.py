@@ -96,6 +96,6 @@ def test_a_scenario_that_draws_by_chance_stands_for_others() -> None:
     def drawn(seed: int | None) -> World:
         return World.of(Greeter("a", heard=random.Random(seed).random() < 2), Greeter("b"))
 
-    said = "assuming that what the scenario drew by chance stands for all it can draw"
+    said = "assuming that the scenario's random draws are representative"
     assert check(nothing.over(drawn, seed=None)).notes == (said,)
     assert check(nothing.over(drawn, seed=1)).notes == ()

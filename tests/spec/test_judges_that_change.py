@@ -158,7 +158,7 @@ def test_a_property_that_counts_its_calls_is_named() -> None:
         calls.append(1)
         return len(calls) < 7
 
-    with pytest.raises(PropertyError, match=r"patient said that all is well.* keeps nothing"):
+    with pytest.raises(PropertyError, match=r"patient passed and later failed.* keep state"):
         check(patient)
 
 
@@ -168,7 +168,7 @@ def test_a_property_that_remembers_what_it_read_is_named() -> None:
         seen.append(world["a"].count)
         return seen == sorted(seen)
 
-    with pytest.raises(PropertyError, match="grows said that all is well"):
+    with pytest.raises(PropertyError, match="grows passed and later failed"):
         check(grows)
 
 

@@ -182,15 +182,15 @@ def test_of_properties_together_the_one_that_raises_is_named() -> None:
     ids=["none", "worlds and steps", "reachable", "a function"],
 )
 def test_only_properties_of_one_sort_are_judged_together(props: tuple[Any, ...]) -> None:
-    with pytest.raises(PropertyError, match=r"together\(.*all of them `always` or all of them"):
+    with pytest.raises(PropertyError, match=r"together\(.*all be `always` or all be"):
         together(chain, *props)
 
 
 def test_only_a_property_must_break() -> None:
-    with pytest.raises(PropertyError, match="a function is no property"):
+    with pytest.raises(PropertyError, match="a function is not a property"):
         must_break(below_four.function)
 
 
 def test_a_monitor_is_a_class() -> None:
-    with pytest.raises(PropertyError, match=r"goes on a class.*below_four.*is none"):
+    with pytest.raises(PropertyError, match=r"decorates a class.*below_four.*is not a class"):
         monitor(chain)(below_four.function)

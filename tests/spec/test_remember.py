@@ -182,7 +182,7 @@ def test_a_property_that_depends_on_more_than_its_world_is_caught() -> None:
 
     remembered = Remembered("fickle", fickle)
     remembered(chain(3))
-    with pytest.raises(PropertyError, match="property fickle read other parts"):
+    with pytest.raises(PropertyError, match="property fickle read different fields"):
         remembered(chain(4).step("act n up"))
 
 

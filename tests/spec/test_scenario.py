@@ -37,7 +37,7 @@ def nowhere() -> dict[str, World]:
         (lambda: None, ["returned a NoneType", "return World.of("]),
         (lambda: Counter("n"), ["returned a Counter", "return World.of("]),
         (lambda: [chain()], ["returned a list"]),
-        (nowhere, ["no world at all", "at least one"]),
+        (nowhere, ["no worlds", "at least one"]),
         (lambda limit: World.of(Counter("n", limit)), ["missing a required", "key=value"]),
         (lambda: {"a": chain(), "b": 3}, ["returned a int"]),
         (lambda: {1: chain(), "1": chain(4)}, ["'1'", "twice"]),
@@ -49,7 +49,7 @@ def nowhere() -> dict[str, World]:
             lambda: {
                 str(value): World.of(Kept("n", value), faults=Faults(crashes=1)) for value in (1, 2)
             },
-            ["crash", "made with"],
+            ["crash", "constructor values"],
         ),
     ],
 )

@@ -42,6 +42,7 @@ def stores(count: int = 1) -> World:
 
 
 def views(world: World) -> None:
+    assert_type(world.now_seconds, float)
     for store in world.nodes(Store):
         assert_type(store, Store)
         assert_type(store.is_up, bool)

@@ -272,5 +272,5 @@ def test_times_of_any_kind_are_put_in_the_same_order(monkeypatch, unit: Any) -> 
 
 
 def test_what_cannot_be_compared_is_no_time() -> None:
-    with pytest.raises(HistoryError, match="cannot be compared with each other; give all of them"):
+    with pytest.raises(HistoryError, match="cannot be compared with each other; give them all"):
         History.timed([("a", "x", 1, 2, None), ("b", "x", "1", "2", None)])

@@ -169,16 +169,16 @@ def test_an_ordinary_text_equal_to_a_name_is_left_alone() -> None:
         (
             Ordered,
             "",
-            r"step `deliver n2 -> n3 Claim\(.*swapped .*n3.first should become 'n1', and is 'n2'",
+            r"step `deliver n2 -> n3 Claim\(.*swapped .*n3.first should become 'n1', but is 'n2'",
         ),
         (
             Favours,
             "n1",
-            "there is the step `act n1 claim`.*should send nothing, and sends n1 Claim",
+            "there is the step `act n1 claim`.*should send nothing, but sends n1 Claim",
         ),
         (Favours, "n3", "with n2 and n3 swapped"),
-        (Fails, "", "there is no step of n2 like it"),
-        (Muses, "", "there is the step `act n1 claim`.*should send nothing, and sends n2 Claim"),
+        (Fails, "", "n2 has no matching step"),
+        (Muses, "", "there is the step `act n1 claim`.*should send nothing, but sends n2 Claim"),
     ],
     ids=["compares names", "knows the first", "knows the last", "raises on one", "sends itself"],
 )
@@ -201,20 +201,20 @@ def test_a_protocol_that_tells_nodes_apart_is_refused(
         (lambda: world(Listing), "n1.text is"),
         (
             lambda: World.of(Claimant("n1", "a"), Claimant("n2", "b"), symmetric=("n1", "n2")),
-            "with other values",
+            "different .* initial values",
         ),
         (
             lambda: World.of(Claimant("n1"), Server("n2"), symmetric=("n1", "n2")),
-            "of another class",
+            "different classes",
         ),
-        (lambda: World.of(Claimant("n1"), symmetric=("n1", "n2")), "'n2' is no node"),
+        (lambda: World.of(Claimant("n1"), symmetric=("n1", "n2")), "'n2' is not a node"),
         (lambda: World.of(Claimant("n1"), symmetric=("n1", "n1")), "'n1' is declared twice"),
         (
             lambda: World.of(
                 *(Claimant(f"{letter}{at}") for letter in "abc" for at in range(20)),
                 symmetric=[[f"{letter}{at}" for at in range(20)] for letter in "abc"],
             ),
-            "these 3 sets have more permutations than can be counted",
+            "these 3 sets have too many permutations",
         ),
         (
             lambda: World.of(
@@ -222,7 +222,7 @@ def test_a_protocol_that_tells_nodes_apart_is_refused(
                 faults=Faults(partitions=1, splits=(("n1",),)),
                 symmetric=NAMES,
             ),
-            "lists no partition",
+            "lacks the partition",
         ),
         (
             lambda: World.of(
@@ -231,7 +231,7 @@ def test_a_protocol_that_tells_nodes_apart_is_refused(
                 Script("c2", ask, "c2"),
                 symmetric=("c1", "c2"),
             ),
-            "with other values",
+            "different .* initial values",
         ),
     ],
 )
@@ -255,6 +255,6 @@ def test_crashes_of_one_node_alone_are_refused() -> None:
     faults = Faults(crashes=1, crashable=("n1",))
     declared = World.of(*map(Claimant, NAMES), faults=faults, symmetric=NAMES)
     with pytest.raises(
-        ScenarioError, match=r"`crash n1`;\s+with n1 and n2 swapped there is no step of n2"
+        ScenarioError, match=r"`crash n1`;\s+with n1 and n2 swapped n2 has no matching step"
     ):
         explore(declared)

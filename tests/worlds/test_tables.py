@@ -62,7 +62,7 @@ def test_two_messages_that_read_the_same_are_refused_each_time() -> None:
 
     world = World.of(Twins("a"), Twins("b"))
     for _ in range(4):
-        with pytest.raises(ProtocolError, match="two different messages read Same"):
+        with pytest.raises(ProtocolError, match="two different messages are both written as Same"):
             explore(world)
 
 

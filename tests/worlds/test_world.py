@@ -133,7 +133,7 @@ def test_a_choice_that_is_not_enabled_says_which_are() -> None:
     assert "not enabled here: deliver s -> r Note(text='b')" in said
     assert "deliver s -> r Note(text='a')" in said
     assert "fire r wait" in said
-    assert "choice 2 of 2" in "".join(refused.value.__notes__)
+    assert "step 2 of 2" in "".join(refused.value.__notes__)
 
 
 def test_a_world_in_which_nothing_can_happen_says_so() -> None:
@@ -584,8 +584,8 @@ def idle() -> Any:
         (lambda: World.of(Counter.__new__(Counter)), ["Counter", "needs no __init__"]),
         (lambda: World.of(Counter("a"), Counter("a")), ["'a'", "twice"]),
         (lambda: World.of(Counter("a"), Script("a", idle)), ["'a'", "twice"]),
-        (lambda: World.of(Counter("a b")), ["'a b'", "blank"]),
-        (lambda: World.of(Counter("a|b")), ["'a|b'", "bar"]),
+        (lambda: World.of(Counter("a b")), ["'a b'", "a space"]),
+        (lambda: World.of(Counter("a|b")), ["'a|b'", "'|'"]),
         # `a~1` names the lane of a call that `a` had open when it crashed.
         (lambda: World.of(Counter("a~1")), ["'a~1'"]),
         (lambda: World.of(Counter("")), ["printable"]),
@@ -610,7 +610,7 @@ def idle() -> Any:
         ),
         (
             lambda: World.of(Counter("a"), faults=Faults(partitions=1, splits=((),))),
-            ["splits", "nobody"],
+            ["splits", "no node on the other side"],
         ),
         # Scripts reach both sides, so naming one splits nothing.
         (
@@ -671,8 +671,8 @@ def test_a_step_without_the_times_that_it_reads_is_none(text: str) -> None:
     ("text", "says"),
     [
         ("fire w wake", "w: a search has no clock; use host.set_timer"),
-        ("crash w", "not enabled here: crash w\n  .it takes a clock to say what is"),
-        ("pause w", r"pause w: that is of simulated time.* by=replay\(run.schedule\)"),
+        ("crash w", "not enabled here: crash w\n  .listing the enabled steps would need a clock"),
+        ("pause w", r"pause w: this step exists only in a simulation.* by=replay\(run.schedule\)"),
     ],
 )
 def test_what_needs_a_clock_says_so(text: str, says: str) -> None:

@@ -59,7 +59,7 @@ class Snapshot:
                 f"a state; {refused.advice}"
             ) from None
         except RecursionError:
-            raise FreezeError(f"{name} is nested too deeply; keep flatter data there") from None
+            raise FreezeError(f"{name} is nested too deeply; use a flatter structure") from None
         uncopied = walk.uncopied[0][1].__name__ if walk.uncopied else ""
         return cls(tree, uncopied, any(tag == OPAQUE for tag, _ in walk.uncopied), history)
 
@@ -69,8 +69,8 @@ class Snapshot:
             return surrounded(None, restored, self.tree)
         except Exception as error:
             raise FreezeError(
-                f"no copy can be made of {self!r:.60}: {error!r}; a class that derives from one "
-                "written in C needs a __reduce__ that works"
+                f"cannot copy {self!r:.60}: {error!r}; a subclass of a class written in C needs a "
+                "working __reduce__"
             ) from error
 
     def __eq__(self, other: object) -> bool:

@@ -31,7 +31,7 @@ from happysim.sandbox.intercept import REPLACED
 
 # No object lies below this address.
 _ADDRESS_MIN = 1 << 32
-_OUTBOX = "let the object put what it sends into a list, which the handler empties"
+_OUTBOX = "have the object append outgoing messages to a list that the handler drains"
 # By the name of a class or of a base, so that none has to be imported: what to do instead.
 _REFUSED = {
     "_socket.socket": _OUTBOX,
@@ -39,9 +39,10 @@ _REFUSED = {
     "happysim.model.host.Host": _OUTBOX,
     "happysim.model.node.Node": _OUTBOX,
     "happysim.model.adopted.Adopted": "adopt one object that holds both",
-    "happysim.content.names.Name": "names in it cannot be exchanged, so leave out symmetric=",
-    "threading.Thread": "make it without its thread, and call from a timer what the thread calls",
-    "asyncio.events.AbstractEventLoop": "code that needs a loop is checked by program(...)",
+    "happysim.content.names.Name": "symmetry reduction cannot rename the nodes in it, so remove "
+    "symmetric=",
+    "threading.Thread": "create it without its thread, and do the thread's work from a timer",
+    "asyncio.events.AbstractEventLoop": "use program(...) to check code that needs an event loop",
 }
 _FILES = (io.FileIO, io.BufferedReader, io.BufferedWriter, io.BufferedRandom, io.TextIOWrapper)
 _SHARED = (
@@ -136,7 +137,7 @@ class Taking:
             if _FIRST_SEEN.setdefault(found, now) != now:
                 raise DeterminismError(
                     f"an adopted object or a monitor holds the global `{found.name}`, which has "
-                    "changed: all states share it. Give the object one of its own"
+                    "changed, but all states share it; give the object its own copy"
                 )
         return found
 
