@@ -319,9 +319,7 @@ class World(WorldParts, NodesByName):
         """
         names, slot = self.tables.names, self.tables.slot_of.get(name)
         if slot is None:
-            raise ScenarioError(
-                f"there is no process {name!r} in this world; it has {', '.join(names)}"
-            )
+            raise ScenarioError(f"no messages go to {name!r}; this world has {', '.join(names)}")
         found = []
         if self._read(("inbox", slot)):
             for envelope, copies in self._waiting(slot):

@@ -70,5 +70,5 @@ def test_the_messages_for_one_process_are_read_alone():
     ticked = three().after("act a tick", "act b tick", "act b tick")
     for world in ticked, Simulation(ticked).world:
         assert [len(world.in_flight_to(name)) for name in "abc"] == [1, 2, 0]
-        with pytest.raises(ScenarioError, match="no process 'd' in this world; it has a, b, c"):
+        with pytest.raises(ScenarioError, match="no messages go to 'd'; this world has a, b, c"):
             world.in_flight_to("d")

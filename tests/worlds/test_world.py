@@ -610,7 +610,7 @@ def idle() -> Any:
         ),
         (
             lambda: World.of(Counter("a"), faults=Faults(partitions=1, splits=((),))),
-            ["splits", "no node on the other side"],
+            ["splits", "is empty"],
         ),
         # Scripts reach both sides, so naming one splits nothing.
         (
