@@ -23,6 +23,7 @@ from happysim.model.adopted import adopt
 from happysim.model.awaited import run_script
 from happysim.model.byzantine import byzantine
 from happysim.model.choice import Choice, Faults, Kind, unlimited
+from happysim.model.commands import CommandRejected, Rejected
 from happysim.model.disk import Atlas
 from happysim.model.host import Host
 from happysim.model.latency import (
@@ -210,6 +211,7 @@ __all__ = [
     "Clog",
     "ClusterClient",
     "ClusterError",
+    "CommandRejected",
     "Consistency",
     "Crash",
     "Degrade",
@@ -297,6 +299,7 @@ __all__ = [
     "Realised",
     "Received",
     "Register",
+    "Rejected",
     "Release",
     "Report",
     "Ring",

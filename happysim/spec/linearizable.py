@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from happysim.spec.linearizability import Outcome, linearize
+from happysim.spec.linearizability.commands import as_commands
 from happysim.spec.linearizability.frontier import Frontiers
 from happysim.spec.linearizability.timeouts import LastMoments
 from happysim.spec.objects import SequentialObject, StateMachine, as_object
@@ -41,8 +42,13 @@ def linearizable(
 
     def fits(world: World) -> bool | str:
         history = world.history
-        if (late_effects or not LastMoments(history)) and frontiers.fit(history):
-            return True
+        try:
+            if (late_effects or not LastMoments(history)) and frontiers.fit(history):
+                return True
+        except Exception:
+            # `linearize` unwraps requests, and takes the model's exceptions as rejections.
+            if as_commands(history.events, object) is None:
+                raise
         found = linearize(history, object, late_effects=late_effects)
         if found.outcome is Outcome.LINEARIZABLE:
             return True

@@ -11,7 +11,6 @@ from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from happysim.content.describe import describe
 from happysim.content.freeze import freeze
 from happysim.errors import HappysimError
 from happysim.model.map_operations import Append as Append  # noqa: PLC0414
@@ -19,6 +18,7 @@ from happysim.model.map_operations import Delete as Delete  # noqa: PLC0414
 from happysim.model.map_operations import Get as Get  # noqa: PLC0414
 from happysim.model.map_operations import Put as Put  # noqa: PLC0414
 from happysim.model.map_operations import PutIf as PutIf  # noqa: PLC0414
+from happysim.spec import sorted_pairs
 
 
 class UnknownOperation(HappysimError, TypeError):
@@ -230,25 +230,25 @@ class KeyValue(SequentialObject):
         if not isinstance(operation, Get | Put | Append | Delete | PutIf):
             raise _unknown(self, operation, Get, Put, Append, Delete, PutIf)
         key = operation.key
-        value = next((held for name, held in state if _same(name, key)), self.default)
+        # The initial state of a subclass may be in any order.
+        at = sorted_pairs.find(state, key, is_sorted=not self.initial)
+        value = self.default if at is None else state[at][1]
         match operation:
             case Get():
                 return state, value
             case PutIf(_, expect, update):
                 swaps = _same(value, expect)
-                return (self._put(state, key, update) if swaps else state), swaps
+                return (self._put(state, at, key, update) if swaps else state), swaps
             case Put(_, new):
-                return self._put(state, key, new), None
+                return self._put(state, at, key, new), None
             case Append(_, tail):
-                return self._put(state, key, joined(value, tail, key)), None
+                return self._put(state, at, key, joined(value, tail, key)), None
             case Delete():
-                return self._put(state, key, self.default), None
+                return self._put(state, at, key, self.default), None
 
-    def _put(self, state: Any, key: Any, value: Any) -> tuple[tuple[Any, Any], ...]:
-        pairs = [pair for pair in state if not _same(pair[0], key)]
-        if not _same(value, self.default):
-            pairs.append((key, value))
-        return tuple(sorted(pairs, key=_key_text)) if len(pairs) > 1 else tuple(pairs)
+    def _put(self, state: Any, at: int | None, key: Any, value: Any) -> sorted_pairs.Pairs:
+        pair = None if _same(value, self.default) else (key, value)
+        return sorted_pairs.replaced(state, at, pair, is_sorted=not self.initial)
 
     def key(self, operation: Any) -> Any:
         return operation.key
@@ -303,10 +303,6 @@ def may_grow(value: Any, result: Any) -> bool:
     if isinstance(value, str | bytes | tuple) and isinstance(result, type(value)):
         return result[: len(value)] == value
     return True
-
-
-def _key_text(pair: tuple[Any, Any]) -> str:
-    return describe(freeze(pair[0]))
 
 
 def joined(value: Any, tail: Any, key: Any) -> Any:
