@@ -1,7 +1,13 @@
-"""What goes wrong with the workers of an executor."""
+"""Errors about the workers of an executor."""
 
 from happysim.errors import HappysimError
 
 
 class ClusterError(HappysimError):
-    """Workers cannot be reached, have other code than this process, or keep dying."""
+    """The workers of an `executor` are unreachable, run different code, or keep dying.
+
+    Workers need the same versions of happysim and Python as the calling process, the libraries and
+    data files that the scenario uses, and for `bfs` access to `disk` under the same path. Your own
+    modules are sent with the job. The death of a single Dask worker is not an error: its tasks are
+    run again.
+    """

@@ -27,7 +27,7 @@ _POLL_SECONDS = 0.4
 _LOSSES_MAX = 4
 # Dask pauses a worker at 80 % of its limit.
 _SHARE_OF_MEMORY = 0.7
-INSTALL = "install happysim with its extra `cluster`: pip install 'PATH_TO_THE_CLONE[cluster]'"
+INSTALL = "install happysim with the `cluster` extra: pip install 'PATH_TO_THE_CLONE[cluster]'"
 
 
 def check_executor(executor: Any, workers: int | None = None) -> None:
@@ -35,13 +35,15 @@ def check_executor(executor: Any, workers: int | None = None) -> None:
     if executor is None:
         return
     if workers is not None:
-        raise ScenarioError("an executor has workers of its own; give one of workers and executor")
+        raise ScenarioError(
+            "an executor has its own workers; pass either workers= or executor=, not both"
+        )
     if isinstance(executor, str) and executor.startswith("dask:") and executor[5:].strip():
         _dask()
     elif not isinstance(executor, Executor) and _client_of(executor) is None:
         raise ScenarioError(
-            f"executor={executor!r}: give a concurrent.futures.Executor, a Client of Dask, or the "
-            'address of its scheduler as "dask:tcp://HOST:PORT"'
+            f"executor={executor!r}: expected a concurrent.futures.Executor, a Dask Client, or "
+            'the address of a Dask scheduler as "dask:tcp://HOST:PORT"'
         )
 
 
@@ -66,7 +68,7 @@ def workers_of(executor: Any) -> Iterator[Workers]:
         try:
             client = _dask().Client(executor.removeprefix("dask:"), set_as_default=False)
         except (OSError, ValueError) as error:
-            raise ClusterError(f"no scheduler of Dask answers at {executor}: {error}") from None
+            raise ClusterError(f"no Dask scheduler responds at {executor}: {error}") from None
         with closing(client), workers_of(client) as workers:
             yield workers
     else:
@@ -136,7 +138,9 @@ class Workers:
                     return task.future.result()
         if not self._is_broken:
             self._is_broken = True
-            _LOG.warning("the executor has broken, as when a worker dies; going on without it")
+            _LOG.warning(
+                "the executor is broken, possibly because a worker died; continuing without it"
+            )
         return run_task(*task.call)
 
 
@@ -149,7 +153,7 @@ class _DaskWorkers(Workers):
 
     def count(self) -> int:
         while not (threads := self._executor.nthreads()):
-            _LOG.warning("the Dask cluster has no worker; waiting for one")
+            _LOG.warning("the Dask cluster has no workers; waiting for one")
             self._executor.wait_for_workers(1)
         self._threads = threads
         return sum(self._threads.values())
@@ -192,18 +196,20 @@ class _DaskWorkers(Workers):
                             patience *= 2  # a large result is on its way
                         self.count()
             if self._executor.status != "running":
-                raise ClusterError("the connection to the scheduler of Dask is lost")
+                raise ClusterError("lost the connection to the Dask scheduler")
             self.count()
             self._start(task)
         raise ClusterError(
-            "worker after worker died of one task; for want of memory, perhaps: see their logs"
+            "several workers died on the same task, possibly out of memory; see their logs"
         )
 
 
 def run_task(version: str, function: Callable[..., Any], *arguments: Any) -> Any:
     """What a worker is given to do."""
     if version != _version():
-        raise ClusterError(f"a worker has {_version()}, not {version}; install the same on all")
+        raise ClusterError(
+            f"a worker has {_version()}, not {version}; install the same versions on every machine"
+        )
     return function(*arguments)
 
 

@@ -36,4 +36,4 @@ def read(path: Path, section: int = 0) -> bytes:
             # From 1, so that a head of zeros is no empty section.
             if zlib.crc32(data, 1) == checksum:
                 return data
-    raise OSError(errno.EIO, "its checksum fails", str(path))
+    raise OSError(errno.EIO, "its checksum does not match", str(path))

@@ -54,11 +54,11 @@ def _checked(
             with _ONE_AT_A_TIME:
                 here = job(number)
             if isinstance(made, _Raised) or not agree(here, made):
-                how = f"raised {made}" if isinstance(made, _Raised) else "went another way"
+                how = f"raised {made}" if isinstance(made, _Raised) else "behaved differently"
                 raise ClusterError(
-                    f"run {number} {how} on a worker, unlike here. Workers import your modules as "
-                    "their files are now, and their own libraries; pass what you have changed "
-                    "since as an argument of the scenario"
+                    f"run {number} {how} on a worker, unlike in this process. Workers import your "
+                    "modules from their current files, and use their own installed libraries; "
+                    "pass anything that you changed at run time as an argument of the scenario"
                 )
         yield made
 

@@ -47,8 +47,8 @@ def packed(job: Any, without: Any) -> bytes:
         Pickler(pickled).dump(job)
     except (TypeError, pickle.PicklingError) as error:
         raise ClusterError(
-            f"the scenario and its properties cannot be sent to workers: {error}; make such an "
-            "object inside of the scenario"
+            f"the scenario and its properties cannot be sent to workers: {error}; create that "
+            "object inside the scenario function"
         ) from error
     return zlib.compress(pickle.dumps((_own_sources(), pickled.getvalue())), 1)
 

@@ -100,8 +100,8 @@ def _cache(job: Job, facts: int = 0) -> _Cache:
                 raise ClusterError(f"on a worker {why_not}")
             if not job.folder.is_dir():
                 raise ClusterError(
-                    f"a worker does not see {job.folder}; write bfs(disk=FOLDER) with a folder "
-                    "that all machines share, under one path and one user"
+                    f"a worker cannot access {job.folder}; use bfs(disk=FOLDER) with a folder "
+                    "that all machines share, under the same path and user"
                 )
             for ended in [each for each in list(_CACHES) if not each.is_dir()]:
                 forget(ended)

@@ -23,7 +23,7 @@ def kernel() -> Any:
     """
     wanted = os.environ.get(VARIABLE, "")
     if wanted not in ("", "reference", "native"):
-        raise ImportError(f"{VARIABLE}={wanted} is no kernel; write reference or native")
+        raise ImportError(f"{VARIABLE}={wanted} is not a kernel; use reference or native")
     built, why_not = (None, "") if wanted == "reference" else native()
     if built is None and wanted == "native":
         raise ImportError(why_not)
@@ -49,6 +49,6 @@ def native() -> tuple[Any, str]:
         return None, f"the native kernel is not built: {error}"
     if built.CONTRACT == contract.VERSION:
         return built, ""
-    stale = "the native kernel was built for another version of happysim; install it again"
+    stale = "the native kernel was built for another version of happysim; reinstall happysim"
     warnings.warn(f"{stale}. Until then searches use the reference kernel", stacklevel=4)
     return None, stale

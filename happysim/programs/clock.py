@@ -54,7 +54,7 @@ class Clock:
         package = package_of(caller)
         if package in ROUGH_READERS:
             self.looks = max(self.looks, ROUGHLY)
-            self._loop.note("frameworks read the earliest possible time from their clocks")
+            self._loop.note("clock reads inside frameworks returned the earliest possible time")
             return self._now_us(ROUGHLY)
         if package != "asyncio":
             self.keep_time()

@@ -6,7 +6,10 @@ from happysim.errors import HappysimError
 
 
 class ProgramError(HappysimError):
-    """A program does what cannot be checked: the message says what, and what to do instead."""
+    """A program does something that cannot be checked, such as a call that is not emulated.
+
+    This is not a bug in the program. The message names the call and an alternative.
+    """
 
 
 class StartAgain(HappysimError):
@@ -14,7 +17,11 @@ class StartAgain(HappysimError):
 
 
 class Stuck(Exception):
-    """A program waits for ever, for nothing can happen any more."""
+    """A deadlock: a program is blocked, and no timer, message or thread can wake it.
+
+    `run_programs` raises it. A search or a simulation reports it as a violation of
+    `no_handler_raises` or `no_deadlock` instead. It is not a `HappysimError`.
+    """
 
     __module__ = "builtins"  # so that a verdict shows its name alone
     happysim_is_deadlock = True

@@ -37,7 +37,7 @@ __all__ = ["OWN_LOOP", "Future", "Loop", "Pending", "Task", "settle"]
 
 OWN_LOOP = (
     "replaces or re-enters its event loop, as uvloop and a nested asyncio.run() do",
-    "it runs on the checker's; give program() the coroutine function, or await it",
+    "it has to run on happysim's loop; pass the coroutine function to program(), or await it",
 )
 # In `TimedLoop.due`: what came during a turn goes before the timers that were set in it.
 _ARRIVED, _FIRED = -math.inf, -1e300
@@ -144,7 +144,7 @@ class Loop(TimedLoop):
 
     def run_in_executor(self, executor: Any, function: Any, *args: Any) -> asyncio.Future[Any]:  # type: ignore[override]
         if type(executor).__module__ == "concurrent.futures.process":
-            self.note(f"jobs for a process pool of program {self.start.name} ran in its threads")
+            self.note(f"the process pool jobs of program {self.start.name} ran in threads")
             executor = None
         if executor is None:
             self._check_default_executor()  # type: ignore[attr-defined]
@@ -224,7 +224,10 @@ class Loop(TimedLoop):
             self.logged.append(logged_stack(message, error, self, task))
             if is_noted:
                 name = type(error).__name__
-                self.note(f"program {self.start.name} raised {name} where nobody awaited it")
+                self.note(
+                    f"program {self.start.name} raised {name} in a task or callback that was "
+                    "never awaited"
+                )
 
     # -- a loop that a plain function runs -------------------------------------------------------
 
@@ -248,7 +251,7 @@ class Loop(TimedLoop):
 
     def stop(self) -> None:
         if not self.start.is_plain:
-            self.refuse("stops its loop", "let its main coroutine return instead")
+            self.refuse("stops its loop", "return from the main coroutine instead")
         self._stopping = True
 
     def close(self) -> None:
@@ -310,7 +313,7 @@ class Loop(TimedLoop):
         self.threads.resume(thread)
         self.is_asleep &= bool(self._ready or self.due)
         if self.is_asleep and not was_asleep:
-            message = f"{thread.title.capitalize()} has not woken the event loop"
+            message = f"{thread.title.capitalize()} did not wake the event loop"
             error = RuntimeError("asyncio is not thread-safe; use loop.call_soon_threadsafe()")
             self.unheard(error, message, is_noted=False)
 

@@ -60,7 +60,10 @@ class OtherLoop(asyncio.BaseEventLoop):
         return Future(loop=self)
 
     def call_at(self, *args: Any, **how: Any) -> Any:  # type: ignore[override]
-        self.main.note(f"timers of further event loops of program {self.start.name} had one order")
+        self.main.note(
+            "only one order was tried for the timers of additional event loops in program "
+            f"{self.start.name}"
+        )
         return super().call_at(*args, **how)
 
     def call_soon_threadsafe(self, *args: Any, **how: Any) -> Any:  # type: ignore[override]

@@ -52,30 +52,82 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     real_clocks: bool = False,
     shutdown_after: float | tuple[float, float] | None = None,
 ) -> Program:
-    """Run unmodified asyncio or threaded code as a process. Other programs reach it by `name`.
+    """Run unmodified asyncio or threaded code as a process in a `World`.
 
-    `target` is a coroutine function, a plain function, an object with a method `run`, an ASGI app,
-    or the name of one of these as "module:name". A program that raises or deadlocks breaks
-    `no_handler_raises`.
+    A search explores the orders in which timers fire, data arrives and threads run, on emulated
+    sockets, files and clocks. Ready callbacks keep the order that asyncio documents. Connections
+    keep the order of their bytes, and datagrams may be reordered. The notes of a verdict list what
+    was held fixed.
 
-    Packets and executor jobs take any time within `latency`, in seconds. Sleeps take up to `slow`
-    seconds longer than they say: all, or those of some functions, by name. In one run, up to
-    `cancels` tasks are cancelled: those that your code created, or those whose task or function
-    name is in `cancellable`. Up to `cuts` segments arrive in two parts, and up to `preemptions`
-    times a thread is interrupted between two lines. While the program handles one event,
-    `overlaps` more may arrive. A writer waits once `window` bytes are unread. Files below `folder`
-    are on a virtual disk. A run ends once every program that is not a `daemon` has ended.
+    The built-in property `no_handler_raises` is violated if the program raises, if an assertion
+    fails in one of its tasks or threads and the program does not retrieve the exception, or if it
+    deadlocks. An idle server among other processes is not a deadlock.
 
-    Timers that are due together fire in any order, unless `reorder_timers` is False. The clocks
-    start at a fixed time, or with `real_clocks` at the real time of this call. An ASGI app is
-    shut down gracefully, as by SIGTERM, after `shutdown_after` seconds.
+    Each run of each program has its own copy of globals, class attributes, closures, defaults and
+    mocks, except for the internal state of the standard library and of frameworks. `World.of(...,
+    allows=["state"])` turns this isolation off.
 
-    Raises `ProtocolError` for an invalid target or option.
+    Clocks are virtual: the wall clock starts on 2024-01-01, and the monotonic clock at 0. A
+    `random` draw with at most 64 outcomes is enumerated, up to 1,024 combinations in one step.
+    Larger draws are sampled, and the verdict is then at best `Unknown`. UUIDs and tokens are
+    unique, but are not varied.
+
+    A property reads the program as `world[name]`, which has these read-only attributes:
+
+    - `app`, `arguments`: the target and the arguments, in their current state. An app that is down
+      or starting shows what it will hold once it has started.
+    - `globals`: the module that defines the target.
+    - `read(function)`: the result of `function()`, called with this program's globals.
+    - `is_up`, `is_done`, `result`: whether it is running, whether it has ended, and its return
+      value.
+    - `files`: the contents of the files in `folder`, by relative path.
+    - `tasks`: where each task is waiting, as text.
+
+    A search of programs runs in one process, and cannot resume from a checkpoint. In a world that
+    also has nodes or scripts, those are untimed, so any timeout may fire while the program waits
+    for one of them. There `symmetric=` and `reduce=` have no effect, and `smt()` is rejected.
+
+    Args:
+        name: The host name by which other programs reach it: one word, without `|` or `~`. An ASGI
+            app listens on every port. `localhost` and Unix sockets lead to the program itself, or
+            else to the program that listens there.
+        target: A coroutine function, a plain function, an object with a `run` method, an ASGI app,
+            or the name of one of these as `"module:name"`.
+        arguments: The positional arguments for `target`.
+        latency: The time that a packet or an executor job takes, in seconds: a number or a range.
+            Every order that these delays allow is tried, and no other, so by default a timeout of 5
+            s does not fire by accident.
+        slow: How many seconds longer than requested a sleep may take, for sleeps that stand in for
+            I/O. Either one number, or a mapping by function name such as `{"charge": 0.5}`.
+        cancels: How many times in one run a task may be cancelled, either while it waits or between
+            its wake-up and its next turn. The verdict says if no task was cancelled.
+        cuts: How many TCP segments in one run may reach the program in two parts.
+        overlaps: How many more events may arrive between the callbacks that one event triggers. 0
+            is several times faster, and `unlimited` tries every interleaving.
+        window: The number of unread bytes at which a writer's `drain()` starts to wait.
+        folder: The folder or file that survives the program's crashes, and that `files` shows. It
+            is on a virtual disk, so the real files do not change.
+        daemon: Whether a run may end without waiting for this program. Set it for a server whose
+            timers go on forever.
+        preemptions: How many times in one run a thread may be preempted between two lines.
+        cancellable: The names of the tasks or coroutine functions that `cancels` applies to. The
+            default is the tasks that your code created, those in which a server or a task group
+            runs your coroutine, and the requests of an ASGI app. That excludes the main task, a
+            library's own tasks, and the inner tasks of `shield` and `wait_for`.
+        reorder_timers: Whether timers that are due together may fire in any order. If False, they
+            fire in the order in which they were set.
+        real_clocks: Whether the clocks start at the real time of this call, and never return the
+            same reading twice.
+        shutdown_after: The seconds, or a range of seconds, after which an ASGI app is shut down
+            gracefully, as by SIGTERM. By default it is never shut down.
+
+    Raises:
+        ProtocolError: If the name, the target or an option is invalid.
     """
     where = f"program {name}"
     if not isinstance(name, str) or not name or not name.isprintable() or set(name) & set(" |~"):
         raise ProtocolError(
-            f'program({name!r}, ...): its name comes first, one word such as "shop"'
+            f'program({name!r}, ...): the first argument is its name, a single word such as "shop"'
         )
     target = _imported(target, where) if isinstance(target, str) else target
     main = _main_of(target, arguments, where)
@@ -83,9 +135,11 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     counts["preemptions"] = preemptions
     for option, value in counts.items():
         if (type(value) is not int or value < 0) and (option, value) != ("overlaps", math.inf):
-            raise ProtocolError(f"{where}: {option}={value!r}; give a whole number of at least 0")
+            raise ProtocolError(f"{where}: {option}={value!r}; expected an integer of at least 0")
     if isinstance(cancellable, str) or not all(type(each) is str for each in cancellable):
-        raise ProtocolError(f'{where}: cancellable={cancellable!r}; give a list, such as ["fetch"]')
+        raise ProtocolError(
+            f'{where}: cancellable={cancellable!r}; expected a list, such as ["fetch"]'
+        )
     least, most = (round(each * US_PER_S) for each in seconds_pair(latency, f"{where}, latency"))
     slow = slow if isinstance(slow, Mapping) else {EVERYWHERE: slow} if slow else {}
     longer = {
@@ -100,8 +154,8 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
         arguments = thaw(freeze(arguments))
     is_app = main is asgi.serve
     if shutdown_after is not None and not is_app:
-        raise ProtocolError(f"{where}: shutdown_after= is for an ASGI app; leave it out")
-    made = Program(name)  # type: ignore[arg-type]
+        raise ProtocolError(f"{where}: shutdown_after= only applies to an ASGI app; remove it")
+    made = Program(name)
     vars(made)["happysim_start"] = Start(
         name,
         target,
@@ -164,7 +218,7 @@ def _imported(name: str, where: str) -> Any:
         return pkgutil.resolve_name(name)
     except (ImportError, AttributeError, ValueError) as error:
         raise ProtocolError(
-            f'{where}: {name!r} is not found ({error}); write "module:name", as in "shop:app"'
+            f'{where}: {name!r} was not found ({error}); write "module:name", as in "shop:app"'
         ) from None
 
 
@@ -187,8 +241,8 @@ def _main_of(target: Any, arguments: tuple[Any, ...], where: str) -> Any:
         if inspect.iscoroutine(target):
             target.close()
         raise ProtocolError(
-            f"{where}: {target!r} is not a function, an ASGI app or an object with a method "
-            "`run`; give it without calling it: program(name, function, *arguments)"
+            f"{where}: {target!r} is not a function, an ASGI app or an object with a `run` "
+            "method; pass it without calling it: program(name, function, *arguments)"
         )
     try:
         inspect.signature(main, follow_wrapped=False).bind(*arguments)
@@ -200,10 +254,18 @@ def _main_of(target: Any, arguments: tuple[Any, ...], where: str) -> Any:
 
 
 async def recorded(operation: Any, call: Awaitable[_T]) -> _T:
-    """Await a call, and record it in the history of clients: `await recorded(Read(), get())`.
+    """Await `call`, record it in the client history, and return its result.
 
-    One that raises stays open for ever, for it may still take effect. Outside of a check nothing is
-    recorded.
+    `linearizable` and the other consistency checks read that history::
+
+        value = await recorded(Read(), store.get())
+
+    A call that raises stays indeterminate (`:info` in Jepsen), because it may still take effect.
+    Outside a checked program, this only awaits `call`.
+
+    Args:
+        operation: The operation to record, such as `Write(1)`. It must be immutable.
+        call: The awaitable that performs it. Its result must be immutable.
     """
     around = here.surroundings
     if not isinstance(around, ProgramSurroundings):

@@ -138,7 +138,7 @@ class TimedLoop(asyncio.BaseEventLoop):
         function = "" if frame is None else frame.f_code.co_name
         longer = slow.get(function, slow.get(EVERYWHERE, 0))
         how = f"up to {seconds(longer)} longer than" if longer else "exactly as long as"
-        self.note(f"sleeps of program {name}{function and f' in {function}'} took {how} they say")
+        self.note(f"sleeps of program {name}{function and f' in {function}'} took {how} requested")
         return longer
 
     # -- pending events --------------------------------------------------------------------------
@@ -170,7 +170,7 @@ class TimedLoop(asyncio.BaseEventLoop):
         if len(handles) == 1:
             return handles
         if not self.start.reorders_timers or len(handles) > _PERMUTED_MAX:
-            self.note("timers with one deadline fired in the order in which they were set")
+            self.note("timers with the same deadline fired in the order in which they were set")
             return handles
         left = {f"timer {number}": each for number, each in enumerate(handles, 1)}
         found = [left.pop(self.scheduler.choose(tuple(left))) for _ in handles[1:]]

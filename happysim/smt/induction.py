@@ -39,7 +39,7 @@ Invariant = Callable[[World], bool | str]
 
 @dataclass(frozen=True)
 class Induction:
-    """Prove by an invariant. Make one with `induction()`."""
+    """The proof strategy that `induction()` returns."""
 
     invariants: tuple[Invariant, ...]
     seconds: float = 60.0
@@ -58,23 +58,38 @@ class Induction:
 
 
 def induction(*invariants: Invariant, seconds: float = 60.0, steps_max: int = 200_000) -> Induction:
-    """Prove properties from invariants: functions of a world, of which all hold in every world.
+    """Return a strategy that proves properties from inductive invariants, with z3.
 
-    They read the fields, timers and status of nodes, and return True, False or a text, as
-    properties do. With none, the property is to be an invariant itself. The verdict is
-    `Holds (proved)`, or `Unknown` with the step that leaves the invariants, or the world in which
-    they hold and the property does not; its notes show the local states. `seconds` is the time for
-    one property, `steps_max` how many local steps the closure may take. Raises `ScenarioError` for
-    values that make no sense.
+    `check(prop, by=induction(invariant))` explores no runs. It checks that the invariants hold in
+    the initial state, that every step preserves them, and that they imply the property.
+
+    The verdict is `Holds (proved)`, or `Unknown` with a counterexample to induction, whose local
+    states are in the notes. That state may be unreachable, in which case the invariants need
+    strengthening. The verdict is only `Broken` if the initial state violates the property, or if a
+    `reachable` property is proved unreachable.
+
+    The invariants need not state facts about a single process, nor that a received message was
+    sent, provided that the sender's state shows that it was. Otherwise add a history variable: a
+    field that records what was sent.
+
+    Args:
+        invariants: Functions of a `World` that read the fields, timers and status of nodes. Like
+            properties, they return True, False or a message. If there are none, the property itself
+            must be inductive.
+        seconds: The wall-clock limit for each property.
+        steps_max: The limit on local steps while enumerating the local states of the nodes.
+
+    Raises:
+        ScenarioError: If an argument is invalid.
     """
     for invariant in invariants:
         if not callable(invariant):
             raise ScenarioError(
-                f"induction({invariant!r}): give functions of a world, as for @always"
+                f"induction({invariant!r}): expected a function that takes a World, as for @always"
             )
     for name, value in (("seconds", seconds), ("steps_max", steps_max)):
         if not value > 0:
-            raise ScenarioError(f"induction({name}={value!r}) allows nothing; give more than 0")
+            raise ScenarioError(f"induction({name}={value!r}): must be greater than 0")
     return Induction(invariants, seconds, steps_max)
 
 
@@ -119,7 +134,7 @@ class _InductionProver:
                 )
             self._prove(self.closures[name], prop)
         if not inside:
-            return Unknown(prop, reason="no world lies within the bound `within`")
+            return Unknown(prop, reason="no initial state satisfies the bound `within`")
         outside = any(closure.is_cut for closure in self.closures.values())
         return proved_verdict(prop, "the bound `within`" if outside else "")
 
@@ -137,7 +152,7 @@ class _InductionProver:
             wrong = invariant.judge(closure.start)
             if wrong is not None:
                 said = f": {wrong}" if wrong else ""
-                raise _NotProvedError(f"{invariant.name} does not hold in the first world{said}")
+                raise _NotProvedError(f"{invariant.name} does not hold in the initial state{said}")
         solver = InductionSolver(closure, self.deadline)
         wrongs = {invariant: self._wrong(closure, invariant) for invariant in made}
         for boxes in wrongs.values():
@@ -150,7 +165,8 @@ class _InductionProver:
         if found is not None:
             assert found.edge is not None
             raise _NotProvedError(
-                f"a handler may raise where the invariants hold: {found.edge.choice}",
+                "a handler may raise in a state that satisfies the invariants: "
+                f"{found.edge.choice}",
                 _shown(closure, found),
             )
         if prop not in made:
@@ -183,7 +199,8 @@ class _InductionProver:
         self.evaluations += evaluator.evaluations
         if boxes is None:
             raise _NotProvedError(
-                f"{prop.name} reads too many combinations of local states; say it in smaller parts"
+                f"{prop.name} reads too many combinations of local states; split it into smaller "
+                "invariants"
             )
         return merge_boxes(boxes)
 
@@ -193,7 +210,7 @@ class _InductionProver:
         assert found.edge is not None
         changed = "; ".join(_changes(closure, found))
         raise _NotProvedError(
-            f"{invariant.name} is not inductive: {found.edge.choice} leaves it ({changed})",
+            f"{invariant.name} is not inductive: {found.edge.choice} violates it ({changed})",
             _shown(closure, found),
         )
 

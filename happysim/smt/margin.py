@@ -45,11 +45,17 @@ from happysim.worlds.world import World
 
 @dataclass(frozen=True)
 class Margin:
-    """How far a bound may go: the property holds while it is below (or above) `value`.
+    """The result of `margin`: the value of a timing parameter at which a property starts to fail.
 
-    Without a value it always holds; with an infinite one, or with the `least` that the bound can
-    be, it never does. `broken` is a counterexample that happens at `value`. `bounds` names the
-    bounds on the search.
+    Attributes:
+        parameter: The timing parameter, such as `"drift"`.
+        value: The exact threshold, at which the property can be violated. None if it holds for
+            every value. It holds for no value if this is `least` (safe below) or infinite (safe
+            above).
+        broken: A counterexample that can happen at `value`, or None.
+        safe: Whether the property holds `"below"` or `"above"` the threshold.
+        bounds: The bounds that limited the search, or `""`.
+        least: The smallest value that the parameter can have.
     """
 
     parameter: str
@@ -62,16 +68,21 @@ class Margin:
     def __str__(self) -> str:
         within = f" within {self.bounds}" if self.bounds else ""
         if self.value is None:
-            return f"{self.parameter}: safe whatever it is{within}"
+            return f"{self.parameter}: safe for every value{within}"
         if self.value == (self.least if self.safe == "below" else math.inf):
-            least = f"; it is {self.least} at the least" if self.least else ""
+            least = f"; its minimum is {self.least}" if self.least else ""
             return f"{self.parameter}: never safe{least}"
         return f"{self.parameter}: safe {self.safe} {self.value}{within}"
 
 
 @dataclass(frozen=True)
 class NoMargin:
-    """Not found, and why."""
+    """The result of `margin` if it could not determine the threshold.
+
+    Attributes:
+        parameter: The timing parameter.
+        reason: Why the threshold is unknown.
+    """
 
     parameter: str
     reason: str
@@ -94,17 +105,32 @@ def margin(
     seconds: float = 60.0,
     steps_max: int = 200_000,
 ) -> Margin | NoMargin:
-    """The least value of a bound at which an `always` property can break; below it, it holds.
+    """Find the exact clock drift, latency or timer delay at which an invariant starts to fail.
 
-    `parameter` is "drift", "latency" (the most that a message travels) or "timer NAME" (its
-    seconds); what `timing` says of that is left aside, but for single nodes and links. Exact, as a
-    fraction. With `safe="above"` it is the greatest value at which the property can break: for what
-    is safer the more there is of it. `within` and `steps_max` are as for `smt()`. Raises
-    `ScenarioError` for a parameter that there is not.
+    z3 considers all schedules at once. For example, `margin(prop, "drift")` returns 1/19 for a
+    client that trusts a 10 s lease for 9 s.
+
+    The result is `NoMargin` if a node can return to an earlier local state, if a step only resets a
+    timer, if the property reads more than the local states of nodes, or if a limit is reached.
+
+    Args:
+        prop: An `always` property.
+        parameter: `"drift"`, `"latency"` (the maximum latency), or `"timer NAME"` (the delay of
+            that timer).
+        timing: The other timing bounds. Its value for `parameter` is ignored, except for the
+            overrides in `links` and `drifts`.
+        safe: `"below"` finds the smallest value that allows a violation. `"above"` finds the
+            largest, for a parameter such as a lease duration for which more is safer.
+        within: A state constraint. The default is that of the scenario.
+        seconds: The wall-clock limit.
+        steps_max: The limit on local steps while enumerating the local states of the nodes.
+
+    Raises:
+        ScenarioError: If `parameter` or `safe` is invalid.
     """
     opened = Parameter.of(parameter)
     if safe not in ("below", "above"):
-        raise ScenarioError(f'margin(safe={safe!r}): give "below" or "above"')
+        raise ScenarioError(f'margin(safe={safe!r}): expected "below" or "above"')
     deadline = time.perf_counter() + seconds
     try:
         search = _MarginFinder(prop, opened, timing or Timing(), safe, within, deadline, steps_max)
@@ -112,7 +138,7 @@ def margin(
     except (_NoMarginError, SolverMissingError, TooLargeError, NotTimedError) as error:
         return NoMargin(parameter, str(error))
     except NotCoveredError as error:
-        return NoMargin(parameter, f"it reads {error}, and only local states are covered")
+        return NoMargin(parameter, f"it reads {error}, and margin() only supports local states")
     except KeyboardInterrupt:
         return NoMargin(parameter, "interrupted")
     except z3_error() as error:
@@ -146,7 +172,7 @@ class _MarginFinder:
     def run(self) -> Margin:
         if self.prop.sort is not Sort.ALWAYS:
             raise _NoMarginError(
-                f"{self.prop.sort.value} properties have no margin; state an @always"
+                f"{self.prop.sort.value} properties have no margin; use an @always invariant"
             )
         for name, start in self.prop.scenario.afresh().worlds.items():
             if self.within is None or self.within(start) is None:
@@ -162,11 +188,9 @@ class _MarginFinder:
         how = close_with_copy_bounds if are_copies_bounded(start) else close
         made = how(start, self.within, effects_max=self.steps_max, deadline=self.deadline)
         if not made.is_separable:
-            raise _NoMarginError("the bound `within` judges several processes together")
+            raise _NoMarginError("the bound `within` relates the states of several processes")
         if made.only_errors() is not None:
-            raise _NoMarginError(
-                "in some local state a handler makes an error, which hides its steps"
-            )
+            raise _NoMarginError("a handler fails in some local state, so its steps are unknown")
         self.outside = self.outside or made.is_cut
         return made
 
@@ -212,16 +236,16 @@ class _MarginFinder:
         try:
             run = follow(start, choices, self.prop)
         except ScheduleError:
-            raise _NoMarginError("a run of the formula could not be replayed") from None
+            raise _NoMarginError("the solver's run could not be replayed") from None
         if run.wrong is None:
-            raise _NoMarginError("a run of the formula breaks nothing when replayed")
+            raise _NoMarginError("the solver's run does not violate the property when replayed")
         value = self._extreme_value(start, run)
         sign = 1 if self.safe == "below" else -1
         if value is None or (self.best is not None and sign * value >= sign * self.best[0]):
             # Two copies of a message may have come from one step.
             received = {step.edge.receives for step in steps} - {-1}
             if not sum([encoding.pair_copies(envelope) for envelope in sorted(received)]):
-                raise _NoMarginError("the formula and the schedule do not agree on time")
+                raise _NoMarginError("the formula and the schedule disagree about timing")
             return
         broken = Broken(self.prop, reason=run.wrong, schedule=run.schedule, start=name)
         self.best = value, broken

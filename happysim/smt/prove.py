@@ -25,7 +25,7 @@ from happysim.spec.verdict import Verdict
 
 @dataclass(frozen=True)
 class Smt:
-    """Prove or refute by z3. Make one with `smt()`."""
+    """The search strategy that `smt()` returns."""
 
     seconds: float = 60.0
     layers_max: int = 4
@@ -58,34 +58,68 @@ def smt(
     effort: int | None = None,
     search: bool = True,
 ) -> Smt:
-    """Ask a solver about all interleavings at once, rather than visit them.
+    """Return a strategy that checks all interleavings at once with the SMT solver z3.
 
-    For `always`, `step_always` and `reachable` properties that read the fields of nodes. `seconds`
-    is the time for one property; `effort` is how much work the solver may do on it, by its own
-    count, of which a second has some 10,000,000. What is given up for time depends on how busy a
-    machine is, what is given up for effort does not. `layers_max` is how often a run that is looked
-    for may come back to a local state, `steps_max` how many local steps the closure may take;
-    `clock` is how moments are represented: "bits", "integers" or "reals". A counterexample is made
-    as short as any, or with `least="faults"` one of the fewest faults, and of these the shortest;
-    `least=""` leaves it as found. The verdict says what of that is proved. Counterexamples near the
-    first world are found by a search, unless `search` is False: then all is left to the solver.
-    Raises `ScenarioError` for values that make no sense.
+    Use it as `check(prop, by=smt())`. Its cost grows with the number of local states of each node,
+    rather than with the number of global states. The possible verdicts are:
+
+    - `Holds (proved)`: no run within the scenario's faults and bounds violates the property. The
+      proof covers any delay, reordering, loss and duplication of messages.
+    - `Broken`: a counterexample, which has been replayed on the real handlers. The verdict says
+      whether it is proved to be minimal.
+    - `Holds (exhaustive)`: z3 did not decide, but the explicit search that alternates with it
+      visited every state.
+    - `Unknown`, with the reason.
+
+    It supports `always`, `step_always` and `reachable` properties that read the fields, timers and
+    status of nodes. Scenarios may use timers, actions, `choose`, client scripts, crashes and
+    restarts, and the bounds `within` and `max_depth`. The following give `Unknown`, unless the
+    explicit search decides the property:
+
+    - A property that reads the messages in flight, the history or the remaining fault budget.
+    - Infinitely many local states, as with an unbounded counter. Only short counterexamples are
+      looked for then; set `within` to get a proof.
+    - A counterexample that needs reordering on an `ordered` network, or that leaves a bound
+      `within` which relates several nodes.
+    - An exhausted limit, an interrupt, or a missing z3.
+
+    The result is the same on every machine, unless `seconds` runs out.
+
+    Args:
+        seconds: The wall-clock limit for each property.
+        layers_max: How many times a counterexample may visit the same local state.
+        steps_max: The limit on local steps while enumerating the local states of the nodes.
+        clock: How the solver encodes the order of steps: `"bits"`, `"integers"` or `"reals"`.
+        least: What to minimize in a counterexample: `"steps"`, `"faults"` (and then steps), or `""`
+            for nothing.
+        effort: The limit on the solver's work for each property, in z3's resource units; about
+            10,000,000 take a second. Unlike `seconds`, it does not depend on the machine's load.
+        search: Whether an explicit search alternates with the solver, and finds counterexamples
+            near the initial state. If False, only the solver is used.
+
+    Raises:
+        ScenarioError: If an option is invalid.
     """
     if clock not in CLOCKS:
-        raise ScenarioError(f"smt(clock={clock!r}): give one of {', '.join(map(repr, CLOCKS))}")
+        raise ScenarioError(f"smt(clock={clock!r}): expected one of {', '.join(map(repr, CLOCKS))}")
     if least not in ("steps", "faults", ""):
-        raise ScenarioError(f'smt(least={least!r}): give "steps", "faults" or ""')
+        raise ScenarioError(f'smt(least={least!r}): expected "steps", "faults" or ""')
     amounts = {"seconds": seconds, "layers_max": layers_max, "steps_max": steps_max}
     for name, value in (amounts | ({} if effort is None else {"effort": effort})).items():
         if not value > 0:
-            raise ScenarioError(f"smt({name}={value!r}) allows nothing; give more than 0")
+            raise ScenarioError(f"smt({name}={value!r}): must be greater than 0")
     return Smt(seconds, layers_max, steps_max, clock, least, effort, search)
 
 
 def prove(prop: Property, **options: float | int | str | bool) -> Verdict:
-    """Judge one property by `smt(**options)`, without the bounds of its scenario but `within`.
+    """Check one property with the SMT solver, and return the verdict.
 
-    Unlike `check`, it leaves aside whether a handler raises.
+    Unlike `check(prop, by=smt())`, this does not check whether a handler raises, and it ignores all
+    of the scenario's bounds except `within`.
+
+    Args:
+        prop: The property.
+        options: The keyword arguments of `smt`.
     """
     policy = smt(**options)  # type: ignore[arg-type]
     declared = prop.scenario.bounds

@@ -1,6 +1,6 @@
-"""Quorum systems, by z3: proved to intersect, or two disjoint quorums named.
+"""Proofs about quorum systems with z3: intersection, fault tolerance and reconfiguration.
 
-`happysim.model.quorums` says what a quorum system is, and makes them; their names are here, too.
+This module also exports the constructors of quorum systems, such as `majority` and `grid`.
 
 **Source**: Howard, Malkhi and Spiegelman, *Flexible Paxos*, 2016; Malkhi and Reiter, *Byzantine
 quorum systems*, 1998.
@@ -102,15 +102,19 @@ class _SetSolver:
 def _nodes(*systems: Quorums) -> tuple[str, ...]:
     for system in systems:
         if not isinstance(system, Quorums):
-            raise QuorumError(f"{system!r} is no quorum system; give one, as majority('a', 'b')")
+            raise QuorumError(
+                f"{system!r} is not a quorum system; pass one such as majority('a', 'b')"
+            )
     return tuple(dict.fromkeys(name for system in systems for name in system.nodes))
 
 
 @dataclass(frozen=True)
 class Intersection:
-    """Whether every two quorums meet in enough nodes; else `disjoint` names two that do not.
+    """The result of `intersect`: a proof, or two quorums that share too few nodes.
 
-    `common` are the nodes in both: none, or too few where Byzantine nodes are reckoned with.
+    Attributes:
+        disjoint: Two such quorums, or None if the intersection is proved.
+        common: The nodes that those two quorums share.
     """
 
     disjoint: tuple[tuple[str, ...], tuple[str, ...]] | None = None
@@ -118,25 +122,34 @@ class Intersection:
 
     @property
     def proved(self) -> bool:
+        """Whether every two quorums share enough nodes."""
         return self.disjoint is None
 
     def __str__(self) -> str:
         if self.disjoint is None:
-            return "proved: every two quorums meet"
+            return "proved: every two quorums intersect"
         one, other = ("{" + ", ".join(each) + "}" for each in self.disjoint)
-        meet = f"meet in {{{', '.join(self.common)}}} only" if self.common else "are disjoint"
+        meet = f"only share {{{', '.join(self.common)}}}" if self.common else "are disjoint"
         return f"{one} and {other} {meet}"
 
 
 def intersect(one: Quorums, other: Quorums | None = None, *, common: int = 1) -> Intersection:
-    """Whether every quorum of the one meets every quorum of the other, in `common` nodes at least.
+    """Prove that every quorum of `one` intersects every quorum of `other`.
 
-    `other` is the same system by default; for Flexible Paxos pass phase 1 and phase 2. The two
-    quorums named are minimal. Raises `SolverMissingError` without z3, `QuorumError` where common is
-    below 1.
+    If they do not, the result names two minimal quorums as a counterexample.
+
+    Args:
+        one: A quorum system.
+        other: Another quorum system; the default is `one`. For Flexible Paxos, pass the quorums of
+            phase 1 and phase 2.
+        common: How many nodes each pair of quorums must share.
+
+    Raises:
+        QuorumError: If `common` is less than 1, or an argument is not a quorum system.
+        SolverMissingError: If z3 is not installed.
     """
     if common < 1:
-        raise QuorumError(f"common={common}: two quorums that need not meet; give at least 1")
+        raise QuorumError(f"common={common}: must be at least 1")
     other = one if other is None else other
     nodes, sets = _nodes(one, other), _SetSolver()
     here, there, both = sets.of(nodes), sets.of(nodes), sets.of(nodes)
@@ -153,9 +166,12 @@ def intersect(one: Quorums, other: Quorums | None = None, *, common: int = 1) ->
 
 @dataclass(frozen=True)
 class Tolerance:
-    """Any `crashes` nodes may crash and a quorum is left; `fatal` is a least set that leaves none.
+    """The result of `tolerance`.
 
-    `fatal` is empty where no crashes are fatal, which a sensible system does not have.
+    Attributes:
+        crashes: The largest number of crashes that always leaves a quorum.
+        fatal: A smallest set of nodes whose crash leaves no quorum. It is empty if there is no such
+            set.
     """
 
     crashes: int
@@ -163,12 +179,15 @@ class Tolerance:
 
 
 def tolerance(*systems: Quorums) -> Tolerance:
-    """How many crashes leave a quorum of every system, and which fewest crashes leave none.
+    """Compute how many crashes always leave a quorum in each of `systems`.
 
-    Give several systems where all of them are needed to go on: phase 1 and phase 2.
+    Pass several systems if progress needs all of them, as with the two phases of Flexible Paxos.
+
+    Raises:
+        QuorumError: If no quorum system is given.
     """
     if not systems:
-        raise QuorumError("tolerance() of nothing; give a quorum system")
+        raise QuorumError("tolerance() needs at least one quorum system")
     nodes, sets = _nodes(*systems), _SetSolver()
     down = sets.of(nodes)
     sets.is_quorum(Quorums(1, tuple((_blocking(system), 1) for system in systems)), down)
@@ -193,25 +212,30 @@ def _blocking(system: Quorums) -> Quorums:
 
 @dataclass(frozen=True)
 class Reconfiguration:
-    """Whether quorums of every two configurations that may act at once meet.
+    """The result of `reconfigure`.
 
-    `unsafe` holds the pairs that do not, by name, each with its two disjoint quorums.
+    Attributes:
+        unsafe: The pairs of configurations whose quorums do not always intersect, as `(old name,
+            new name, counterexample)`.
     """
 
     unsafe: tuple[tuple[str, str, Intersection], ...]
 
     @property
     def proved(self) -> bool:
+        """Whether the quorums of every pair of configurations intersect."""
         return not self.unsafe
 
 
 def reconfigure(
     old: Mapping[str, Quorums], new: Mapping[str, Quorums] | None = None
 ) -> Reconfiguration:
-    """Whether every quorum of each old configuration meets every quorum of each new one.
+    """Prove that every quorum of each old configuration intersects every quorum of each new one.
 
-    By default new ones are the old ones: all configurations that may be in force at once, such as
-    every change of Raft's membership by one server.
+    Args:
+        old: The configurations before the change, by name.
+        new: The configurations after it. The default is `old`, which checks a set of configurations
+            that may be active at the same time, as in Raft's single-server changes.
     """
     new = old if new is None else new
     unsafe = []
@@ -223,22 +247,24 @@ def reconfigure(
 
 
 def dissemination(system: Quorums, byzantine: int) -> Intersection:
-    """Two quorums meet in a correct node, though so many lie: enough for self-verifying data.
+    """Prove that every two quorums of `system` share a correct node, despite Byzantine nodes.
 
-    Malkhi and Reiter 1998, definition 4.1 (D-consistency): more than `byzantine` in common.
+    That is enough for self-verifying data. The quorums must share more than `byzantine` nodes
+    (Malkhi and Reiter 1998, definition 4.1, D-consistency).
     """
     return intersect(system, common=_faulty(byzantine) + 1)
 
 
 def masking(system: Quorums, byzantine: int) -> Intersection:
-    """Correct nodes outnumber the liars wherever two quorums meet: any data can be told apart.
+    """Prove that correct nodes outnumber Byzantine nodes in every intersection of two quorums.
 
-    Malkhi and Reiter 1998, definition 3.1 (M-consistency): more than twice `byzantine` in common.
+    That is enough for arbitrary data. The quorums of `system` must share more than twice
+    `byzantine` nodes (Malkhi and Reiter 1998, definition 3.1, M-consistency).
     """
     return intersect(system, common=2 * _faulty(byzantine) + 1)
 
 
 def _faulty(byzantine: int) -> int:
     if not isinstance(byzantine, int) or byzantine < 0:
-        raise QuorumError(f"byzantine={byzantine!r}: give a whole number of at least 0")
+        raise QuorumError(f"byzantine={byzantine!r}: expected an integer of at least 0")
     return byzantine

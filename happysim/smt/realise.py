@@ -40,17 +40,27 @@ _GAP_MAX = Fraction(1, 1000)
 
 @dataclass(frozen=True)
 class Unrealisable:
-    """No delays and clocks within the bounds make it happen: these rules clash (minimal)."""
+    """The result of `realise` if the schedule cannot happen within the timing bounds.
+
+    Attributes:
+        clash: A minimal set of conflicting constraints, as text (an unsatisfiable core).
+    """
 
     clash: tuple[str, ...]
 
     def __str__(self) -> str:
-        return "\n".join(["cannot happen; these clash:", *(f"  {rule}" for rule in self.clash)])
+        return "\n".join(
+            ["cannot happen; these constraints conflict:", *(f"  {rule}" for rule in self.clash)]
+        )
 
 
 @dataclass(frozen=True)
 class Undecided:
-    """Not decided, and why."""
+    """The result of `realise` if it could not decide whether the schedule can happen.
+
+    Attributes:
+        reason: Why, such as a timeout or a missing z3.
+    """
 
     reason: str
 
@@ -64,14 +74,26 @@ Realisation = Realised | Unrealisable | Undecided
 def realise(
     found: Broken | Holds, timing: Timing, *, seconds: float = 60.0, reorder: bool = False
 ) -> Realisation:
-    """Times within bounds at which a counterexample, or a witness, happens; or why there are none.
+    """Decide whether a counterexample or a witness can happen within given timing bounds.
 
-    `found` is a verdict with a schedule. Its steps keep their order. With `reorder` those of
-    different processes may change places, as far as the run ends in the same world, with the same
-    history (`happysim.smt.timed.precedence`); then rules that clash do so in all these orders.
+    A search is untimed, so its counterexample may need an unrealistic latency or clock drift.
+    Ruling out one schedule does not prove the property; `margin` considers all schedules.
 
-    Raises `ValueError` for a verdict without a schedule, and `ScheduleError` where its scenario
-    does not have that schedule (any more).
+    Args:
+        found: A verdict with a schedule.
+        timing: The bounds on latency, clocks and timers.
+        seconds: The wall-clock limit for the solver.
+        reorder: Whether steps of different processes may be reordered, provided that the run ends
+            in the same state with the same history. The result is then `Unrealisable` only if all
+            those orders are impossible.
+
+    Returns:
+        `Realised` with a time for each step, `Unrealisable` with the conflicting constraints, or
+            `Undecided`.
+
+    Raises:
+        ValueError: If the verdict has no schedule.
+        ScheduleError: If the schedule cannot be followed in the verdict's scenario.
     """
     if found.schedule is None:
         raise ValueError(f"{found.of.name} has no schedule: {found}")
@@ -88,13 +110,23 @@ def realise_schedule(
     reorder: bool = False,
     effort: int | None = None,
 ) -> Realisation:
-    """The same for a schedule from a world.
+    """Decide whether a schedule can happen within given timing bounds, as `realise` does.
 
-    `effort` bounds the solver's work by its own count, which is the same on every machine.
+    A schedule with timing faults (`cut`, `pause`, `clock` and so on) already has its times, and
+    gives `Undecided`.
+
+    Args:
+        world: The state in which the schedule starts.
+        schedule: The steps, as choices or their texts.
+        timing: The bounds on latency, clocks and timers.
+        seconds: The wall-clock limit for the solver.
+        reorder: Whether independent steps may be reordered; see `realise`.
+        effort: The limit on the solver's work, in z3's resource units. Unlike `seconds`, it does
+            not depend on the machine's load.
     """
     for choice in schedule:
         if isinstance(choice, Choice) and choice.kind.is_timed:
-            return Undecided(f"{choice} changes how time passes, and has its own time already")
+            return Undecided(f"{choice} is a timing fault, so the schedule already has its times")
     start, steps = schedule_start(world), list(schedule_steps(world, schedule))
     deadline = time.perf_counter() + seconds
     try:
@@ -173,7 +205,7 @@ class _Realiser:
         for node, timer in sorted(anew):
             if (node, timer) in map(formula.deadlines.get, clash):
                 return Undecided(
-                    f"a delivery that changes nothing else may set timer {timer} of {node} anew"
+                    f"a delivery that changes nothing else may reset timer {timer} of {node}"
                 )
         return Unrealisable(clash)
 

@@ -13,11 +13,11 @@ from happysim.errors import HappysimError
 _OLDEST = (4, 12)
 # Of z3's parameters that are whole numbers.
 _LARGEST, _NO_LIMIT = 2**31 - 1, 0
-LATE, SPENT = "the time ran out", "the effort is spent"
+LATE, SPENT = "the time ran out", "the effort limit was reached"
 
 
 class SolverMissingError(HappysimError):
-    """z3 is not installed, or is too old; the message says what to do."""
+    """z3 is not installed, or is too old. The message says what to install."""
 
 
 def load_z3() -> Any:

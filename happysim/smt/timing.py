@@ -25,15 +25,27 @@ Range = tuple[Seconds, Seconds | None]
 
 @dataclass(frozen=True)
 class Timing:
-    """How long things may take, in seconds.
+    """Bounds on message latency, clock drift and timers, for `realise` and `margin`.
 
-    `latency` is the least and the most that a message travels (None: no most); `links` says so for
-    a (sender, receiver). A message that does not arrive was lost. `drift` bounds how fast or slow
-    clocks run, `drifts` those of single nodes; `offset` bounds what a clock shows at the start.
-    Timers run as long as their handlers say, on the clock of their node; `timers` says otherwise
-    by a timer's name. What clients and actions wait for is not bounded.
+    All times are in seconds, and are exact: pass an int, a `Fraction`, a string such as `"1/3"`, or
+    a float, which is read as it is written. A range is `(minimum, maximum)`, with None for no
+    maximum.
 
-    Raises `ScenarioError` for bounds that make no sense.
+    A message that does not arrive counts as lost. The time until an action or a client's next call
+    is unbounded, except for a client's `sleep` and `timeout`.
+
+    Attributes:
+        latency: The range of a message's latency.
+        links: Overrides `latency`, by `(sender, receiver)`.
+        drift: The maximum clock drift, at least 0 and less than 1. Each clock runs at a constant
+            rate, and one of its seconds lasts `1 - drift` to `1 + drift` real seconds.
+        drifts: Overrides `drift`, by node name.
+        offset: The range of a clock's reading at the start.
+        timers: The range of a timer's delay, by timer name. By default a timer has the delay that
+            its handler set. Delays are measured on the node's clock.
+
+    Raises:
+        ScenarioError: If a bound is invalid.
     """
 
     latency: Range = (0, None)
@@ -53,15 +65,16 @@ class Timing:
         for where, drift in (("drift", self.drift), *self.drifts.items()):
             if not 0 <= exact(drift, where) < 1:
                 raise ScenarioError(
-                    f"Timing: the drift {drift} ({where}) is not in 0 .. 1; "
-                    "a clock that gains or loses 1 second in 10,000 has drift='0.0001'"
+                    f"Timing: the drift {drift} ({where}) must be at least 0 and less than 1; a "
+                    "clock that gains or loses 1 second in 10,000 has drift='0.0001'"
                 )
 
     @classmethod
     def of(cls, world: World, **others: Any) -> Timing:
-        """The latencies that the links of a world's network can have; `others` are further bounds.
+        """Return a `Timing` with the latencies of the links in the network of `world`.
 
-        Two that have no link, or one whose bandwidth lets messages queue, have no longest latency.
+        There is no maximum latency between processes without a link, or on a link with limited
+        bandwidth. `others` sets the remaining attributes, and may override `links`.
         """
         names = world.tables.names
         routes = [(source, target) for source in names for target in names]
@@ -69,20 +82,20 @@ class Timing:
         return cls(links={**links, **others.pop("links", {})}, **others)
 
     def latency_of(self, source: str, target: str) -> tuple[Fraction, Fraction | None]:
-        """The least and the most that a message travels there."""
+        """Return the minimum and maximum latency from `source` to `target`."""
         return _exact_range(self.links.get((source, target), self.latency))
 
     @property
     def offsets(self) -> tuple[Fraction, Fraction | None]:
-        """What a clock shows at the start: the least and the most."""
+        """The minimum and maximum reading of a clock at the start."""
         return _exact_range(self.offset)
 
     def drift_of(self, node: str) -> Fraction:
-        """How much a second of a node's clock may be off."""
+        """Return the maximum drift of the clock of `node`."""
         return exact(self.drifts.get(node, self.drift), "drift")
 
     def timer(self, name: str, seconds: tuple[Any, Any]) -> tuple[Fraction, Fraction | None]:
-        """The range of a timer's delay, by its node's clock, that was set with `seconds`."""
+        """Return the range of the delay of timer `name`, if its handler set it to `seconds`."""
         return _exact_range(self.timers.get(name_of(name), seconds))
 
 
@@ -107,8 +120,8 @@ def exact(value: Seconds, where: str) -> Fraction:
         return Fraction(repr(value) if isinstance(value, float) else value)
     except (ValueError, TypeError, ZeroDivisionError):
         raise ScenarioError(
-            f"Timing: {where} has {value!r}; give a number of seconds, a Fraction, or a text as "
-            "'0.001' or '1/3'"
+            f"Timing: {where} has {value!r}; expected a number of seconds, a Fraction, or a "
+            "string such as '0.001' or '1/3'"
         ) from None
 
 
@@ -120,13 +133,15 @@ def _exact_range(given: Range) -> tuple[Fraction, Fraction | None]:
 def _check_range(where: str, given: object, *, negative: bool = False) -> None:
     if not isinstance(given, tuple) or len(given) != 2:
         raise ScenarioError(
-            f"Timing({where}={given!r}): give the least and the most, as ('0.001', '0.05')"
+            f"Timing({where}={given!r}): expected a minimum and a maximum, such as ('0.001', "
+            "'0.05')"
         )
     low = exact(given[0], where)
     high = None if given[1] is None else exact(given[1], where)
     if (low < 0 and not negative) or (high is not None and high < low):
         raise ScenarioError(
-            f"Timing({where}=({given[0]}, {given[1]})): the least is below 0, or above the most"
+            f"Timing({where}=({given[0]}, {given[1]})): the minimum is negative or greater than "
+            "the maximum"
         )
 
 

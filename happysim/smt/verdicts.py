@@ -37,19 +37,22 @@ class Prover(Protocol):
 def verdict_of(name: str, prop: Property, prover: Prover) -> Verdict:
     """The verdict of a prover on a property of local states; `name` is that of its policy."""
     if prop.sort not in _COVERED:
-        what = f"{prop.sort.value} properties are not; bfs() judges them"
+        what = f"{prop.sort.value} properties; use bfs()"
         if prop.sort.is_of_runs:
-            what = f"{prop.sort.value} properties are not; simulated() and swarm() judge them"
-        return Unknown(prop, reason=f"{name} judges what holds of local states, and {what}")
+            what = f"{prop.sort.value} properties; use simulated() or swarm()"
+        return Unknown(prop, reason=f"{name} does not support {what}")
     if not prop.liveness.in_time:
-        return Unknown(prop, reason=f"{name} does not try out what can follow; bfs() judges it")
+        return Unknown(
+            prop,
+            reason=f"{name} does not support properties that depend on successor states; use bfs()",
+        )
     try:
         load_z3()
         return prover.prove(prop)
     except (SolverMissingError, TooLargeError) as error:
         return Unknown(prop, reason=str(error))
     except NotCoveredError as error:
-        return Unknown(prop, reason=f"it reads {error}, and {name} covers local states only")
+        return Unknown(prop, reason=f"it reads {error}, and {name} only supports local states")
     except KeyboardInterrupt:
         return Unknown(prop, reason=INTERRUPTED)
     except z3_error() as error:
@@ -67,7 +70,9 @@ def report_of(
     began = time.perf_counter()
     tables = next(iter(scenario.worlds.values())).tables
     if tables.joint:
-        raise ScenarioError(f"{name} proves nothing of programs beside nodes; write by=bfs()")
+        raise ScenarioError(
+            f"{name} does not support worlds that mix programs and nodes; use by=bfs()"
+        )
     note_outside(scenario, tables, properties)
     known = tables.misses
     verdicts: dict[Property, Verdict] = {}
@@ -108,4 +113,4 @@ def proved_verdict(prop: Property, bounds: str, notes: tuple[str, ...] = ()) -> 
         return Holds(prop, bounds=bounds, proved=True, notes=notes)
     if bounds:
         return Unknown(prop, reason=f"not reached within {bounds}", notes=notes)
-    return Broken(prop, reason="no world satisfies it (proved)", notes=notes)
+    return Broken(prop, reason="no reachable state satisfies it (proved)", notes=notes)

@@ -95,7 +95,7 @@ def test_a_pool_whose_worker_dies_costs_only_time(load, caplog):
     with new_pool() as dying:
         dying.submit(os._exit, 1)
         assert told(dice, executor=dying) == told(dice, workers=1)
-    assert "going on without it" in caplog.text
+    assert "continuing without it" in caplog.text
 
 
 def test_what_a_later_run_raises_is_raised_here(pool, load):
@@ -107,7 +107,7 @@ def test_what_a_later_run_raises_is_raised_here(pool, load):
 def test_code_that_is_not_as_its_file_is_noticed(pool, load):
     dice = load()
     dice.Die.on_start = lambda self, host: None
-    with pytest.raises(ClusterError, match="run 0 went another way"):
+    with pytest.raises(ClusterError, match="run 0 behaved differently"):
         told(dice, executor=pool)
 
 
@@ -135,7 +135,7 @@ def test_a_budget_ends_a_handler_in_a_worker_that_was_forked_for_it():
 
 
 def test_another_version_of_happysim_is_refused():
-    with pytest.raises(ClusterError, match="install the same on all"):
+    with pytest.raises(ClusterError, match="install the same versions"):
         run_task("Python 3.11 with happysim 0", int)
 
 
@@ -147,5 +147,5 @@ def test_the_check_of_determinism_leaves_the_threads_of_an_executor_alone():
 
 @pytest.mark.parametrize("executor", [4, "dask:", "processes", ThreadPoolExecutor])
 def test_what_is_no_executor_is_refused(executor):
-    with pytest.raises(ScenarioError, match=r"give a concurrent\.futures\.Executor"):
+    with pytest.raises(ScenarioError, match=r"expected a concurrent\.futures\.Executor"):
         simulated(executor=executor)

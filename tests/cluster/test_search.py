@@ -106,7 +106,7 @@ def test_a_damaged_file_is_no_proof(damage):
 
     verdict = check(managers_agree, by=bfs(executor=AtOnce(2, harm)))
     assert verdict.unknown
-    assert "its checksum fails" in verdict.reason
+    assert "its checksum does not match" in verdict.reason
 
 
 def test_a_worker_out_of_memory_ends_it(monkeypatch):
@@ -119,7 +119,7 @@ def test_a_folder_that_a_worker_does_not_see_is_named(tmp_path):
     def elsewhere(task, job, *given):
         task(replace(job, folder=tmp_path / "not mounted"), *given)
 
-    with pytest.raises(ClusterError, match=r"write bfs\(disk=FOLDER\)"):
+    with pytest.raises(ClusterError, match=r"use bfs\(disk=FOLDER\)"):
         check(managers_agree, by=bfs(executor=AtOnce(1, elsewhere)))
 
 

@@ -176,7 +176,7 @@ def test_the_reference_can_be_asked_for(monkeypatch: pytest.MonkeyPatch) -> None
 
 def test_an_unknown_kernel_is_refused_by_name(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(VARIABLE, "fast")
-    with pytest.raises(ImportError, match="fast is no kernel; write reference or native"):
+    with pytest.raises(ImportError, match="fast is not a kernel; use reference or native"):
         kernel()
 
 

@@ -514,7 +514,9 @@ async def leaves_a_task(error):
 def test_an_assertion_counts_in_any_task_and_other_errors_are_noted() -> None:
     assert judged(leaves_a_task, AssertionError).broken
     report = explore(World.of(program("main", leaves_a_task, KeyError)))
-    assert "program main raised KeyError where nobody awaited it" in report.notes
+    assert (
+        "program main raised KeyError in a task or callback that was never awaited" in report.notes
+    )
     assert not report.warnings  # These would fail a check that is strict.
 
 
@@ -541,7 +543,7 @@ def test_an_object_without_content_is_named_with_its_line() -> None:
 @pytest.mark.parametrize(
     ("given", "options", "message"),
     [
-        (("asyncio:nothing",), {}, "is not found"),
+        (("asyncio:nothing",), {}, "was not found"),
         ((two_timers, 1), {}, "missing a required argument: 'second'"),
         ((beats,), {"cancels": -1}, "cancels=-1"),
         ((beats,), {"slow": "very"}, "slow"),

@@ -109,7 +109,7 @@ def test_an_invariant_proves_what_it_implies() -> None:
     by = induction(votes_are_given)
     assert str(check(one_winner, by=by)) == "Holds (proved)"
     assert str(check(a_vote_is_for_ever, by=by)) == "Holds (proved)"
-    assert str(check(two_winners, by=by)) == "Broken (no world satisfies it (proved))"
+    assert str(check(two_winners, by=by)) == "Broken (no reachable state satisfies it (proved))"
 
 
 def test_a_step_out_of_an_invariant_is_shown() -> None:
@@ -118,7 +118,7 @@ def test_a_step_out_of_an_invariant_is_shown() -> None:
     # A voter crashes and forgets, or its answer arrives after it has.
     assert "votes_are_given is not inductive: " in str(verdict)
     [step] = [note for note in verdict.notes if note.startswith("step: ")]
-    assert f"{step.removeprefix('step: ')} leaves it" in str(verdict)
+    assert f"{step.removeprefix('step: ')} violates it" in str(verdict)
     assert sum(note.startswith("before: ") for note in verdict.notes) == 5
     assert sum(note.startswith("after: ") for note in verdict.notes) == 1
 
@@ -142,8 +142,8 @@ def anything(world: World) -> bool:
 @pytest.mark.parametrize(
     ("invariant", "reason"),
     [
-        (nobody_has_asked, "nobody_has_asked is not inductive: act c1 ask leaves it"),
-        (somebody_has_asked, "does not hold in the first world: c1 has not asked"),
+        (nobody_has_asked, "nobody_has_asked is not inductive: act c1 ask violates it"),
+        (somebody_has_asked, "does not hold in the initial state: c1 has not asked"),
         (anything, "the invariants do not imply one_winner"),
     ],
 )
@@ -333,12 +333,17 @@ def at_rest(world: World) -> bool:
 @pytest.mark.parametrize(
     ("prop", "invariant", "options", "reason"),
     [
-        (counts_up, anything, {"steps_max": 50}, "the local states are too many"),
-        (one_winner, lambda world: not world.in_flight, {}, "it reads what is in flight"),
+        (counts_up, anything, {"steps_max": 50}, "too many local states"),
+        (one_winner, lambda world: not world.in_flight, {}, "it reads the messages in flight"),
         (one_winner, lambda world: not world.history.calls, {}, "it reads the history"),
         (one_winner, votes_are_given, {"seconds": 1e-9}, "the time ran out"),
-        (at_rest, anything, {}, "quiescent properties are not"),
-        (stays, stays.function, {}, "a handler may raise where the invariants hold: act n tick"),
+        (at_rest, anything, {}, "does not support quiescent properties"),
+        (
+            stays,
+            stays.function,
+            {},
+            "a handler may raise in a state that satisfies the invariants: act n tick",
+        ),
     ],
 )
 def test_what_is_not_covered_is_unknown_and_says_why(

@@ -85,7 +85,7 @@ def test_the_shortest_lease_that_is_safe() -> None:
 def test_a_bound_that_cannot_be_safe_within_its_range_is_never_safe() -> None:
     """A hold of 9 s by a slow clock outlasts a lease of 10 s by a fast one, whatever travels."""
     late = margin(LATE, "latency", Timing(latency=("0.5", 1), drift="0.2"))
-    assert str(late) == "latency: never safe; it is 1/2 at the least"
+    assert str(late) == "latency: never safe; its minimum is 1/2"
 
 
 def test_a_run_at_the_edge_happens_beyond_the_margin_and_not_below() -> None:
@@ -175,7 +175,7 @@ def the_long_timer_never_rings(world: World) -> bool:
 
 def test_timers_of_one_clock_keep_their_order() -> None:
     """They drift together, so no drift lets the longer one ring first."""
-    assert str(margin(the_long_timer_never_rings, "drift")) == "drift: safe whatever it is"
+    assert str(margin(the_long_timer_never_rings, "drift")) == "drift: safe for every value"
     assert value(margin(the_long_timer_never_rings, "timer long")) == 0
     longest = margin(the_long_timer_never_rings, "timer long", safe="above")
     assert value(longest) == 2
@@ -301,21 +301,21 @@ def reset() -> World:
         (
             always(periodic)(lambda world: world["s"].left),
             {},
-            "s may come back to a local state that it has left",
+            "s may return to an earlier local state",
         ),
         (
             always(ringing)(lambda world: not world["n"].rang),
             {},
-            "fire p ring leaves p as it was but for its timers",
+            "fire p ring changes only the timers of p",
         ),
         (
             always(reset)(lambda world: not world["n"].rang),
             {},
-            "Again() sets timer long of n anew and changes nothing else",
+            "Again() resets timer long of n and changes nothing else",
         ),
         (no_step, {}, "step_always properties have no margin"),
-        (always(two_clients)(lambda world: not world.in_flight), {}, "what is in flight"),
-        (TRUST, {"steps_max": 10}, "the local states are too many"),
+        (always(two_clients)(lambda world: not world.in_flight), {}, "the messages in flight"),
+        (TRUST, {"steps_max": 10}, "too many local states"),
         (TRUST, {"seconds": 1e-9}, "the time ran out"),
     ],
 )
@@ -331,7 +331,7 @@ def test_a_bound_is_named() -> None:
     found = margin(TRUST, "drift", within=lambda world: world["lock"].token <= 2)
     assert str(found) == "drift: safe below 1/19"
     found = margin(TRUST, "drift", within=lambda world: world["lock"].token <= 1)
-    assert str(found) == "drift: safe whatever it is within the bound `within`"
+    assert str(found) == "drift: safe for every value within the bound `within`"
 
 
 def test_without_a_solver_there_is_no_margin(monkeypatch: pytest.MonkeyPatch) -> None:

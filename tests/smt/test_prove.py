@@ -389,7 +389,7 @@ def test_the_fewest_steps_and_the_fewest_faults_are_two_things() -> None:
     assert [str(choice) for choice in gentle.schedule] == ["act n go"] * 5
     assert not gentle.shortest
     assert gentle.notes[0].endswith(
-        "no run has fewer faults (proved), or with as many is shorter (proved)"
+        "no run has fewer faults (proved), and none with as many is shorter (proved)"
     )
 
 
@@ -489,7 +489,7 @@ def test_an_error_of_the_protocol_hides_no_steps() -> None:
     for judge in (lambda: check(prop, by=bfs()), lambda: prove(prop)):
         with pytest.raises(ProtocolError, match="there is no node 'nobody'"):
             judge()
-    assert "a handler makes an error" in str(margin(prop, "drift"))
+    assert "a handler fails" in str(margin(prop, "drift"))
 
 
 # -- what is said where there is no verdict -------------------------------------------------------
@@ -523,19 +523,26 @@ def counts_for_ever(world: World) -> bool:
 @pytest.mark.parametrize(
     ("prop", "options", "reason"),
     [
-        (nothing_in_flight, {}, "it reads what is in flight, and smt() covers local states only"),
-        (no_calls, {}, "it reads the history, and smt() covers local states only"),
-        (faults_left, {}, "it reads the faults left, and smt() covers local states only"),
+        (
+            nothing_in_flight,
+            {},
+            "it reads the messages in flight, and smt() only supports local states",
+        ),
+        (no_calls, {}, "it reads the history, and smt() only supports local states"),
+        (
+            faults_left,
+            {},
+            "it reads the remaining fault budget, and smt() only supports local states",
+        ),
         (
             taken,
             {},
-            "smt() judges what holds of local states, and quiescent properties are not; "
-            "bfs() judges them",
+            "smt() does not support quiescent properties; use bfs()",
         ),
         (
             counts_for_ever,
             {"steps_max": 50},
-            "the local states are too many: 51 and growing after 50 local steps; "
+            "too many local states: 51 and growing after 50 local steps; "
             "no run of up to 16 steps is a counterexample",
         ),
     ],
@@ -620,7 +627,10 @@ def test_a_reachable_world_is_reached_or_proved_not_to_be() -> None:
     found = check(token_taken, by=smt())
     assert isinstance(found, Holds)
     assert len(found.schedule or ()) == 2
-    assert str(check(token_taken_twice, by=smt())) == "Broken (no world satisfies it (proved))"
+    assert (
+        str(check(token_taken_twice, by=smt()))
+        == "Broken (no reachable state satisfies it (proved))"
+    )
 
 
 @step_always(one_token, network=duplicating())
@@ -707,7 +717,7 @@ def test_a_bound_that_judges_two_nodes_together_is_not_trusted_with_a_counterexa
 
     assert check(prop, by=bfs(), within=not_both).holds
     verdict = check(prop, by=smt(), within=not_both)
-    assert str(verdict) == "Unknown (the bound `within` judges several processes together)"
+    assert str(verdict) == "Unknown (the bound `within` relates the states of several processes)"
 
 
 def test_an_ordered_network_is_proved_by_what_it_leaves_out() -> None:

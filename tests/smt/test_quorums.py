@@ -81,15 +81,19 @@ def test_any_two_systems_are_judged_as_by_brute_force(seed: int) -> None:
 @pytest.mark.parametrize(
     ("phase1", "phase2", "said"),
     [
-        (majority(*"abcde"), majority(*"abcde"), "proved: every two quorums meet"),
+        (majority(*"abcde"), majority(*"abcde"), "proved: every two quorums intersect"),
         (
             sizes(["a", "b", "c", "d"], 3),
             sizes(["a", "b", "c", "d"], 2),
-            "proved: every two quorums meet",
+            "proved: every two quorums intersect",
         ),
         (sizes(["a", "b"], 1), sizes(["a", "b"], 1), "{b} and {a} are disjoint"),
-        (*grid([["a", "b"], ["c", "d"]]), "proved: every two quorums meet"),
-        (weights({"a": 3, "b": 1, "c": 1}, 3), sizes(["a"], 1), "proved: every two quorums meet"),
+        (*grid([["a", "b"], ["c", "d"]]), "proved: every two quorums intersect"),
+        (
+            weights({"a": 3, "b": 1, "c": 1}, 3),
+            sizes(["a"], 1),
+            "proved: every two quorums intersect",
+        ),
     ],
 )
 def test_flexible_paxos_needs_only_its_two_phases_to_meet(

@@ -335,7 +335,7 @@ def test_a_timer_that_no_step_sets_anew_is_not_held_against_a_schedule() -> None
     """The first tick may put the ringing off until after the second, and is no choice."""
     late = [FIRE, FIRE, "fire ear ring"]
     said = realise_schedule(snoozing(), late, Timing())
-    assert said == Undecided("a delivery that changes nothing else may set timer ring of ear anew")
+    assert said == Undecided("a delivery that changes nothing else may reset timer ring of ear")
     early = ["fire ear ring", FIRE]
     clash = realise_schedule(snoozing(), early, Timing())
     assert isinstance(clash, Unrealisable)
@@ -426,7 +426,7 @@ def test_an_interrupted_solve_is_undecided(monkeypatch: pytest.MonkeyPatch) -> N
 
 def test_what_changes_how_time_passes_is_left_alone() -> None:
     said = realise_schedule(race(), [Choice(Kind.PAUSE, "hare")], Timing())
-    assert str(said).startswith("undecided: pause hare changes how time passes")
+    assert str(said).startswith("undecided: pause hare is a timing fault")
 
 
 @pytest.mark.parametrize(

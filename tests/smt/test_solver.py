@@ -88,9 +88,9 @@ def pigeons(count: int) -> Any:
 def test_effort_is_spent_to_the_last_and_says_so() -> None:
     assert Effort(10_000_000).check(pigeons(4), 60) is False
     effort = Effort(100_000)
-    assert effort.check(pigeons(9), 600) == "the effort is spent"
+    assert effort.check(pigeons(9), 600) == "the effort limit was reached"
     assert effort.left == 0
-    assert effort.check(pigeons(2), 600) == "the effort is spent"
+    assert effort.check(pigeons(2), 600) == "the effort limit was reached"
 
 
 @not_by_hand
@@ -109,7 +109,7 @@ def test_effort_is_less_by_what_was_done() -> None:
 @not_by_hand
 def test_a_limit_is_of_one_question_and_not_of_the_next_to_the_same_solver() -> None:
     solver = pigeons(6)
-    assert Effort(1).check(solver, 60) == "the effort is spent"
+    assert Effort(1).check(solver, 60) == "the effort limit was reached"
     assert Effort().check(solver, 60) is False
 
 
@@ -126,9 +126,9 @@ def test_what_a_portion_spends_is_spent_of_the_whole() -> None:
         assert whole.left < before
         assert whole.left == portion.left
     small = whole.portion(1_000)
-    assert small.check(pigeons(9), 60) == "the effort is spent"
+    assert small.check(pigeons(9), 60) == "the effort limit was reached"
     assert not whole.is_spent
-    assert Effort().portion(1_000).check(pigeons(9), 60) == "the effort is spent"
+    assert Effort().portion(1_000).check(pigeons(9), 60) == "the effort limit was reached"
 
 
 @not_by_hand
@@ -177,7 +177,7 @@ def test_an_end_by_hand_is_one(monkeypatch: pytest.MonkeyPatch) -> None:
 @not_by_hand
 def test_too_little_effort_is_no_verdict_and_enough_is_one(prop: Property) -> None:
     little = [str(check(prop, by=smt(effort=2_000), within=two_tokens)) for _ in range(2)]
-    assert little == ["Unknown (the effort is spent)"] * 2
+    assert little == ["Unknown (the effort limit was reached)"] * 2
     enough = check(prop, by=smt(effort=50_000_000), within=two_tokens)
     assert enough.broken
     assert str(enough) == str(check(prop, by=smt(), within=two_tokens))

@@ -40,7 +40,7 @@ async def serve(app: Any, shutdown_after: tuple[int, int] | None = None) -> None
     is_endless = shutdown_after is None and not lifespan.task.done()
     loop.note(
         f"idle connections to app {loop.start.name} did not time out"
-        + ", and it was never shut down, which shutdown_after= adds" * is_endless
+        + ", and it was never shut down (set shutdown_after= to check that)" * is_endless
     )
     signal = loop.create_future()
     if shutdown_after is not None:

@@ -34,7 +34,9 @@ class WebSocket:
         try:
             wsproto = importlib.import_module("wsproto")
         except ImportError:
-            connection.loop.refuse("is asked for a WebSocket", "that needs `pip install wsproto`")
+            connection.loop.refuse(
+                "receives a WebSocket request", "that needs `pip install wsproto`"
+            )
         self.connection, self.scope, self.events = connection, scope, wsproto.events
         self.framing = wsproto.WSConnection(wsproto.ConnectionType.SERVER)
         self.received = asyncio.Queue[Message]()

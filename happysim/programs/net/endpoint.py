@@ -147,7 +147,9 @@ class Endpoint:
         port = port or next(n for n in ports if (self.is_datagram, n) not in network.bound)
         other = network.bound.setdefault((self.is_datagram, port), self)
         if other.family != self.family:
-            network.loop.refuse(f"binds port {port} for both IPv4 and IPv6", "let it bind one")
+            network.loop.refuse(
+                f"binds port {port} for both IPv4 and IPv6", "bind only one of them"
+            )
         if other is not self:
             raise error_of(errno.EADDRINUSE)
         self.port, self.host = port, "0.0.0.0" if host in ("", "0.0.0.0", "::") else HERE
@@ -294,7 +296,7 @@ class Endpoint:
     def _unix_receiver(self, path: str) -> Endpoint:
         network = self.network
         if network.find(None, path, is_datagram=True) != network.name:
-            network.loop.refuse("sends a Unix datagram to another program", "let it use UDP")
+            network.loop.refuse("sends a Unix datagram to another program", "use UDP instead")
         if (True, path) not in network.bound:
             raise error_of(self._refusal_at(path))
         receiver: Endpoint = network.bound[True, path]
@@ -305,7 +307,9 @@ class Endpoint:
         if receiver.is_closed:
             raise error_of(errno.ECONNREFUSED)
         if len(receiver.queue) >= _UNIX_QUEUE_MAX:
-            self.network.loop.refuse("floods a Unix datagram socket", "let its peer read")
+            self.network.loop.refuse(
+                "floods a Unix datagram socket", "make the receiver read from it"
+            )
         receiver.queue.append((data, self.port or None))
         receiver.wake()
         return len(data)

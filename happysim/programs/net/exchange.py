@@ -39,7 +39,9 @@ class Exchange(Endpoint):
             listener.queue.append(self)
             listener.wake()
         else:
-            network.loop.note(f"program {network.name} refused a request: nothing listened")
+            network.loop.note(
+                f"program {network.name} refused a request because it was not listening"
+            )
             self.close()
 
     def _listener(self) -> Endpoint | None:
@@ -48,8 +50,8 @@ class Exchange(Endpoint):
             return ports.get(self.request.port) or ports.get(ANY_PORT)
         if len(ports) > 1:
             self.network.loop.refuse(
-                f"listens at the ports {', '.join(map(str, ports))}",
-                f"say which one is meant, {type(self.request).__name__}(..., port=...)",
+                f"listens on the ports {', '.join(map(str, ports))}",
+                f"choose one with {type(self.request).__name__}(..., port=...)",
             )
         return next(iter(ports.values()), None)
 

@@ -49,7 +49,12 @@ def send_letter(host: Host, packet: Packet) -> None:
 
 @dataclass(frozen=True)
 class Received:
-    """A `message` of a node or a script, as `receive` returns it."""
+    """A message from a node or a script, as `receive` returns it.
+
+    Attributes:
+        sender: The name of the node or script that sent it.
+        message: The message.
+    """
 
     sender: str
     message: Any
@@ -57,7 +62,11 @@ class Received:
     _mail: Mail = field(repr=False, compare=False)
 
     def reply(self, value: Any) -> None:
-        """Answer the call of a script; to a node, send a message. A script's post gets nothing."""
+        """Reply to the sender.
+
+        A script's `call` returns `value`, and a node receives it as a message. A reply to a
+        script's `post` is discarded.
+        """
         if self._operation is not None:
             check_immutable(value, f"program {self._mail.name}: the answer")
             self._mail.send(self.sender, Response(self._operation.number, value))
@@ -66,13 +75,17 @@ class Received:
 
 
 async def receive() -> Received:
-    """The next message that a node or a script has sent to this program.
+    """Wait for the next message that a node or a script sends to this program.
 
-    Raises `ProtocolError` outside of a `program`.
+    An `HttpRequest` or a `TcpRequest` goes to the program's server socket instead. This is not
+    available on real nodes under `spawn`.
+
+    Raises:
+        ProtocolError: If it is awaited outside a `program`.
     """
     loop: Any = asyncio.get_running_loop()
     if not hasattr(loop, "open_mail"):
-        raise ProtocolError("receive() is awaited outside of a program() of a World")
+        raise ProtocolError("receive() can only be awaited inside a program() in a World")
     mail: Mail = loop.open_mail()
     mail.is_read = True
     return await mail.received.get()
@@ -145,12 +158,13 @@ class Mail:
             nodes = ", ".join(each for each in start.others if each not in start.scripts)
             self.loop.refuse(
                 f"sends a message to {to!r}",
-                f"the nodes of its world are {nodes or 'none'}; sockets lead to programs",
+                f"the nodes in its world are: {nodes or 'none'}; use a socket to reach another "
+                "program",
             )
         try:
             freeze_message(message, to)
         except ProtocolError as error:
-            self.loop.refuse("sends what is no message", f"to {error}")
+            self.loop.refuse("sends a value that is not a message", f"to {error}")
         self.loop.network.sent.append(letter(self.name, to, message, operation))
 
     def take(self, packet: Packet) -> None:
@@ -166,7 +180,9 @@ class Mail:
             self.exchanges.append(Exchange(network, received.sender, message, received.reply))
         else:
             if self.loop.start.is_app and operation is not None and not self.is_read:
-                self.loop.note(f"app {self.name} was called with what is no HttpRequest")
+                self.loop.note(
+                    f"app {self.name} was called with a message that is not an HttpRequest"
+                )
             self.received.put_nowait(received)
 
 

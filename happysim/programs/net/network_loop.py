@@ -91,7 +91,7 @@ class SocketMethods(asyncio.BaseEventLoop):
         made = Socket.copy_of(self.network, sock) if isinstance(sock, socket.socket) else None
         if made is None:
             self.network.loop.refuse(
-                "uses a real socket, or a mock", "let it make its sockets while it runs"
+                "uses a real socket, or a mock", "create sockets inside the program"
             )
         return made
 
@@ -223,8 +223,9 @@ class SocketMethods(asyncio.BaseEventLoop):
         if "processes" not in self.network.loop.start.allows:
             self.network.loop.refuse(
                 "waits for a signal",
-                "none ever comes: an asyncio.Event stands for one. To let it set a handler, write "
-                'allows=["processes"] in World.of, the every_order mark or --every-order-option',
+                "signals are never delivered, so use an asyncio.Event instead. To allow "
+                'installing a handler, write allows=["processes"] in World.of, the every_order '
+                "mark or --every-order-option",
             )
 
     def remove_signal_handler(self, *args: Any) -> bool:
@@ -232,12 +233,12 @@ class SocketMethods(asyncio.BaseEventLoop):
 
     def _no_process(self, *args: Any, **how: Any) -> NoReturn:
         self.network.loop.refuse(
-            "starts a subprocess", "let a coroutine, or another program(), stand for it"
+            "starts a subprocess", "replace it with a coroutine or another program()"
         )
 
     def _no_pipe(self, *args: Any, **how: Any) -> NoReturn:
         self.network.loop.refuse(
-            "waits for a file descriptor", "streams and socket.socketpair() stand for that"
+            "waits for a file descriptor", "use streams or socket.socketpair() instead"
         )
 
     if not TYPE_CHECKING:
@@ -274,7 +275,7 @@ class ProgramLoop(SocketMethods, Loop):
 
     @property
     def _selector(self) -> NoReturn:
-        self.refuse("uses the selector of its event loop", "the checker's loop has none")
+        self.refuse("uses the selector of its event loop", "happysim's loop has no selector")
 
     def lend(self) -> asyncio.AbstractEventLoop:
         return self if super().lend() is self else _FurtherLoop(self)

@@ -100,7 +100,7 @@ class Epoll(Poll):
 
     def register(self, fd: Any, eventmask: int = _IN | _PRI | _OUT) -> None:
         if eventmask >= 1 << 28:
-            self.network.loop.refuse("uses EPOLLET or EPOLLONESHOT", "let it poll by level")
+            self.network.loop.refuse("uses EPOLLET or EPOLLONESHOT", "use level-triggered polling")
         super().register(fd, eventmask)
 
     def unregister(self, fd: Any) -> None:
@@ -115,7 +115,9 @@ class Epoll(Poll):
         return self._ready()[: maxevents if maxevents > 0 else None]
 
     def fileno(self) -> int:
-        self.network.loop.refuse("asks for the descriptor of an epoll", "let it call poll() on it")
+        self.network.loop.refuse(
+            "asks for the descriptor of an epoll", "call its poll() method instead"
+        )
 
     def close(self) -> None:
         self.closed, self.asked = True, {}

@@ -123,7 +123,9 @@ class Socket(socket.socket):
         return self.endpoint
 
     def _reject(self, name: str, *args: Any, **how: Any) -> Any:
-        self.network.loop.refuse(f"calls socket.{name}", "that is not emulated; let it do without")
+        self.network.loop.refuse(
+            f"calls socket.{name}", "that is not emulated; remove or mock the call"
+        )
 
     # -- blocking --------------------------------------------------------------------------------
 

@@ -68,7 +68,7 @@ class Network:
         if 0 <= descriptor < _FIRST_DESCRIPTOR:
             self.loop.refuse(
                 f"uses the real file descriptor {descriptor} as a socket, or waits for it",
-                "only sockets that it has created while it runs are emulated",
+                "only sockets that are created inside the program are emulated",
             )
         found: Endpoint | None = self.setting("descriptors", {}).get(descriptor)
         return found
@@ -88,7 +88,7 @@ class Network:
                 return name
         self.loop.refuse(
             f"connects to {host}: it can reach only {', '.join(names)} and {HERE}",
-            f'add a stand-in to the world, program("{host}", ...)',
+            f'add a stub server to the world with program("{host}", ...)',
         )
 
     def find(self, host: Any, port: Port, is_datagram: bool) -> str:

@@ -126,7 +126,7 @@ class _Session:
                 self._push(_SECOND_FLIGHT)
         network.keep("tls offers", offers or None)
         network.loop.note(
-            "TLS passed bytes as they are"
+            "TLS did not encrypt the data"
             + ", and no certificate was checked" * (not self.terms.is_real)
         )
         if self.server_side and self.terms.server_fails_late:

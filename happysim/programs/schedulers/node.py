@@ -179,14 +179,14 @@ def _check_names(names: Sequence[str], others: Sequence[str], faults: Faults) ->
     known = [*names, *others]
     for name in names:
         if known.count(name) > 1 or (name == SEVERAL and len(names) > 1):
-            raise ScenarioError(f"the name {name!r} is there twice; names tell programs apart")
+            raise ScenarioError(f"the name {name!r} is used twice; give each program a unique name")
     for name in (*faults.crashable, *(each for side in faults.splits for each in side)):
         if name not in known:
-            raise ScenarioError(f"Faults(...): {name!r} is no node or program of this world")
+            raise ScenarioError(f"Faults(...): {name!r} is not a node or program in this world")
     for name, _ in faults.upgrades:
         if name in names:
             raise ScenarioError(
-                f"Faults(upgrades=...): {name!r} is a program; only nodes have them"
+                f"Faults(upgrades=...): {name!r} is a program; only nodes can be upgraded"
             )
 
 

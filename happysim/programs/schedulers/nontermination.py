@@ -34,4 +34,4 @@ def unending(
         left = [each for name, each in states.items() if name not in may_end]
         if left and not (start.daemon or start.is_app or (starts[1:] and left[-1].ports)):
             tasks = "; ".join(left[-1].tasks)
-            yield NeverEnds(f"program {start.name} can never end from here on: {tasks}")
+            yield NeverEnds(f"program {start.name} can never terminate from this state: {tasks}")

@@ -69,8 +69,8 @@ class System(Control):
         """What a choice leads to. Raises what a program raises, or `Stuck`."""
         if name not in self.known:
             raise ProgramError(
-                f"program {', '.join(self.states)}: this state is known to another process only; "
-                "a search of programs runs in one, and is not resumed from a checkpoint"
+                f"program {', '.join(self.states)}: this state belongs to another process; a "
+                "search of programs runs in a single process and cannot resume from a checkpoint"
             )
         _, moment, options, _ = self.known[name]
         change = Change(self.states, moment, picks)
@@ -141,7 +141,7 @@ class System(Control):
                 raise each.stuck.with_traceback(None)
             if each.is_up and not self._start(name).is_app:
                 self.remarks.fixed.add(
-                    f"program {name} was taken for a server, which may wait for ever"
+                    f"program {name} was treated as a server, so waiting forever is not a deadlock"
                 )
 
     def _has(self, moment: Moment, budget: str) -> bool:
@@ -157,10 +157,13 @@ class System(Control):
             if moment.spent.count(f"cuts {name}") < cuts:
                 yield f"{text}, cut", Change.cut, at
             if not cuts:
-                self.remarks.fixed.add("no segment was cut but by a budget, program(..., cuts=1)")
+                self.remarks.fixed.add(
+                    "no segment of a stream was split; set program(..., cuts=1) to check partial "
+                    "reads"
+                )
             elif len(packet.data) > CUT_EVERYWHERE_MAX:
                 self.remarks.fixed.add(
-                    "long segments were cut at their ends and in the middle only"
+                    "long segments were only split near their ends and in the middle"
                 )
         if (is_segment or is_datagram) and self._has(moment, "drops"):
             yield f"drop {text}", Change.drop, at
@@ -206,7 +209,8 @@ class System(Control):
                 (*self._start(name).latency, self._start(name).overlaps), []
             ).append(name)
         found = [
-            f"what was on its way to program {', '.join(names)} took {seconds(least)}"
+            f"each packet or job result on its way to program {', '.join(names)} took "
+            f"{seconds(least)}"
             + f" to {seconds(most)}" * (least != most)
             + f"; up to {overlaps + 1} arrived at once" * (overlaps != math.inf)
             for (least, most, overlaps), names in by_latency.items()
@@ -217,7 +221,7 @@ class System(Control):
             if self._start(name).daemon
         ]
         if "crashes" in self._spent:
-            found.append("programs crashed only while they waited")
+            found.append("programs only crashed while they were waiting")
         found += self._unused_budgets()
         for name in self.states:
             start = self._start(name)
@@ -231,7 +235,7 @@ class System(Control):
     def _unused_budgets(self) -> list[str]:
         declared = (each for each in _BUDGETS if getattr(self.faults, each))
         return [
-            f"the faults declare {each}, but none was injected into a program"
+            f"the fault budget allows {each}, but none was injected into a program"
             for each in declared
             if each not in self._spent
         ]
@@ -242,7 +246,7 @@ class System(Control):
             each.close()
 
 
-_SHARED = "what Python's own modules and frameworks keep for themselves was no part of a state"
+_SHARED = "the internal state of the standard library and of frameworks was not compared"
 _BUDGETS = ("crashes", "partitions", "drops", "duplicates", "fills", *DISK_BUDGETS)
 
 

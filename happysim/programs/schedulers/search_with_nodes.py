@@ -28,8 +28,8 @@ from happysim.programs.schedulers.transition import Change
 from happysim.programs.states.local_state import Local
 
 _UNTIMED = (
-    "nodes and scripts took any time, so a timeout may ring while a program waits for one; "
-    "who waits for others in vain was looked for only where all came to rest"
+    "nodes and scripts are untimed, so any timeout may fire while a program waits for one of "
+    "them; deadlocks were checked only in quiescent states"
 )
 # The world counts these.
 _UNCOUNTED = ("partitions", "heals")
@@ -73,7 +73,7 @@ class JointSystem(System):
         for name, each in zip(self.states, moment.programs, strict=True):
             if each.is_up and each.stuck is None and not self._start(name).is_app:
                 self.remarks.fixed.add(
-                    f"program {name} was taken for a server, which may wait for ever"
+                    f"program {name} was treated as a server, so waiting forever is not a deadlock"
                 )
 
     def assumptions(self) -> list[str]:

@@ -33,10 +33,21 @@ _T = TypeVar("_T")
 
 
 def run_programs(*programs: Program, seed: int = 0, seconds: float = 86_400) -> dict[str, Any]:
-    """Run programs once in virtual time, without faults; returns what each has returned, by name.
+    """Run programs once in virtual time, and return their results by name.
 
-    Raises what a program raises, `Stuck` where one waits for ever, and `TimeoutError` where they go
-    on after `seconds`.
+    The schedule is random and no faults are injected. This is much faster than a search, because no
+    states are hashed. An exception that a program raises is propagated.
+
+    Args:
+        programs: The programs, made by `program`. They need unique names, and must not set
+            `cancels` or `cuts`.
+        seed: Selects the schedule. The same seed gives the same run.
+        seconds: The limit on virtual time.
+
+    Raises:
+        Stuck: If a program deadlocks.
+        TimeoutError: If the programs are still running after `seconds`.
+        ScenarioError: If `programs` is empty or invalid.
     """
     if not programs or not all(isinstance(each, Program) for each in programs):
         raise ScenarioError('run_programs takes programs: run_programs(program("main", main))')
@@ -59,8 +70,8 @@ def _isolations(programs: tuple[Program, ...]) -> list[Isolation]:
     names = tuple(each.name for each in starts)
     if len(set(names)) < len(names) or any(each.cancels or each.cuts for each in starts):
         raise ScenarioError(
-            "run_programs: give each program a name of its own, and no `cancels` or `cuts`: "
-            "faults happen in a World"
+            "run_programs: give each program a unique name, and no `cancels` or `cuts`: "
+            "injecting faults requires a World"
         )
     return [*map(Isolation, in_one_world(starts))]
 
@@ -93,7 +104,9 @@ class _Run(Scheduler):
             heapq.heappop(self.agenda)
             if type(what) is Packet or what in run.loop.pending:
                 if at > until:
-                    raise TimeoutError("the programs go on; give more `seconds`, or daemon=True")
+                    raise TimeoutError(
+                        "the programs are still running; increase `seconds`, or set daemon=True"
+                    )
                 self.now = at
                 self._happen(run, what)
             elif not self.agenda and run.is_busy and not run.is_done:

@@ -365,8 +365,8 @@ class Change(Scheduler):
         now, latest = -self.zone[at][0], self.zone[0][at]
         if is_exact and now != latest:
             self._start.remarks.fixed.add(
-                f"where program {self._start.name} read a clock, it was as early or as late as it "
-                "could be; times in between were not tried"
+                f"clock reads of program {self._start.name} returned the earliest or the latest "
+                "possible time; times in between were not tried"
             )
             latest = now + _LONG_US if latest == math.inf else latest
             now = self._pick(

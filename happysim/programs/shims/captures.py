@@ -22,15 +22,17 @@ from happysim.sandbox.virtual import WALL_START
 _STAMP = {"created": WALL_START, "msecs": 0, "relativeCreated": 0, "process": 0, "thread": 0}
 _UNTOLD = ("lock", "formatter")
 _INSTEAD = {
-    "CaptureFixture": ("is given capsys or capfd", "contextlib.redirect_stdout(io.StringIO())"),
-    "WarningsRecorder": ("is given recwarn", "pytest.warns(...)"),
+    "CaptureFixture": ("uses capsys or capfd", "contextlib.redirect_stdout(io.StringIO())"),
+    "WarningsRecorder": ("uses recwarn", "pytest.warns(...)"),
 }
 
 
 def take_over(around: Around, fixture: Any) -> None:
     """Let a run have pytest's `caplog` for itself. Raises `ProgramError` for other captures."""
     if refused := _INSTEAD.get(type(fixture).__name__):
-        around.loop.refuse(f"{refused[0]}, which hears all runs", f"write `with {refused[1]}`")
+        around.loop.refuse(
+            f"{refused[0]}, which would mix the output of all runs", f"write `with {refused[1]}`"
+        )
     handler = fixture.handler
     _own(around, handler, "stream", "level", "filters")
     _listen(around, handler)
@@ -53,7 +55,7 @@ def _own(around: Around, owner: Any, *names: str) -> None:
 def _listen(around: Around, handler: logging.Handler) -> None:
     if handler not in around.listeners:
         around.listeners.append(handler)
-        around.loop.note("log lines that are captured all have one time")
+        around.loop.note("all captured log records have the same timestamp")
 
 
 def _is_called_by_author() -> bool:

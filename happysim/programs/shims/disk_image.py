@@ -51,7 +51,8 @@ def first_disk(folder: str) -> Disk:
         if size > _COPIED_BYTES_MAX or len(found) > _COPIED_FILES_MAX:
             raise ProgramError(
                 f"folder={folder!r} holds more than {_COPIED_FILES_MAX} files or 4 MiB, and each "
-                "run begins with a copy of it; name the folder, or the file, of the program's data"
+                "run begins with a copy of it; pass only the folder or file that holds the "
+                "program's data"
             )
         if each == path and Path(f"{path}-wal").exists():
             found.append(File(name, (committed(folder),)))

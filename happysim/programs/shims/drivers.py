@@ -83,7 +83,7 @@ def _guarded_loop() -> Any:
 def _reject(loop: Any, call: str) -> None:
     if isinstance(loop.refused, StartAgain):  # The next run would not repeat an import.
         loop.refused = None
-    loop.refuse(f"uses the real network by {call}", _INSTEAD)
+    loop.refuse(f"uses the real network through {call}", _INSTEAD)
 
 
 # -- calls to the C library ----------------------------------------------------------------------

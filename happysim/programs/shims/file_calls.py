@@ -156,7 +156,7 @@ def _check_open(around: Surroundings, args: tuple[Any, ...]) -> None:
         return
     if surrounded(None, _differs, around.folder, args[0]):
         around.loop.refuse(
-            "opens a virtual file by io.FileIO() or in an extension module", "use open()"
+            "opens a virtual file with io.FileIO() or in an extension module", "use open()"
         )
 
 

@@ -189,7 +189,7 @@ class Folder:
         """Return the entries of a folder, in an order that is a choice."""
         found = self.overlay.names(path)
         if len(found) > 1 and not self.order and self.is_data(path) and _may_notice_order():
-            self.loop.note("folders were listed in ascending and in descending order only")
+            self.loop.note("folders were only listed in ascending and descending order")
             self.order = self.loop.scheduler.choose((ASCENDING, DESCENDING))
         return found[::-1] if self.order == DESCENDING else found
 

@@ -20,13 +20,13 @@ from happysim.programs.shims.time_and_random import ProgramSurroundings as Aroun
 
 
 def _of_processes(around: Around, *args: Any, **how: Any) -> None:
-    around.loop.refuse("waits on a primitive of multiprocessing", "use that of threading")
+    around.loop.refuse("waits on a multiprocessing primitive", "use the equivalent from threading")
 
 
 def _other_clock(around: Around, *args: Any, **how: Any) -> None:
     around.loop.refuse(
         "replaces the clocks of the whole process, as freezegun does",
-        "its time is virtual already; let it sleep, or patch the function that it calls",
+        "its time is already virtual; sleep to advance it, or patch the function that it calls",
     )
 
 

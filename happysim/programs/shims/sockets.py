@@ -96,7 +96,7 @@ def _wrap_socket(around: Around, real: Any, context: Any, sock: Any, *args: Any,
 
 
 def _no_kqueue(network: Any) -> None:
-    network.loop.refuse("uses select.kqueue()", "let it use selectors.PollSelector")
+    network.loop.refuse("uses select.kqueue()", "use selectors.PollSelector instead")
 
 
 _EMULATED: dict[str, Callable[..., Any]] = {
@@ -148,7 +148,7 @@ def _new_selector_loop(kind: type, *args: Any, **how: Any) -> Any:
     if type(around) is not Around or is_aside():
         return object.__new__(kind)
     if kind is not asyncio.SelectorEventLoop:
-        around.loop.refuse(f"creates a {kind.__name__}", "let it call asyncio.new_event_loop()")
+        around.loop.refuse(f"creates a {kind.__name__}", "call asyncio.new_event_loop() instead")
     return around.loop.lend()
 
 

@@ -55,7 +55,7 @@ def connect(around: Any, real: Any, database: Any, *args: Any, **how: Any) -> An
     if not isinstance(made, Connection):
         around.loop.refuse(
             "gives sqlite3.connect() a factory that is not a class",
-            "give it a subclass of sqlite3.Connection",
+            "pass a subclass of sqlite3.Connection",
         )
     return made
 
@@ -158,7 +158,10 @@ class Connection(sqlite3.Connection):
             return
         found = _FILE_NAME.search(sql)
         if found is None or (found[1] == "?" and not isinstance(parameters, list | tuple)):
-            refuse(f"computes the file of {word.upper()} in SQL", "give it as a string, or as ?")
+            refuse(
+                f"computes the file of {word.upper()} in SQL",
+                "pass it as a string literal or a ? parameter",
+            )
             return
         name, rest = (found[1][1:-1].replace("''", "'"), parameters)
         if found[1] == "?":
@@ -244,7 +247,7 @@ class Connection(sqlite3.Connection):
             self._session.databases[0] = Database()
 
     def blobopen(self, *args: Any, **how: Any) -> Any:
-        refuse("opens a blob of SQLite as a file", "read and write it with SQL statements")
+        refuse("opens a SQLite blob as a file", "read and write it with SQL statements")
 
     def close(self) -> None:
         self._session.check_thread()

@@ -48,8 +48,8 @@ class Originals:
         self._originals = [_Original(each, name) for each in dict.fromkeys(connections)]
         if any(map(has_rows_left, self._cursors)):
             raise ProgramError(
-                f"program {name} cannot be isolated: a SQLite cursor from before it began has rows "
-                "left; fetch them, or close it"
+                f"program {name} cannot be isolated: a SQLite cursor that was opened before it "
+                "started has unfetched rows; fetch them, or close it"
             )
 
     def copies(self) -> dict[int, Any]:
@@ -114,7 +114,7 @@ def _only_reads(file: str, action: int, *details: Any) -> int:
     """Keep a program from writing the real file by a reference that was not replaced by a copy."""
     if action not in _READS and (threads := threads_here()) is not None:
         threads.loop.refuse(
-            f"would change the real {file}, by a connection that cannot be replaced by a copy",
+            f"would change the real {file}, through a connection that cannot be replaced by a copy",
             "keep the connection in a global or an attribute, or connect inside the program",
         )
     return sqlite3.SQLITE_OK
@@ -129,8 +129,11 @@ class _Original:
             self.is_closed = real.total_changes < 0
         if self.is_closed:
             return
-        cannot = f"program {name} cannot be isolated: a SQLite connection from before it began"
-        instead = "let the program connect when it begins"
+        cannot = (
+            f"program {name} cannot be isolated: a SQLite connection that was opened before it "
+            "started"
+        )
+        instead = "connect inside the program"
         if not _is_usable(real):
             raise ProgramError(f"{cannot} belongs to another thread; {instead}")
         (_, _, self.file), *others = _rows(real, "pragma database_list")
@@ -216,7 +219,8 @@ class _Original:
         """Return the one value of a query, which the original runs."""
         if not _is_usable(self.real):
             threads_here().loop.refuse(
-                "calls a SQL function that was registered before it began, on another real thread",
+                "calls a SQL function that was registered before it started, on another real "
+                "thread",
                 "connect with check_same_thread=False, or inside the program",
             )
         return _rows(self.real, sql, *parameters)[0][0]

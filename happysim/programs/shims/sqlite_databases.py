@@ -116,7 +116,8 @@ def locate(folder: Folder, name: str, is_uri: bool) -> tuple[Database, str]:
     with closing(sqlite3.Connection(name, uri=True)) as outside:
         if image(outside):
             raise NotEmulated(
-                f"connects to {name}, a shared database in memory that was filled before it began",
+                f"connects to {name}, a shared in-memory database that was filled before it "
+                "started",
                 "fill it inside the program, or use a file",
             )
     place = f"memory:{path}"

@@ -29,7 +29,7 @@ def stand_in(owner: Any, name: str, instead: Callable[..., Any]) -> None:
             has_entered = error.__traceback__ and error.__traceback__.tb_next
             if type(error) is TypeError and not has_entered and _accepts(real, args, how):
                 what = f"calls {name}() with arguments that are not emulated"
-                around.loop.refuse(what, "leave them out, or report this to happysim")
+                around.loop.refuse(what, "omit them, or report this as a happysim issue")
             raise
 
     made = update_wrapper(call if isinstance(owner, type) else _Function(call), real, updated=())

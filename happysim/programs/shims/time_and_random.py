@@ -28,11 +28,12 @@ _WIDE_DRAWS_MAX = 3
 _SUBMIT = "ThreadPoolExecutor.submit"
 _INSTEAD = {
     "time": "time.monotonic() and time.time() read the virtual clock",
-    "chance": "draws of the module `random` are choices, and a random.Random(seed) is its own",
+    "chance": "use the functions of `random`, whose outcomes are explored, or a seeded "
+    "random.Random(seed)",
     "files": "open(), pathlib, os, shutil, tempfile and sqlite3.connect() work on its virtual "
     "disk, but this call would reach a real file",
-    "network": "the streams and sockets of its loop lead to the programs of the world",
-    "processes": "let a coroutine, or another program(), stand for the process",
+    "network": "use asyncio streams or sockets, which connect to the other programs in the world",
+    "processes": "replace the process with a coroutine or another program()",
     "threads": "threading.Thread and executors run under the scheduler",
     **dict.fromkeys(("os.putenv", "os.unsetenv"), "do that before the check begins"),
 }
@@ -71,8 +72,8 @@ class ProgramSurroundings(VirtualSystem, Surroundings):
         at = place(own_caller(self.loop.start.ownership))
         kind = "processes" if "multiprocessing" in map(package_of, callers()) else reach.kind
         error = DeterminismError(
-            f"program {loop.start.name} calls {reach.name}(){at and f' ({at})'}, which is refused: "
-            f"{_INSTEAD.get(reach.name) or _INSTEAD[kind]}"
+            f"program {loop.start.name} calls {reach.name}(){at and f' ({at})'}, which is not "
+            f"allowed: {_INSTEAD.get(reach.name) or _INSTEAD[kind]}"
         )
         loop.refused = loop.refused or error
         raise error
@@ -91,7 +92,7 @@ class ProgramSurroundings(VirtualSystem, Surroundings):
     def refuse_outside_thread(self, thread: Any) -> NoReturn:
         """Reject a program that depends on a real thread, which no scheduler controls."""
         self.loop.refuse(
-            f"works with the thread {thread.name!r}, which was started before it",
+            f"uses the thread {thread.name!r}, which was started before it",
             "start the thread inside the program, or in an async fixture",
         )
 
@@ -142,7 +143,7 @@ class ProgramSurroundings(VirtualSystem, Surroundings):
 
     def entropy(self, length: int) -> bytes:
         """Bytes that no program has drawn before: keys and tokens, whose value does not matter."""
-        self.loop.note("uuids and tokens had one value each, and all differed")
+        self.loop.note("UUIDs and tokens were unique, and only one value was tried for each")
         self.uniques += 1
         drawn = f"{self.loop.start.name} {self.loop.scheduler.boots()} {self.uniques}"
         return shake_128(drawn.encode()).digest(length)

@@ -63,7 +63,7 @@ class PytestOutcome(str):
 
     @classmethod
     def of(cls, function: str, reason: str) -> PytestOutcome:
-        made = cls(f"a run ended by pytest.{function}: {reason}")
+        made = cls(f"a run was ended by pytest.{function}: {reason}")
         made.function, made.reason = function, reason
         return made
 
@@ -274,9 +274,9 @@ class Running:
             return
         busy: Any = next((each for each in loop.tasks if _is_busy(each)), self.main)
         raise ProgramError(
-            f"program {self.start.name} never rests ({place(own_frame(busy))}): {TURNS_MAX:,} "
-            "turns of its loop, and it waits for nothing outside; let it sleep for some time "
-            "between two looks"
+            f"program {self.start.name} is busy-waiting ({place(own_frame(busy))}): its event "
+            f"loop ran {TURNS_MAX:,} iterations without waiting for a timer or I/O; sleep for a "
+            "positive time between polls"
         )
 
     def _after_threads(self) -> None:

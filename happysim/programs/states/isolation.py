@@ -45,7 +45,7 @@ from happysim.sandbox.intercept import is_exempt, surrounded
 from happysim.sandbox.ownership import Owner
 
 _OF_SQLITE = (sqlite3.Connection, sqlite3.Cursor)
-_INSTEAD = "let the program make it when it begins"
+_INSTEAD = "create it inside the program"
 # An import concerns the isolations of all programs.
 _ALIVE: WeakSet[Isolation] = WeakSet()
 
@@ -132,7 +132,7 @@ class Isolation:
             return _mark(value, self.reachable.names)
         except Exception:  # `Opaque`, or what an object in C raises when it is pickled
             remarks = self.start.remarks
-            remarks.fixed.add(f"{name} without content, was taken to stay as it is")
+            remarks.fixed.add(f"{name} that cannot be hashed, was assumed not to change")
             return None
 
     def fresh(self) -> Changed:
@@ -267,9 +267,8 @@ class Isolation:
             if _has_changed(value, mark, self.reachable.names):
                 name = self.reachable.names[id(value)].rstrip("'")
                 raise ProgramError(
-                    f"{cannot}: it changes `{name}`, a "
-                    f"{type(value).__name__} that was there before it began"
-                    f"{self.reachable.where(name)}; {_INSTEAD}"
+                    f"{cannot}: it changes `{name}`, a {type(value).__name__} that existed before "
+                    f"it started{self.reachable.where(name)}; {_INSTEAD}"
                 )
 
 

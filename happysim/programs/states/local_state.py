@@ -282,7 +282,7 @@ class Content:
         local.is_done, local.disk = running.is_done, self.disk
         local.details = details_of(loop)
         if loop.hashed > 1 or (self.accidents and self.accidents[0]):
-            loop.note("loops over a set had one order")
+            loop.note("only one iteration order was tried for sets")
         local.calls = tuple(sorted(running.surroundings.calls))
         local.tasks = tuple(globals_text(self.changes)) if self.changes else ()
         if local.is_done:
@@ -293,7 +293,10 @@ class Content:
         local.ends = {end: len(sock.buffer) for end, sock in loop.network.ends.items()}
         for task in () if local.is_busy else running.failed:
             name = type(task._exception).__name__
-            loop.note(f"program {running.start.name} raised {name} where nobody awaited it")
+            loop.note(
+                f"program {running.start.name} raised {name} in a task or callback that was never "
+                "awaited"
+            )
         if loop.mail is not None:
             local.awaits, local.reads = tuple(loop.mail.open), loop.mail.is_read
         local.ports = frozenset(loop.network.bound)

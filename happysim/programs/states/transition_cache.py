@@ -221,7 +221,7 @@ class States:
             raise
         except Exception as error:  # `Opaque`, or what an object raises when it is asked
             cause = "; ".join([str(error), *task_texts(content.running.loop.tasks)])
-            self._note_unmerged(f"holds an object without content ({cause})")
+            self._note_unmerged(f"holds an object that cannot be hashed ({cause})")
             return by_history(before, happened, answers)
         return name if self._may_merge else by_history(before, happened, answers)
 
@@ -246,8 +246,9 @@ class States:
         if self._merge_count:
             return WrongMerge(self.start.name, how)
         return RunsDiffer(
-            f"program {self.start.name} is not deterministic: two equal runs of it differ: {how}. "
-            "It may depend on an address, on a __del__, or on randomness or state in a C library"
+            f"program {self.start.name} is not deterministic: two runs with the same inputs "
+            f"differ: {how}. It may depend on an address, on a __del__, or on randomness or state "
+            "in a C library"
         )
 
     def encodings(self, way: Sequence[Move], last: int = 1) -> list[bytes | None]:
@@ -283,7 +284,9 @@ class States:
         if again == encoding or again is None or encoding is None:
             return True
         self._may_merge = False
-        self._note_unmerged(f"differs between equal runs in {first_difference(encoding, again)}")
+        self._note_unmerged(
+            f"differs between identical runs in {first_difference(encoding, again)}"
+        )
         return False
 
     def _check(self, local: Local) -> None:

@@ -25,7 +25,7 @@ _STARTUP_STEPS_MAX = 100
 
 
 class ProgramView:
-    """A program of a world, to read."""
+    """A read-only view of a program in one state, as `world[name]` returns it."""
 
     def __init__(self, states: States, local: Local) -> None:
         self._states, self._local = states, local
@@ -41,27 +41,27 @@ class ProgramView:
 
     @property
     def app(self) -> Any:
-        """The object that was given to `program`."""
+        """The target that was passed to `program`, in its current state."""
         return _seen(self._running(), lambda: self._states.start.target)
 
     @property
     def arguments(self) -> Any:
-        """What it was given beside that."""
+        """The arguments that were passed to `program`, in their current state."""
         return _seen(self._running(), lambda: tuple(self._states.isolation.arguments))
 
     @property
     def globals(self) -> Any:
-        """The module of its function, or of the class of its object."""
+        """The module that defines the target, with this program's globals."""
         target = self._states.start.target
         return self.read(lambda: sys.modules[getattr(target, "func", target).__module__])
 
     def read(self, function: Callable[[], Any]) -> Any:
-        """What a function returns where all globals are those of this program."""
+        """Call `function` with this program's globals, and return its result."""
         return _seen(self._running(), function)
 
     @property
     def result(self) -> Any:
-        """What it has returned; None until then."""
+        """The program's return value, or None until it has ended."""
         if not self.is_done:
             return None
         running = self._running()
@@ -69,7 +69,7 @@ class ProgramView:
 
     @property
     def files(self) -> dict[str, bytes]:
-        """The files of its folder, by their paths in there."""
+        """The contents of the files in the program's `folder`, by relative path."""
         files = [each for each in self._local.disk if each.contents]
         return {each.name.split("/", 1)[-1]: each.contents[-1] for each in files}
 
@@ -152,7 +152,9 @@ class Seen(View):
         self.__delattr__(name)
 
     def __delattr__(self, name: str) -> NoReturn:
-        raise AttributeError(f"{name}: a world is read-only; only its programs change it")
+        raise AttributeError(
+            f"{name}: a world is read-only; a property cannot modify a program's objects"
+        )
 
     __class__ = property(lambda self: type(self._happysim_value))
     __getattr__, __bool__, __dir__ = _forwarded(getattr), _forwarded(bool), _forwarded(dir)

@@ -36,7 +36,8 @@ def stack_values(threads: Threads) -> list[Any]:
             # What the builtin holds cannot change until this thread runs again.
             found.append(each.last_step)
             threads.loop.note(
-                f"a thread that paused inside a builtin ({hidden}) was compared by its history"
+                f"a thread that paused inside a builtin ({hidden}) was compared by its execution "
+                "history"
             )
     return found
 

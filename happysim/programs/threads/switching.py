@@ -333,11 +333,11 @@ class Threads:
             raise Gone
         if loop.scheduler is UNSCHEDULED:
             loop.refuse(
-                "is asked by a property to wait for one of its threads",
-                "let the property read the fields without the lock, or make it `quiescent`",
+                "is blocked in a property, which waits for one of its threads",
+                "read the fields without the lock in the property, or make it `quiescent`",
             )
         if is_aside():
-            loop.refuse("blocks in an import or a log handler", "let it block elsewhere")
+            loop.refuse("blocks in an import or a log handler", "move the blocking call elsewhere")
         if me is None:
             self._give_up_inline()
         return me
@@ -402,7 +402,7 @@ class Threads:
             f"and up to {start.preemptions} times between lines, but in the standard library only "
             "in its containers"
             if start.preemptions
-            else "but not between other lines, which preemptions=1 adds"
+            else "but not between other lines (set preemptions=1 to check that)"
         )
         self.loop.note(
             f"threads of program {start.name} switched at locks, queues, sleeps, sockets, "

@@ -322,12 +322,12 @@ class _ClosureBuilder:
         vertices = sum(len(graph.vertices) for graph in self.graphs)
         if self.effects > self.effects_max:
             raise TooLargeError(
-                f"the local states are too many: {vertices:,} and growing "
-                f"after {self.effects_max:,} local steps"
+                f"too many local states: {vertices:,} and growing after {self.effects_max:,} "
+                "local steps"
             )
         if not self.effects % 256 and time.perf_counter() > self.deadline:
             raise TooLargeError(
-                f"the time ran out at {vertices:,} local states, and more were to come"
+                f"the time ran out at {vertices:,} local states, before all were found"
             )
 
     # -- the bound -------------------------------------------------------------------------------

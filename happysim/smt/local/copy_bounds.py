@@ -67,7 +67,9 @@ def close_with_copy_bounds(
                 grown = True
         if not grown:
             return closure
-    raise TooLargeError(f"ever more copies of messages are sent, after {_ROUNDS_MAX} attempts")
+    raise TooLargeError(
+        f"the number of message copies was still growing after {_ROUNDS_MAX} attempts"
+    )
 
 
 def _received(closure: Closure) -> list[int]:

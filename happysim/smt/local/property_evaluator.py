@@ -67,7 +67,7 @@ class PropertyEvaluator:
         """
         self.evaluations += 1
         if not self.evaluations % 64 and time.perf_counter() > self.deadline:
-            raise TooLargeError(f"the time ran out after {self.evaluations:,} judgements")
+            raise TooLargeError(f"the time ran out after {self.evaluations:,} evaluations")
         reads: list[tuple[int, tuple[Any, ...]]] = []
         worlds = [
             self.world(states).watched(_ReadLog(which, reads))
@@ -153,9 +153,9 @@ class PropertyEvaluator:
 
 
 _PARTS = {
-    "inbox": "what is in flight",
-    "ledger": "the faults left",
-    "all": "the whole world",
+    "inbox": "the messages in flight",
+    "ledger": "the remaining fault budget",
+    "all": "the whole global state",
     "history": "the history",
 }
 

@@ -75,7 +75,7 @@ class BoundedSearch:
         self.excluded = report.depth - 2
         if isinstance(found, (Broken, Holds)) and found.schedule is not None:
             run = follow(first_world(self.scenario, found.start), found.schedule, self.prop)
-            note = f"found by a search of {report.worlds:,} worlds, breadth first"
+            note = f"found by a search of {report.worlds:,} states, breadth-first"
             self._found = Answer(run, shortest=True, note=note, start=found.start)
             self._is_over = True
         elif not isinstance(found, Unknown):

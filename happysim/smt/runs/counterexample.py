@@ -63,7 +63,7 @@ def _find_run_into(
     closure: Closure, prop: Property, wrong: list[Box], limits: Limits, best: Answer | None = None
 ) -> Answer:
     if not wrong:
-        return Answer(note="no combination of local states is wrong")
+        return Answer(note="no combination of local states violates it")
     boxes = representatives(wrong, swaps(closure))
 
     def goal(encoding: Encoding) -> Any:
@@ -95,13 +95,13 @@ def _find_run_by_steps(
     idle = wrong_boxes(twice.boxes(closure.space))
     if idle is None or (idle and not _find_run_into(closure, prop, idle, limits).is_proof):
         # A drop, for instance, or a delivery that only sends.
-        unknown = Answer(unknown="it may be broken by a step that changes no node")
+        unknown = Answer(unknown="it may be violated by a step that changes no node")
         return limits.search.find(MANY_WORLDS) or unknown
     wrong = wrong_steps(closure, evaluator)
     if wrong is None:
         return Answer(unknown="it reads too many combinations of local states")
     if not wrong:
-        return Answer(note="no local step is wrong")
+        return Answer(note="no local step violates it")
     question = _question_of_steps(closure, wrong)
     return RunFinder(_with_ends(closure, wrong), prop, limits, question, best).find()
 

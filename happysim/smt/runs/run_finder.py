@@ -191,7 +191,7 @@ class RunFinder:
                 if all(each(found) <= bound for each, bound in measures):
                     return Answer(found, note=self.note)
                 found = SpuriousModel(self._duplicated(encoding, found))
-                why = "its copies are more steps"
+                why = "duplicating its messages takes additional steps"
             else:
                 why = self._why_spurious(encoding)
             if why := self.formulas.count_copies(encoding, found.missing_copies, effort, why):
@@ -203,14 +203,14 @@ class RunFinder:
         if not isinstance(found, Run) or within is None:
             return found
         if any(within(world) is not None for world in found.worlds):
-            return "the bound `within` judges several processes together"
+            return "the bound `within` relates the states of several processes"
         return found
 
     def _why_spurious(self, encoding: Encoding) -> str:
         if encoding.relaxed:
-            return "the model walks a cycle in a way that is no run"
+            return "the solver's model traverses a cycle in a way that no real run can"
         kind = self.reduced.full.tables.network.kind
-        return f"a run that a copying network has could not be replayed on an {kind} one"
+        return f"a run of a duplicating network could not be replayed on an {kind} one"
 
     def _duplicated(self, encoding: Encoding, run: Run) -> tuple[int, ...]:
         """The messages of which the network makes copies in a run."""
@@ -257,7 +257,7 @@ class RunFinder:
         also = encoding.faults_at_most(faults_of(best.run))
         best, short = self._minimise(formula, best, steps_of, also)
         said = "no run has fewer faults (proved)" if proved else "fewer faults may be enough"
-        more = ", or with as many is shorter (proved)" if proved and short else ""
+        more = ", and none with as many is shorter (proved)" if proved and short else ""
         return replace(best, faults=f"{said}{more}", shortest=False)
 
     def _minimise(

@@ -71,5 +71,6 @@ class RunProposer:
         if self.is_complete:
             return Answer(note=self.formulas.note)
         return Answer(
-            unknown="its many judgements need longer walks in cycles", note=self.formulas.note
+            unknown="a proof would need more iterations of the cycles of local states",
+            note=self.formulas.note,
         )

@@ -96,7 +96,7 @@ class SmtProver:
                 return self._verdict_on_run(prop, name, answer, answer.run)
             unknown = unknown or answer.unknown
         if not inside:
-            return Unknown(prop, reason="no world lies within the bound `within`")
+            return Unknown(prop, reason="no initial state satisfies the bound `within`")
         if unknown:
             return Unknown(prop, reason=unknown, notes=tuple(notes))
         return self._verdict_on_proof(prop, tuple(notes))

@@ -109,7 +109,7 @@ class ScheduleFormula:
         if self.start.is_fresh:
             return self.at[0]
         moment = self.z3.Real(f"before {name}")
-        self._rule(moment <= self.at[0], f"{name} was there at the beginning")
+        self._rule(moment <= self.at[0], f"{name} existed in the initial state")
         return moment
 
     # -- messages --------------------------------------------------------------------------------
@@ -222,8 +222,11 @@ class ScheduleFormula:
             ahead = self.offsets[node] = self.z3.Real(f"{node} is ahead")
             low, high = self.terms.timing.offsets
             second = self.terms.second[node]
-            self._rule(ahead >= self.terms.number(low) * second, f"{node}'s clock is not behind")
+            self._rule(
+                ahead >= self.terms.number(low) * second,
+                f"{node}'s clock offset is at least its minimum",
+            )
             if high is not None:
                 most = self.terms.number(high) * second
-                self._rule(ahead <= most, f"{node}'s clock is not farther ahead")
+                self._rule(ahead <= most, f"{node}'s clock offset is at most its maximum")
         return self.offsets[node]

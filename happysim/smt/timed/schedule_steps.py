@@ -235,7 +235,7 @@ def _message_in_flight(world: World, choice: Choice, slot: int) -> Envelope:
         envelope: Envelope = tables.envelopes.values[number]
         if (tables.names[envelope.source], envelope.text) == (choice.source, choice.what):
             return envelope
-    raise AssertionError(f"{choice} is about a message that is not there")
+    raise AssertionError(f"{choice} refers to a message that is not in flight")
 
 
 def _content(world: World, envelope: Envelope) -> MessageContent:

@@ -178,8 +178,7 @@ class TimedEncoding(Encoding):
             if arc.is_loop:
                 if delays or fired is not None:
                     raise NotTimedError(
-                        f"{choice} leaves {name} as it was but for its timers; "
-                        "let it count in a field"
+                        f"{choice} changes only the timers of {name}; count such steps in a field"
                     )
                 continue
             for timer, (earliest, latest) in due[arc.source].items():
@@ -234,8 +233,8 @@ def check_acyclic(closure: Closure) -> None:
         component = components(graph)
         if len(set(component)) != len(component):
             raise NotTimedError(
-                f"{graph.name} may come back to a local state that it has left; "
-                "bound how often with within=..."
+                f"{graph.name} may return to an earlier local state; bound the repetitions with "
+                "within=..."
             )
 
 
@@ -253,8 +252,8 @@ def check_hidden(closure: Closure) -> None:
             for effect in tables.own_effects(slot, vertex.state)[0] if timers else ():
                 if effect.state == vertex.state and not effect.own and not effect.sends:
                     raise NotTimedError(
-                        f"{effect.choice} leaves {graph.name} as it was but for its timers; "
-                        "let it count in a field"
+                        f"{effect.choice} changes only the timers of {graph.name}; count such "
+                        "steps in a field"
                     )
             for envelope in mine if timers else ():
                 if closure.copies_max and vertex.copies_received(envelope) >= closure.copies_max(
@@ -264,8 +263,8 @@ def check_hidden(closure: Closure) -> None:
                 for _, timer in timers_reset_by(tables, slot, vertex.state, envelope):
                     of = tables.envelopes.values[envelope]
                     raise NotTimedError(
-                        f"{of.text} sets timer {timer} of {graph.name} anew and changes nothing "
-                        "else; let it count in a field"
+                        f"{of.text} resets timer {timer} of {graph.name} and changes nothing "
+                        "else; count such steps in a field"
                     )
 
 

@@ -48,10 +48,14 @@ class Delay:
 
 @dataclass(frozen=True)
 class Realised:
-    """A timed run: each choice with its nanosecond, and what has to be so for it to happen.
+    """The result of `realise` if the schedule can happen: a run with a time for each step.
 
-    `rates` are the seconds that a node's clock gains a second, `offsets` what it shows at the
-    beginning, in seconds; nodes whose clocks are right are left out.
+    Attributes:
+        steps: Each choice, with its time in nanoseconds.
+        travels: Each message, with its latency `ns`, which is None if it was lost.
+        delays: Each timer, with its delay `ns` on its node's clock.
+        rates: Clock seconds per real second, for each node whose clock drifts.
+        offsets: The clock's reading at the start in seconds, for each node for which it is not 0.
     """
 
     steps: tuple[tuple[Choice, int], ...]
@@ -62,9 +66,9 @@ class Realised:
 
     @property
     def schedule(self) -> tuple[Choice, ...]:
-        """The choices with their nanoseconds in them, as a simulation keeps them.
+        """The timed choices, for `replay_in_time`.
 
-        Before them stands, at 0 s, how clocks run that are not right. `replay_in_time` takes it.
+        They start with a choice at time 0 for each clock that has a drift or an offset.
         """
         clocks = (_clock(node, self) for node in dict.fromkeys([*self.offsets, *self.rates]))
         return (*clocks, *(replace(choice, at=ns) for choice, ns in self.steps))

@@ -26,7 +26,9 @@ class Parameter:
         """Raises `ScenarioError` where the text names none."""
         kind, _, name = text.partition(" ") if isinstance(text, str) else ("", "", "")
         if kind not in KINDS or bool(name) != (kind == "timer"):
-            raise ScenarioError(f'{text!r} is no bound; give "drift", "latency" or "timer NAME"')
+            raise ScenarioError(
+                f'{text!r} is not a timing parameter; expected "drift", "latency" or "timer NAME"'
+            )
         return cls(kind, name)
 
     def __str__(self) -> str:
@@ -77,7 +79,7 @@ class TimingTerms:
         """The least and the most that a message travels there, and the bounds as text."""
         low, high = self.timing.latency_of(source, target)
         if self._kind("latency") and (source, target) not in self.timing.links:
-            text = f"{seconds_text(low)} s to the latency in question"
+            text = f"{seconds_text(low)} s to the maximum latency"
             return self.number(low), self.open, text
         return self.number(low), None if high is None else self.number(high), _range_text(low, high)
 

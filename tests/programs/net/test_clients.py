@@ -182,7 +182,7 @@ def test_a_real_server_on_a_thread_is_rejected() -> None:
         thread = threading.Thread(target=server.serve_forever, args=(0.01,))
         thread.start()
         try:
-            with pytest.raises(HappysimError, match="a real socket of this process listens"):
+            with pytest.raises(HappysimError, match="a real socket of this process is listening"):
                 verdict_on(program("main", asyncio.open_connection, *server.server_address))
         finally:
             server.shutdown()

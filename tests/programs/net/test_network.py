@@ -210,7 +210,7 @@ def test_programs_and_nodes_of_one_world_crash_each_by_its_name() -> None:
     processes = Idle("idle"), program("store", Store()), program("ann", asks_in_time, "127.0.0.1")
     assert_holds(verdict_on(*processes, faults=Faults(crashes=1, crashable=("idle", "ann"))))
     assert verdict_on(*processes, faults=Faults(crashes=1)).broken
-    with pytest.raises(ScenarioError, match="'bob' is no node or program"):
+    with pytest.raises(ScenarioError, match="'bob' is not a node or program"):
         World.of(*processes, faults=Faults(crashes=1, crashable=("bob",)))
 
 
@@ -223,7 +223,7 @@ async def polls():
 def test_who_connects_again_for_ever_has_few_states() -> None:
     programs = program("store", Store()), program("ann", polls)
     assert_holds(verdict_on(*programs))
-    with pytest.raises(TimeoutError, match="the programs go on"):
+    with pytest.raises(TimeoutError, match="the programs are still running"):
         run_programs(*programs, seconds=10)
 
 

@@ -118,7 +118,7 @@ def test_every_order_is_heard_and_nothing_is_left_behind(way, caplog) -> None:
 
 @pytest.mark.parametrize("name", ["capsys", "capfd", "recwarn"])
 def test_a_fixture_that_hears_all_runs_is_refused(name, request) -> None:
-    with pytest.raises(ProgramError, match=f"{name}.*hears all runs.*write `with "):
+    with pytest.raises(ProgramError, match=f"{name}.*mix the output of all runs.*write `with "):
         verdict_on(program("main", listens, by_stdout, request.getfixturevalue(name), ""))
 
 

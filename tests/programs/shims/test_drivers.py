@@ -117,6 +117,6 @@ def test_a_known_driver_is_rejected_if_it_is_imported_late(tmp_path, monkeypatch
         with contextlib.suppress(Exception):
             Client()
 
-    assert "real network by late_driver.Client()" in rejection(main)
+    assert "real network through late_driver.Client()" in rejection(main)
     with pytest.raises(ZeroDivisionError):
         sys.modules.pop("late_driver").Client()

@@ -65,5 +65,5 @@ def test_the_verdict_says_if_nothing_was_cancelled() -> None:
 
 
 def test_one_name_instead_of_a_list_is_rejected() -> None:
-    with pytest.raises(ProtocolError, match="give a list"):
+    with pytest.raises(ProtocolError, match="expected a list"):
         program("main", nap, cancellable="reader")

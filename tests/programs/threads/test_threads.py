@@ -637,7 +637,7 @@ def test_a_rejection_is_reported_even_if_the_program_catches_it_and_then_blocks(
 
 def test_a_wait_for_another_process_is_rejected_at_once() -> None:
     event = multiprocessing.Event()
-    with pytest.raises(ProgramError, match="primitive of multiprocessing"):
+    with pytest.raises(ProgramError, match="multiprocessing primitive"):
         verdict_on(program("main", lambda: event.wait()))  # noqa: PLW0108
 
 

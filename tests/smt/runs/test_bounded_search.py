@@ -42,7 +42,7 @@ def test_what_lies_near_the_first_world_is_found_by_a_search_and_said_so() -> No
     assert isinstance(verdict, Broken)
     assert [str(choice) for choice in verdict.schedule or ()] == ["crash n", "restart n"]
     assert verdict.shortest
-    assert verdict.notes == ("found by a search of 5 worlds, breadth first",)
+    assert verdict.notes == ("found by a search of 5 states, breadth-first",)
     alone = check(never_late, by=smt(search=False))
     assert isinstance(alone, Broken)
     assert alone.schedule == verdict.schedule
