@@ -55,7 +55,10 @@ class Place(str):
 
 
 class Raised(NamedTuple):
-    """`message` is the exception's class and text, and `where` its place in the user's code."""
+    """`message` is the exception's class and text, and `where` its place in the user's code.
+
+    The `message` of a deadlock says what the program waits for.
+    """
 
     handler: str
     message: str
@@ -63,6 +66,8 @@ class Raised(NamedTuple):
     is_deadlock: bool = False
 
     def __str__(self) -> str:
+        if self.is_deadlock:
+            return f"deadlock: {self.handler} is blocked: {self.message} ({self.where})"
         return f"{self.handler} raised {self.message} ({self.where})"
 
     @property

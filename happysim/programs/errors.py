@@ -23,11 +23,12 @@ class Stuck(Exception):
     `no_handler_raises` or `no_deadlock` instead. It is not a `HappysimError`.
     """
 
-    __module__ = "builtins"  # so that a verdict shows its name alone
+    __module__ = "builtins"  # so that a traceback shows its name alone
     happysim_is_deadlock = True
 
     def __init__(self, place: str, waits: str = "") -> None:
-        super().__init__(f"{waits and f'{waits}: '}it waits, and nothing can happen any more")
+        self.happysim_waits = f"{waits or 'it waits'}, and nothing else can happen"
+        super().__init__(f"deadlock: {self.happysim_waits}")
         # The line that waits: no code of the program has raised this.
         self.happysim_place = place
 

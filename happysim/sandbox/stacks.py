@@ -25,6 +25,7 @@ from types import CodeType, FrameType
 from typing import Any, NamedTuple
 
 from happysim.sandbox.cpython import is_in_c
+from happysim.sandbox.ownership import Owner, owner_of_file
 
 _VERSION = sys.version_info[:2]
 _IS_TAGGED = _VERSION >= (3, 14)
@@ -95,7 +96,7 @@ def stack_state(frames: list[FrameType], traced: FrameType | None = None) -> Sta
         alive = _top(frame) if frame is traced else site.alive
         if inner is not None and not _is_clear(frame, site, inner):
             if not str(frame.f_globals.get("__name__")).startswith(_COLLECTS_ROWS):
-                hidden = f"{code.co_filename.rpartition('/')[2]}, line {frame.f_lineno}"
+                hidden = _place(frames[frames.index(frame) :])
             # The operands of an instruction that is not listed here may be gone.
             is_known = site.name in _CALLS or site.name == "FOR_ITER"
             alive = alive if is_known else max(len(_slot_names(code)), alive - 2)
@@ -103,6 +104,15 @@ def stack_state(frames: list[FrameType], traced: FrameType | None = None) -> Sta
         found += frame.f_globals.get("__name__"), code.co_qualname, site.offset, *values
         inner = frame
     return StackState(found, hidden)
+
+
+def _place(frames: list[FrameType]) -> str:
+    """Return the innermost line of `frames` that is the user's or a library's, if there is one."""
+    shown = Owner.USER, Owner.LIBRARY
+    at = next(
+        (each for each in frames if owner_of_file(each.f_code.co_filename) in shown), frames[0]
+    )
+    return f"{at.f_code.co_filename.rpartition('/')[2]}, line {at.f_lineno}"
 
 
 def variables_of(frame: FrameType) -> dict[str, Any]:

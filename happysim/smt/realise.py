@@ -30,7 +30,7 @@ from happysim.smt.timed.schedule_steps import (
 from happysim.smt.timed.timed_run import ModelReader, Realised, fraction_of
 from happysim.smt.timed.timing_terms import TimingTerms
 from happysim.smt.timing import Timing
-from happysim.spec.verdict import Broken, Holds
+from happysim.spec.verdict import Broken, Holds, Verdict
 from happysim.worlds.world import World
 
 _NS = 10**9
@@ -72,7 +72,7 @@ Realisation = Realised | Unrealisable | Undecided
 
 
 def realise(
-    found: Broken | Holds, timing: Timing, *, seconds: float = 60.0, reorder: bool = False
+    found: Verdict, timing: Timing, *, seconds: float = 60.0, reorder: bool = False
 ) -> Realisation:
     """Decide whether a counterexample or a witness can happen within given timing bounds.
 
@@ -95,7 +95,7 @@ def realise(
         ValueError: If the verdict has no schedule.
         ScheduleError: If the schedule cannot be followed in the verdict's scenario.
     """
-    if found.schedule is None:
+    if not isinstance(found, Broken | Holds) or found.schedule is None:
         raise ValueError(f"{found.of.name} has no schedule: {found}")
     world = first_world(found.of.scenario, found.start)
     return realise_schedule(world, found.schedule, timing, seconds=seconds, reorder=reorder)

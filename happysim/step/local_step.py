@@ -145,8 +145,9 @@ def raised_by(where: str, error: BaseException, handler: Any = None) -> Raised:
         # The call itself failed: the handler takes other arguments.
         file, line, name = code.co_filename, code.co_firstlineno, code.co_name
     place = getattr(error, "happysim_place", f"{Path(file).name}, line {line}, in {name}")
-    message = "".join(traceback.format_exception_only(error)).strip()
     is_deadlock = getattr(error, "happysim_is_deadlock", False)
+    text = "".join(traceback.format_exception_only(error)).strip()
+    message = getattr(error, "happysim_waits", text)
     return Raised(getattr(error, "happysim_where", where), message, place, is_deadlock)
 
 

@@ -78,7 +78,7 @@ async def both_wait(in_one_order):
 def test_a_program_that_waits_for_ever_is_broken_with_its_line() -> None:
     broken = judged(both_wait, False)
     assert isinstance(broken, Broken)
-    assert "it waits, and nothing can happen any more (test_program.py, line" in str(broken)
+    assert "nothing else can happen (test_program.py, line" in str(broken)
     assert isinstance(judged(both_wait, True), Holds)
 
 
@@ -315,7 +315,7 @@ async def starts_a_thread():
     ("target", "arguments", "kind", "message"),
     [
         (connects_elsewhere, (), ProgramError, "connects to shop.example: it can reach only"),
-        (spins, (), ProgramError, r"never rests \(test_program.py, line \d+, in spins\)"),
+        (spins, (), ProgramError, r"is busy-waiting \(test_program.py, line \d+, in spins\)"),
         (nests, (), ProgramError, r"re-enters its event loop.*test_program.py, line \d+, in nests"),
         (runs_a_child, (), ProgramError, r"starts a subprocess \(test_program.py"),
         (waits_for_a_signal, (), ProgramError, r"waits for a signal \(test_program.py"),

@@ -354,7 +354,7 @@ def test_an_interrupted_search_has_no_margin(monkeypatch: pytest.MonkeyPatch) ->
     "options", [{"parameter": "luck"}, {"parameter": "timer"}, {"parameter": "drift", "safe": "up"}]
 )
 def test_a_parameter_that_there_is_not_is_refused(options: dict[str, Any]) -> None:
-    with pytest.raises(ScenarioError, match="give"):
+    with pytest.raises(ScenarioError, match="expected"):
         margin(TRUST, **options)
 
 

@@ -576,7 +576,7 @@ def test_judging_ends_with_the_time_too() -> None:
         return None if all(repr(world[name]) for name in ("n1", "n2", "n3")) else ""
 
     evaluator = PropertyEvaluator(closure.tables, reads_all, deadline=0.0)
-    with pytest.raises(TooLargeError, match="the time ran out after 64 judgements"):
+    with pytest.raises(TooLargeError, match="the time ran out after 64 evaluations"):
         list(evaluator.boxes(closure.space))
 
 

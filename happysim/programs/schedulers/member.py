@@ -54,7 +54,7 @@ class Member(Node):
         if error is None:
             return None
         at = vars(error)["happysim_place"]
-        message = f"{type(error).__name__}: {error}"
+        message = getattr(error, "happysim_waits", f"{type(error).__name__}: {error}")
         return Raised(f"program {self.name}", message, at, isinstance(error, Stuck))
 
     @classmethod

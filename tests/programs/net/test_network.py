@@ -235,7 +235,7 @@ async def says_nothing():
 
 def test_a_client_that_waits_for_ever_is_told_with_what_it_awaits() -> None:
     programs = program("store", Store()), program("ann", says_nothing)
-    assert "ann raised Stuck: says_nothing awaits StreamReader.readline()" in str(
+    assert "ann is blocked: says_nothing awaits StreamReader.readline()" in str(
         verdict_on(*programs)
     )
     with pytest.raises(Stuck):

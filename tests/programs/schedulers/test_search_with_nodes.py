@@ -255,7 +255,7 @@ def test_who_awaits_an_answer_that_is_lost_is_stuck() -> None:
     verdict = shrink(verdict_on(*processes, faults=Faults(drops=1)))
     assert "adds awaits call() in line" in verdict.reason
     assert str(verdict.schedule[-1]) == "drop ann -> cell Read() as call 1"
-    assert "nothing can happen" in show(verdict, width=200)
+    assert "nothing else can happen" in show(verdict, width=200)
 
 
 def test_an_answer_from_before_a_crash_is_not_taken_for_a_new_one() -> None:
@@ -302,8 +302,8 @@ def test_the_same_coroutine_calls_nodes_that_really_run() -> None:
 @pytest.mark.parametrize(
     ("to", "sent", "message"),
     [
-        ("sell", Read(), r"to 'sell' \(test_search_with_nodes.py, line.*its world are cell"),
-        ("cell", "read", r"no message \(test_search_with_nodes.py, line"),
+        ("sell", Read(), r"to 'sell' \(test_search_with_nodes.py, line.*its world are: cell"),
+        ("cell", "read", r"not a message \(test_search_with_nodes.py, line"),
         ("cell", Get("x"), "cell has no handler for Get"),
     ],
 )

@@ -154,11 +154,11 @@ def test_a_recorded_run_happens_again() -> None:
 
 
 def test_who_waits_in_vain_is_stuck() -> None:
-    with pytest.raises(HandlerRaised, match=r"Stuck: hold awaits Lock.acquire"):
+    with pytest.raises(HandlerRaised, match=r"is blocked: hold awaits Lock.acquire"):
         simulate(World.of(program("main", both_wait, False)))
     lost = simulated(faults=[at(0, Partition(["ann"], ["cell"]), lasting=1)])
     verdict = shrink(until_raised(adding, by=lost)[0])
-    assert "ann raised Stuck: adds awaits call()" in verdict.reason
+    assert "ann is blocked: adds awaits call()" in verdict.reason
 
 
 async def keeps(syncs):

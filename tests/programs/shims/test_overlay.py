@@ -173,7 +173,7 @@ def locks_twice(path):
 
 
 def test_a_lock_that_is_never_released_is_a_deadlock(tmp_path) -> None:
-    assert "Stuck" in str(verdict_on(program("main", locks_twice, tmp_path / "a")))
+    assert "deadlock" in str(verdict_on(program("main", locks_twice, tmp_path / "a")))
 
 
 def pipes():
