@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib
 import os
 import platform
 import shutil
@@ -25,6 +26,7 @@ _OPTIONAL = {
     "starlette": "the explorer",
     "uvicorn": "the explorer",
 }
+_MODULES = {"z3-solver": "z3", "python-calamine": "python_calamine"}
 # By its folder: the package of this name on the Python package index is another one.
 _RUST = (
     "install Rust (https://rustup.rs), then happysim again from the folder that it came in: "
@@ -106,9 +108,14 @@ def _memory() -> Fact:
 def _package(name: str, why: str, optional: bool) -> Fact:
     found = version_of(name)
     command = f"{sys.executable} -m pip install {name}"
-    if found:
-        return Fact(name, f"{found} ({why})")
-    return Fact(name, f"not installed ({why})", command, optional)
+    if not found:
+        return Fact(name, f"not installed ({why})", command, optional)
+    try:
+        importlib.import_module(_MODULES.get(name, name))
+    except Exception as error:  # A missing shared library raises Z3Exception or OSError.
+        failure = f"{found}, but it fails to load: {type(error).__name__}: {error}"
+        return Fact(name, failure, f"{sys.executable} -m pip install --upgrade {name}", optional)
+    return Fact(name, f"{found} ({why})")
 
 
 def report() -> tuple[str, bool]:

@@ -9,6 +9,7 @@ from happysim.content.plain_text import plain
 from happysim.spec.property import Sort
 from happysim.trace.export.state_graph import Edge, State, StateGraph
 from happysim.trace.render.causes import with_deadlock_named
+from happysim.trace.render.program_captions import program_step
 
 _RED, _GREEN = "#ffc9c9", "#b2f2bb"
 # Longer lines are wrapped. That also keeps strings below Graphviz's limit of 16 KiB.
@@ -30,7 +31,7 @@ def dot(graph: StateGraph) -> str:
         shown = [each for each in own if each not in constant]
         lines.append(f"s{number} [{_state(state, shown, is_goal)}];")
     for number, edge in enumerate(graph.edges):
-        lines += _edge(number, edge)
+        lines += _edge(number, edge, graph.states[edge.source])
     return "\n".join(["digraph states {", *(f"  {line}" for line in lines), "}"])
 
 
@@ -75,8 +76,11 @@ def _state(state: State, facts: list[str], is_goal: bool) -> str:
     return ", ".join([f"label={_label([*heads, *facts])}", *attributes])
 
 
-def _edge(number: int, edge: Edge) -> Iterator[str]:
+def _edge(number: int, edge: Edge, source: State) -> Iterator[str]:
     target, texts = f"s{edge.target}", [str(edge.choice)]
+    if step := program_step(edge.choice, source.world, None):
+        route = " -> ".join(filter(None, (step.drawn.source, step.drawn.node)))
+        texts = [f"{route}: {step.event}" if route else step.event]
     if edge.target is None:
         target, label = f"e{number}", _label([edge.wrong or ""])
         yield f'{target} [label={label}, style="filled,rounded", fillcolor="{_RED}"];'

@@ -53,8 +53,13 @@ def itf(run: Run, *, title: str = "", ending: str = "broken") -> str:
         {"#meta": _step_to(run, index), **_state(world, budgets)}
         for index, world in enumerate(run.worlds)
     ]
-    loop = {} if (start := loop_start(run)) is None else {"loop": start}
-    return json_text({"#meta": meta, "vars": _VARIABLES, "states": states, **loop})
+    head: dict[str, Any] = {"#meta": meta, "vars": _VARIABLES}
+    if (start := loop_start(run)) is not None:
+        head["loop"] = start
+    # A line for each state: full indentation would make a long trace several times as large.
+    members = [f'"{name}": {json_text(each, None)}' for name, each in head.items()]
+    rows = ",\n    ".join(json_text(each, None) for each in states)
+    return "{\n  " + ",\n  ".join([*members, f'"states": [\n    {rows}\n  ]']) + "\n}"
 
 
 def _step_to(run: Run, index: int) -> dict[str, Any]:

@@ -8,13 +8,13 @@ from collections.abc import Mapping
 from typing import Any
 
 
-def json_text(value: Any) -> str:
-    r"""Return `value` as indented JSON in ASCII.
+def json_text(value: Any, indent: int | None = 2) -> str:
+    r"""Return `value` as JSON in ASCII, on one line if `indent` is None.
 
     JSON has no NaN or infinity, so they become strings. Many parsers reject a lone surrogate, so it
     becomes the six characters of its Python escape, such as `\ud800`.
     """
-    return json.dumps(_strict(value), indent=2, allow_nan=False)
+    return json.dumps(_strict(value), indent=indent, allow_nan=False)
 
 
 def _strict(value: Any) -> Any:

@@ -48,3 +48,10 @@ def test_what_is_missing_comes_with_the_way_to_get_it(
     assert "`pip install --force-reinstall FOLDER`" in output
     assert "-m pip install rich" in output
     assert "-m pip install z3-solver" not in output
+
+
+def test_a_package_that_fails_to_load_is_a_problem(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "z3", None)
+    text, is_well = doctor.report()
+    assert "but it fails to load: ModuleNotFoundError" in text
+    assert not is_well
