@@ -32,7 +32,7 @@ from happysim.front.commands.traces import add_traces
 from happysim.front.commands.try_app.options import add_try
 from happysim.front.discovery.property_files import collect_properties, import_file, parse_target
 from happysim.front.discovery.source_files import FOLDER, files_of
-from happysim.front.options import BAD_INPUT, UsageError
+from happysim.front.options import BAD_INPUT, EXIT_CODES, UsageError
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.json_output import Document, reserved_stdout
 from happysim.front.reporting.plain_console import PlainConsole
@@ -147,8 +147,8 @@ def parser() -> argparse.ArgumentParser:
     """Return the parser of all commands."""
     top = _Parser(
         prog="happysim",
-        description="Deterministic model checking of distributed protocols in ordinary Python.",
-        epilog="Exit codes: 0 holds, 1 broken, 2 bad usage or input, 3 unknown.",
+        description="A deterministic model checker for distributed protocols and asyncio code.",
+        epilog=EXIT_CODES,
     )
     top.add_argument("--version", action="version", version=f"%(prog)s {version_of('happysim')}")
     commands = top.add_subparsers(metavar="COMMAND")
@@ -163,14 +163,32 @@ def parser() -> argparse.ArgumentParser:
     add_history(commands)
     add_try(commands)
 
-    listing = commands.add_parser("list", help="list properties by scenario")
-    listing.add_argument("targets", nargs="*", default=[FOLDER], metavar="FILE")
+    listing = commands.add_parser(
+        "list",
+        help="list properties by scenario",
+        description="List properties by scenario, with the first line of each docstring.",
+    )
     listing.add_argument(
-        "--hazards", action="store_true", help="known mistakes, and what catches each"
+        "targets",
+        nargs="*",
+        default=[FOLDER],
+        metavar="FILE",
+        help=f"files or folders with properties (default: the folder {FOLDER})",
+    )
+    listing.add_argument(
+        "--hazards",
+        action="store_true",
+        help="instead, list the known bugs (Hazard values) with the property that catches each, "
+        "and replay their traces; exit code 1 if a trace is missing or has diverged",
     )
     listing.set_defaults(run=_list)
 
-    doctor = commands.add_parser("doctor", help="what is installed, what is missing, how to get it")
+    doctor = commands.add_parser(
+        "doctor",
+        help="check the installation",
+        description="Report what is installed, what is missing, and how to install it. The exit "
+        "code is 2 if the native kernel or a required package is missing.",
+    )
     doctor.set_defaults(run=_doctor)
     return top
 
@@ -199,7 +217,7 @@ def _list_hazards(options: argparse.Namespace, console: Console) -> int:
     modules = [import_file(path, root) for each in targets for path in files_of(each.path)]
     hazards = hazards_in(modules)
     if not hazards:
-        raise UsageError("no hazards are listed there; list them as happysim.Hazard values")
+        raise UsageError("these files define no hazards; define each as a happysim.Hazard")
     complete = show_hazards(console, hazards, properties, root)
     return 0 if complete else ResultStatus.FAILED.value
 

@@ -54,7 +54,7 @@ def seconds_range(text: str) -> Range:
     low = exact_seconds(least)
     high = (exact_seconds(most) if most else None) if colon else low
     if high is not None and high < low:
-        raise argparse.ArgumentTypeError(f"{text!r}: the least is above the most")
+        raise argparse.ArgumentTypeError(f"{text!r}: the minimum is greater than the maximum")
     return low, high
 
 
@@ -71,15 +71,15 @@ def add_timers(command: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         type=_timer_range,
-        metavar="NAME=LEAST:MOST",
-        help="seconds that a timer runs, whatever its handlers say",
+        metavar="NAME=MIN:MAX",
+        help="override the duration of the timer NAME with a range in seconds; may be repeated",
     )
 
 
 def _timer_range(text: str) -> tuple[str, Range]:
     name, equals, seconds = text.rpartition("=")
     if not equals:
-        raise argparse.ArgumentTypeError(f"{text!r}: write NAME=LEAST:MOST, in seconds")
+        raise argparse.ArgumentTypeError(f"{text!r}: write NAME=MIN:MAX, in seconds")
     return name, seconds_range(seconds)
 
 
@@ -90,4 +90,4 @@ def check_timers(names: Iterable[str], world: World) -> None:
     for name in names:
         if name not in known:
             there = ", ".join(known) or "none"
-            raise UsageError(f"--timer {name}: no node has such a timer; those here are: {there}")
+            raise UsageError(f"--timer {name}: no node has such a timer; the timers are: {there}")

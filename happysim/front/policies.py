@@ -35,20 +35,52 @@ from happysim.spec.scenario import Scenario
 # Options that are parameters of policies. Each goes with the policies that have a parameter of its
 # name, so a new policy needs a line here only for a parameter that none had before.
 _PARAMETERS: dict[str, dict[str, Any]] = {
-    "seed": {"type": int, "help": "of random runs (default 1)"},
-    "runs": {"type": count, "help": "how many random runs"},
-    "steps": {"type": count, "help": "of a random run (default 100)"},
-    "depth": {"type": count, "help": "of the bugs that are looked for (default 3)"},
-    "until": {"type": positive, "metavar": "S", "help": "seconds of a run in time"},
-    "calm": {"type": positive, "metavar": "S", "help": "seconds to get things done"},
-    "workers": {"type": count, "metavar": "N", "help": "processes for runs in time"},
-    "executor": {"metavar": "dask:ADDRESS", "help": "the scheduler of a cluster to work on"},
-    "memory": {"choices": get_args(Memory), "help": "what is kept of each world"},
-    "reduce": {"action": "store_const", "const": True, "help": "leave dead messages out"},
-    "disk": {"metavar": "FOLDER", "help": "for what memory does not hold"},
-    "checkpoint": {"metavar": "FILE", "help": "to go on from"},
-    "every": {"type": positive, "metavar": "S", "help": "seconds between checkpoints"},
-    "resume": {"metavar": "FILE", "help": "go on from a checkpoint"},
+    "seed": {
+        "type": int,
+        "metavar": "N",
+        "help": "seed of the random runs (default: the scenario's, or 1)",
+    },
+    "runs": {"type": count, "metavar": "N", "help": "number of random or simulated runs"},
+    "steps": {"type": count, "metavar": "N", "help": "step limit of a random run (default: 100)"},
+    "depth": {
+        "type": count,
+        "metavar": "N",
+        "help": "bug depth: how many orderings or delayed messages a bug may need (default: 3)",
+    },
+    "until": {"type": positive, "metavar": "S", "help": "simulated duration of a run, in seconds"},
+    "calm": {
+        "type": positive,
+        "metavar": "S",
+        "help": "fault-free recovery period after a run, in simulated seconds, within which "
+        "eventually properties must become true",
+    },
+    "workers": {
+        "type": count,
+        "metavar": "N",
+        "help": "number of worker processes (default: one per CPU)",
+    },
+    "executor": {
+        "metavar": "dask:ADDRESS",
+        "help": "run on the Dask cluster whose scheduler is at ADDRESS",
+    },
+    "memory": {
+        "choices": get_args(Memory),
+        "help": "how visited states are stored; fingerprints need less memory, but a hash "
+        "collision can hide a state (default: exact)",
+    },
+    "reduce": {
+        "action": "store_const",
+        "const": True,
+        "help": "merge states that differ only in messages that can no longer have an effect",
+    },
+    "disk": {"metavar": "FOLDER", "help": "spill visited states to FOLDER if memory runs short"},
+    "checkpoint": {"metavar": "FILE", "help": "write checkpoints to FILE"},
+    "every": {
+        "type": positive,
+        "metavar": "S",
+        "help": "seconds between checkpoints (default: 600)",
+    },
+    "resume": {"metavar": "FILE", "help": "resume the search from the checkpoint in FILE"},
 }
 
 
@@ -61,14 +93,30 @@ _FAMILIES = ({"simulated", "swarm"}, {"uniform", "pct", "delays"}, {"portfolio",
 def add_search(command: argparse.ArgumentParser) -> None:
     """The options that say how to search, and within which bounds."""
     names = "{" + ",".join(sorted(POLICIES)) + "}"
-    command.add_argument("--by", metavar=names, help="search strategy (default: the scenario's)")
+    add = command.add_argument_group("search strategy").add_argument
+    add("--by", metavar=names, help="search strategy (default: the scenario's, or portfolio)")
     for name, how in _PARAMETERS.items():
-        text = f"{how['help']}; for {_fitting(name)}"
-        command.add_argument(f"--{name}", **{**how, "help": text})
-    command.add_argument("--max-depth", type=count, metavar="N", help="the first world is 1")
-    command.add_argument("--max-worlds", type=count, metavar="N")
-    command.add_argument("--seconds", type=positive, metavar="S", help="for each scenario")
-    command.add_argument("--memory-mib", type=positive, metavar="M", help="of this process")
+        add(f"--{name}", **{**how, "help": f"{how['help']}; for {_fitting(name)}"})
+    add = command.add_argument_group("bounds").add_argument
+    add("--max-depth", type=count, metavar="N", help="depth bound; the initial state has depth 1")
+    add(
+        "--max-worlds",
+        type=count,
+        metavar="N",
+        help="stop after N distinct states; undecided properties are Unknown",
+    )
+    add(
+        "--seconds",
+        type=positive,
+        metavar="S",
+        help="wall-clock time limit for each scenario; undecided properties are Unknown",
+    )
+    add(
+        "--memory-mib",
+        type=positive,
+        metavar="M",
+        help="memory limit of this process, in MiB; undecided properties are Unknown",
+    )
 
 
 def budgets_of(options: argparse.Namespace) -> dict[str, Any]:
@@ -99,9 +147,9 @@ class PolicyOptions:
         for name in given:
             if by is not None and name not in (taken := _taken_by(POLICIES[by])):
                 own = ", ".join(f"--{each}" for each in taken) or "none of these"
-                raise UsageError(f"--{name} goes with --by {_fitting(name)}; --by {by} takes {own}")
+                raise UsageError(f"--{name} needs --by {_fitting(name)}; --by {by} takes {own}")
         if "every" in given and not given.keys() & {"checkpoint", "resume"}:
-            raise UsageError("--every goes with --checkpoint FILE or --resume FILE")
+            raise UsageError("--every needs --checkpoint FILE or --resume FILE")
         return cls(by, given)
 
     def applied(self, own: Policy | None) -> Policy | None:
@@ -139,8 +187,8 @@ class PolicyOptions:
             if name not in taken and name != "seed":
                 names = " or ".join(sorted({_name_of(own) for own in declared}))
                 raise UsageError(
-                    f"--{name} goes with --by {_fitting(name)}, but the policy here is {names}; "
-                    "add --by, or leave the option out"
+                    f"--{name} needs --by {_fitting(name)}, but the policy here is {names}; "
+                    "add --by, or remove the option"
                 )
 
     def _name_for(self, own: Policy | None) -> str:
@@ -225,8 +273,8 @@ def check_shared(options: argparse.Namespace, searches: int) -> None:
     """Raise `UsageError` for options that so many searches cannot share."""
     if searches > 1 and (options.checkpoint or options.resume):
         raise UsageError(
-            f"a checkpoint is of one search, and these are {searches}; name one property: "
-            "FILE::PROPERTY"
+            f"a checkpoint holds one search, but these properties need {searches}; "
+            "name one property: FILE::PROPERTY"
         )
 
 

@@ -198,7 +198,9 @@ def test_a_saved_trace_is_realised_within_bounds_or_ruled_out(project: Project) 
     assert project.run("replay", "--in-time", str(trace)).code == 2
     made = project.run("realise", str(trace), "--drift", "0.1", "--save", "timed")
     assert made.code == 1
-    assert f"{trace}: rings_once is broken in time, at 2 s:\n1 fire a ring\n2 fire" in made.out
+    assert (
+        f"{trace}: rings_once is broken in virtual time, at 2 s:\n1 fire a ring\n2 fire" in made.out
+    )
     assert "replay: happysim replay --in-time timed/ring/rings_once--" in made.out
     (timed,) = Path("timed").glob("*/*.trace")
     assert project.run("replay", "--in-time", str(timed)).code == 1
@@ -288,28 +290,28 @@ WRONG = {
     "no number": ("check p.py --runs many", r"'many' is not a whole number of at least 1"),
     "no time": ("check p.py --seconds 0", r"'0' is not a positive number"),
     "no seconds": ("check p.py --seconds soon", r"'soon' is not a positive number"),
-    "runs of bfs": ("check p.py --runs 50", r"--runs goes with --by delays or pct or simulated"),
+    "runs of bfs": ("check p.py --runs 50", r"--runs needs --by delays or pct or simulated"),
     "random runs reduced": ("check p.py --by uniform --reduce",
-                            r"--reduce goes with --by bfs or dfs; --by uniform takes --seed, "),
+                            r"--reduce needs --by bfs or dfs; --by uniform takes --seed, "),
     "random runs on disk": ("check p.py --by uniform --disk there",
-                            r"--disk goes with --by bfs; --by uniform takes --seed, "),
+                            r"--disk needs --by bfs; --by uniform takes --seed, "),
     "a proof in less memory": ("check p.py --by smt --memory fingerprint",
-                               r"--memory goes with --by bfs or dfs; --by smt takes none of these"),
-    "checkpoints of none": ("check p.py --every 3", r"--every goes with --checkpoint FILE or"),
+                               r"--memory needs --by bfs or dfs; --by smt takes none of these"),
+    "checkpoints of none": ("check p.py --every 3", r"--every needs --checkpoint FILE or"),
     "runs of steps": ("check p.py --by swarm --steps 3",
-                      r"--steps goes with --by delays or pct or uniform; --by swarm takes --seed"),
+                      r"--steps needs --by delays or pct or uniform; --by swarm takes --seed"),
     "no trace": ("replay nope.trace", r"nope\.trace: cannot be read as a trace: No such file"),
     "no text": ("show binary.trace", r"binary\.trace: cannot be read as a trace: it is no text; a"),
     "cut short": ("show cut.trace", r"line 6: the file ends here, cut short: `end` should be"),
     "two pictures": ("show a.trace --table --plot p.png", r"--plot: not allowed with argument --t"),
     "no such timer": ("realise two.trace --timer rign=1:2",
-                      r"--timer rign: no node has such a timer; those here are: none"),
+                      r"--timer rign: no node has such a timer; the timers are: none"),
     "timer in time": ("replay two.trace --in-time --timer rign=1", r"--timer rign: no node has"),
     "no drift": ("realise a.trace --drift fast", r"'fast' is not a number of seconds: write"),
-    "least above most": ("realise a.trace --latency 3:1", r"'3:1': the least is above the most"),
+    "least above most": ("realise a.trace --latency 3:1", r"'3:1': the minimum is greater than the maximum"),
     "no time for it": ("realise a.trace --seconds -1", r"'-1' is not a positive number"),
     "timers": ("replay a.trace --timer t=1:2", r"--timer is of runs in time; add --in-time"),
-    "no timer": ("replay a.trace --in-time --timer 1:2", r"'1:2': write NAME=LEAST:MOST"),
+    "no timer": ("replay a.trace --in-time --timer 1:2", r"'1:2': write NAME=MIN:MAX"),
     "no number of a timer": ("replay a.trace --in-time --timer t=1:x", r"'x' is not a number of s"),
     "no latency": ("realise a.trace --latency fast", r"'fast' is not a number of seconds: write"),
     "no bounds": ("realise a.trace --drift 1", r"a\.trace: cannot be read as a trace"),
@@ -412,7 +414,7 @@ def test_what_is_unknown_and_may_be_is_not_told_to_hold(project: Project) -> Non
 
 def test_a_random_find_is_shrunk_and_says_from_what(lock: Project) -> None:
     said = lock.run("check", "properties/lock.py::unfenced", "--by", "uniform", "--seed", "3")
-    found = re.search(r"\nunfenced: found in (\d+) choices, shrunk to 7\n", said.out)
+    found = re.search(r"\nunfenced: found in (\d+) steps, shrunk to 7\n", said.out)
     assert found is not None
     assert int(found[1]) > 7
 
@@ -570,7 +572,7 @@ def test_ctrl_c_while_shrinking_keeps_the_smallest_so_far(
     monkeypatch.setattr(counterexamples, "shrink", shrink)
     said = lock.run("shrink", long.name)
     assert said.code == 0
-    assert "interrupted; this is the smallest so far" in said.out
+    assert "interrupted; this is the shortest counterexample so far" in said.out
     assert "8 choices before, 7 now; saved: lock/" in said.out
 
 
@@ -580,7 +582,7 @@ def test_ctrl_c_while_shrinking_in_a_check_loses_no_counterexample(
     monkeypatch.setattr(counterexamples, "shrink", interrupted)
     said = lock.run("check", "properties/lock.py", "--save", "kept")
     assert said.code == 1
-    assert "interrupted; this is the smallest so far" in said.out
+    assert "interrupted; this is the shortest counterexample so far" in said.out
     assert "saved: kept/lock/" in said.out
 
 

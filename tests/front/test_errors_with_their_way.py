@@ -36,7 +36,7 @@ WAY = """
   2 ■   act go  n: 1 → 2
 × 3 {last}
     ╵
-  No part in this run: b
+  Not involved in this run: b
 """
 
 

@@ -92,7 +92,7 @@ def test_the_picture_has_the_fault_that_mattered_and_what_set_the_timer_anew(
     assert "4.000000 pause" in pause
     assert not any("crash" in line or "clog" in line for line in lines)
     (last,) = (line for line in lines if "Alive()" in line and " 3.000" in line)
-    assert last.endswith("bark set anew")
+    assert last.endswith("bark reset")
     assert "5.5" in next(line for line in lines if "fire bark" in line)
 
 

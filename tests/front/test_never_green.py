@@ -135,7 +135,7 @@ def test_the_command(ballot, by):
             chosen = ["--by", by] if by else []
             said = ballot.run("check", f"properties/claims.py::{name}", *chosen, *words)
             assert said.code != 0, (name, words, said.out)
-            assert said.code != 2 or (words and "goes with --by" in said.err), (
+            assert said.code != 2 or (words and "needs --by" in said.err), (
                 name,
                 words,
                 said.err,

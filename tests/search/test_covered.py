@@ -141,8 +141,8 @@ def test_what_coverage_does_not_speak_of_is_said() -> None:
     short = explore(visit(2), max_worlds=1, coverage=True)
     proved = explore(visit(2), by=smt(), coverage=True)
     assert coverage_text([short, proved]).splitlines()[-2:] == [
-        "more may happen in what was not searched to its end: world()",
-        "coverage is of searches and runs, so it leaves out world()",
+        "these searches stopped early, so more may be reachable: world()",
+        "coverage is measured only in searches and runs, so it leaves out world()",
     ]
 
 

@@ -228,7 +228,9 @@ def test_a_property_that_explores_from_its_world_is_not_judged_in_time() -> None
     """`world.choices()` is of searches: what becomes of a world is there to be tried."""
     made = realise_trace(saved("swim/a_cut_link_condemns_two"), ROOT, NEAR)
     assert isinstance(made.found, Undecided)
-    assert "it can happen, but cannot be judged in time: property a_cut_link" in str(made.found)
+    assert "it can happen, but cannot be checked in virtual time: property a_cut_link" in str(
+        made.found
+    )
 
 
 def test_a_trace_that_breaks_nothing_any_more_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -19,8 +19,14 @@ from happysim.trace.replay import replay
 
 def add_diff(commands: Any) -> None:
     """The command `diff`."""
-    command = commands.add_parser("diff", help="where the runs of two traces part")
-    command.add_argument("traces", nargs=2, type=Path, metavar="TRACE")
+    command = commands.add_parser(
+        "diff",
+        help="show where two traces diverge",
+        description="Replay two traces, and show the first step at which they differ, in its "
+        "action or in the state after it.",
+        epilog="Exit codes: 0 the runs are the same, 1 they differ, 2 bad usage or input.",
+    )
+    command.add_argument("traces", nargs=2, type=Path, metavar="TRACE", help="a saved trace")
     command.set_defaults(run=_diff)
 
 
@@ -43,20 +49,20 @@ def _told(found: Parting | None, runs: Sequence[Run], paths: Sequence[Path]) -> 
         yield "The runs are the same."
         return
     if found.at_start:
-        yield "The first worlds differ:"
+        yield "The initial states differ:"
         yield from _table(found.at_start)
     if found.number == 0:
-        yield "The choices are the same, and nothing else differs after them."
+        yield "The steps are the same, and nothing else differs after them."
         return
     if found.number > 1:
         same = found.number - 1
-        yield f"The first {same} choices are the same." if same > 1 else "Choice 1 is the same."
+        yield f"The first {same} steps are the same." if same > 1 else "Step 1 is the same."
     if found.facts:
-        yield f"Choice {found.number} is the same, and leads to different worlds:"
+        yield f"Step {found.number} is the same, and leads to different states:"
         yield f"  {found.choices[0]}"
         yield from _table(found.facts)
         return
-    yield f"Choice {found.number} is:"
+    yield f"Step {found.number} is:"
     for path, run in zip(paths, runs, strict=True):
         yield f"  in {path}"
         yield from (f"    {line}" for line in _step(run, found.number))

@@ -16,20 +16,20 @@ from happysim.kernel.switch import VARIABLE, kernel, native
 # Package -> what it is for. The first ones are always installed with happysim.
 _NEEDED = {
     "z3-solver": "proofs: by=smt()",
-    "hypothesis": "runs as a strategy",
+    "hypothesis": "runs as a Hypothesis strategy",
     "pytest": "properties as tests",
     "rich": "the command line",
 }
 _OPTIONAL = {
     "matplotlib": "plots",
-    "python-calamine": "histories in workbooks",
+    "python-calamine": "histories in spreadsheets",
     "starlette": "the explorer",
     "uvicorn": "the explorer",
 }
 _MODULES = {"z3-solver": "z3", "python-calamine": "python_calamine"}
 # By its folder: the package of this name on the Python package index is another one.
 _RUST = (
-    "install Rust (https://rustup.rs), then happysim again from the folder that it came in: "
+    "install Rust (https://rustup.rs), then reinstall happysim from its source folder: "
     "`pip install --force-reinstall FOLDER`"
 )
 
@@ -48,7 +48,7 @@ class Fact:
 def examine() -> list[Fact]:
     """Everything that matters to how happysim runs here, in order of importance."""
     return [
-        Fact("happysim", version_of("happysim") or "not installed: run from its folder"),
+        Fact("happysim", version_of("happysim") or "not installed; running from its source folder"),
         Fact("Python", f"{platform.python_version()} on {platform.system()} {platform.machine()}"),
         _kernel(),
         _processors(),
@@ -75,9 +75,13 @@ def _kernel() -> Fact:
         return Fact("kernel", str(error), f"unset {VARIABLE}, or set it to reference or native")
     if built is not None:
         chosen = f", because {VARIABLE}={wanted}" if wanted else ""
-        return Fact("kernel", f"{used}{chosen}; native is built, contract {built.CONTRACT}")
+        return Fact(
+            "kernel", f"{used}{chosen}; native is built, interface version {built.CONTRACT}"
+        )
     cargo = "" if shutil.which("cargo") else " (cargo is not on the PATH)"
-    return Fact("kernel", f"{used}; {why_not}{cargo}", f"searches are some 5 times slower; {_RUST}")
+    return Fact(
+        "kernel", f"{used}; {why_not}{cargo}", f"searches are about 5 times slower; {_RUST}"
+    )
 
 
 def slower_kernel() -> str:
@@ -96,12 +100,12 @@ def _processors() -> Fact:
 
 def _memory() -> Fact:
     there, free = machine_mib(), available_mib()
-    found = "the system does not tell" if there == float("inf") else f"{there:,.0f} MiB"
+    found = "unknown" if there == float("inf") else f"{there:,.0f} MiB"
     if free is not None:
         found += f", {free:,.0f} MiB available"
     advice = ""
     if free is not None and free < 1024:
-        advice = 'large searches want more; bfs(memory="fingerprint") wants less'
+        advice = 'large searches need more; bfs(memory="fingerprint") needs less'
     return Fact("memory", found, advice, optional=True)
 
 

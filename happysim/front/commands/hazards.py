@@ -36,7 +36,7 @@ def show_hazards(
 ) -> bool:
     """Print the table; True where each hazard is caught, on a trace that replays as recorded."""
     table = Table(box=None, pad_edge=False, header_style="bold")
-    for name in ("", "protocol", "mistake", "holds", "caught by", "trace"):
+    for name in ("", "protocol", "bug", "property", "caught by", "trace"):
         table.add_column(name)
     complete = True
     for hazard in hazards:
@@ -80,5 +80,5 @@ def _replayed(prop: Property, root: Path) -> str:
             replayed = replay(trace, root)
         except HappysimError as error:
             return f"fails: {error}"
-        return "replayed" if replayed.broken and replayed.exact else "drifted"
+        return "replayed" if replayed.broken and replayed.exact else "diverged"
     return "missing"

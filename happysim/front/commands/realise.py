@@ -69,7 +69,7 @@ def realise_trace(
     if not replayed.broken:
         raise TraceError(
             f"{trace.source}: {replayed.prop.name} is not broken any more: "
-            f"{replayed.drift or 'nothing is wrong on this schedule'}"
+            f"{replayed.drift or 'this schedule does not violate it'}"
         )
     trace = replace(trace, start=replayed.start)
     world = start_of(trace, replayed.prop)
@@ -80,10 +80,10 @@ def realise_trace(
     try:
         run = replay_in_time(world, found.schedule, prop, timers=_ranges(timing))
     except PropertyError as error:
-        said = f"it can happen, but cannot be judged in time: {error}"
+        said = f"it can happen, but cannot be checked in virtual time: {error}"
         return RealisedTrace(trace, prop, Undecided(said))
     if run.broken is None and prop not in run.reached:
-        said = f"it can happen, but in time {prop.name} is whole"
+        said = f"it can happen, but the timed run does not violate {prop.name}"
         return RealisedTrace(trace, prop, Undecided(said))
     return RealisedTrace(trace, prop, found, run)
 
@@ -97,34 +97,46 @@ def _ranges(timing: Timing) -> dict[str, Any]:
 
 def add_realise(commands: Any) -> None:
     """The command `realise`."""
-    command = commands.add_parser("realise", help="find real times at which a trace happens")
-    command.add_argument("traces", nargs=1, type=Path, metavar="TRACE")
-    command.add_argument(
+    command = commands.add_parser(
+        "realise",
+        help="find times at which a trace can happen",
+        description="Use an SMT solver to find a time for each step of a trace, within bounds on "
+        "latency, clocks and timers, or to show that there are none.",
+        epilog="Exit codes: 0 the violation is impossible within the bounds, or the witness is "
+        "possible; 1 the violation is possible; 2 bad usage or input; 3 inconclusive.",
+    )
+    add = command.add_argument
+    add("traces", nargs=1, type=Path, metavar="TRACE", help="a saved trace; its times are ignored")
+    add(
         "--latency",
         type=seconds_range,
-        metavar="LEAST:MOST",
-        help="seconds of a message on the way",
+        metavar="MIN:MAX",
+        help="range of message latency, in seconds; MIN: has no upper bound (default: 0:)",
     )
-    command.add_argument(
-        "--network", action="store_true", help="latencies as the links of the world have them"
-    )
-    command.add_argument(
+    add("--network", action="store_true", help="take the latencies from the scenario's links")
+    add(
         "--drift",
         type=exact_seconds,
         default=Fraction(0),
-        help="seconds that a second of clocks is off",
+        metavar="RATE",
+        help="largest clock drift, in seconds per second (default: 0)",
     )
-    command.add_argument(
-        "--offset", type=seconds_range, metavar="LEAST:MOST", help="what clocks show at the start"
+    add(
+        "--offset",
+        type=seconds_range,
+        metavar="MIN:MAX",
+        help="range of the initial clock skew, in seconds (default: 0)",
     )
-    command.add_argument(
-        "--reorder", action="store_true", help="let steps that are independent change places"
-    )
+    add("--reorder", action="store_true", help="allow independent steps to change their order")
     add_timers(command)
-    command.add_argument(
-        "--seconds", type=positive, default=60.0, metavar="S", help="for the solver"
+    add(
+        "--seconds",
+        type=positive,
+        default=60.0,
+        metavar="S",
+        help="time limit for the solver (default: 60)",
     )
-    command.add_argument("--save", type=Path, metavar="FOLDER", help="keep the timed trace there")
+    add("--save", type=Path, metavar="FOLDER", help="save the timed trace in FOLDER")
     command.set_defaults(run=_realise)
 
 
@@ -164,4 +176,4 @@ def _summary_of(made: RealisedTrace) -> str:
         orders = "in any order of independent steps" if made.reordered else "on this schedule"
         return f"{name}, {orders} and within these bounds:"
     did = "reached" if made.prop.sort is Sort.REACHABLE else "broken"
-    return f"{name} is {did} in time, at {made.run.seconds} s:"
+    return f"{name} is {did} in virtual time, at {made.run.seconds} s:"

@@ -34,9 +34,11 @@ def coverage_text(reports: Sequence[Report]) -> str:
             early.append(str(report.scenario))
     lines = [str(together)] if len(others) < len(reports) else []
     if early and together.never:
-        lines.append(f"more may happen in what was not searched to its end: {_some(early)}")
+        lines.append(f"these searches stopped early, so more may be reachable: {_some(early)}")
     if others:
-        lines.append(f"coverage is of searches and runs, so it leaves out {_some(others)}")
+        lines.append(
+            f"coverage is measured only in searches and runs, so it leaves out {_some(others)}"
+        )
     if "coverage" in sys.modules and sys.gettrace() is not None:
         lines.append("coverage.py does not see handlers while --coverage traces them")
     return "\n".join(lines)

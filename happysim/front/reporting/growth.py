@@ -29,7 +29,7 @@ def growth_in(scenario: Scenario, properties: Sequence[Property] = ()) -> str:
     why = _growth(scenario)
     if why and any(each.sort is Sort.EVENTUALLY for each in properties):
         why += (
-            ". A bound hides a livelock in which it grows: for a ballot or a term, give the "
+            ". A bound would hide a livelock in which it keeps growing: for a ballot or a term, give the "
             "property view=by_rank(...) instead"
         )
     return why
@@ -41,11 +41,11 @@ def _growth(scenario: Scenario) -> str:
     tables = next(iter(scenario.worlds.values())).tables
     for kind, field, is_length, most in _growing_fields(tables):
         value = f"len(each.{field})" if is_length else f"each.{field}"
-        what = "has got as long as" if is_length else "has grown to"
+        what = "has reached length" if is_length else "has grown to"
         home = scenario.function.__name__
         where = f" above `def {home}`" if home.isidentifier() else ""
         return (
-            f"{kind}.{field} {what} {most}, and each value makes another world; if it has no end, "
+            f"{kind}.{field} {what} {most}, and each value is a new state; if it is unbounded, "
             f"write @bounded(within=lambda world: all({value} <= {_bound(most)} "
             f"for each in world.nodes({kind}))){where}"
         )
@@ -53,20 +53,20 @@ def _growth(scenario: Scenario) -> str:
         asked = [len(each.answers) for each in states if isinstance(each, ScriptState)]
         if _grows(asked):
             return (
-                f"the client script {process.name} has asked {asked[-1]} times; if it has no end, "
-                "give it one: for _ in range(2)"
+                f"the client script {process.name} has made {asked[-1]} calls; if it never ends, "
+                "limit it: for _ in range(2)"
             )
     for name, timer in _growing_timers(tables):
         return (
-            f"the timer `{timer}` of {name} is set with ever larger data, and each value makes "
-            "another world; if it has no end, set it only up to a limit, or write "
+            f"the timer `{timer}` of {name} is set with ever larger data, and each value is a "
+            "new state; if it is unbounded, set it only up to a limit, or write "
             "@bounded(max_depth=20)"
         )
     if scenario.bounds.within is None and tables.network.kind != "duplicating":
         for choice, text in _sent_for_ever(tables):
             return (
-                f"`{choice}` can send {text} again and again before it arrives, and each copy in "
-                "flight makes another world; write "
+                f"`{choice}` can send {text} any number of times before it arrives, and each copy in "
+                "flight is a new state; write "
                 "@bounded(within=lambda world: len(world.in_flight) <= 5), or "
                 "World.of(..., network=duplicating()), where one copy stands for any number"
             )

@@ -37,7 +37,7 @@ class ProgressLog:
         if seconds >= self.next:
             self.next = 2 * seconds
             self.write(
-                f"{_progress_text(self.title, found, seconds)}; Ctrl-C ends it with what is known"
+                f"{_progress_text(self.title, found, seconds)}; Ctrl-C stops with the results so far"
             )
 
 
@@ -91,6 +91,6 @@ class Progress:
 
 def _progress_text(title: str, found: Exploration, seconds: float) -> str:
     return (
-        f"{title}: {found.worlds:,} worlds, {found.steps / seconds:,.0f} steps/s, "
+        f"{title}: {found.worlds:,} states, {found.steps / seconds:,.0f} transitions/s, "
         f"depth {found.depth}, {used_mib():,.0f} MiB, {seconds:.0f} s"
     )

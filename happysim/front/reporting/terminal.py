@@ -55,7 +55,7 @@ def print_counterexample(
     best = shrink_on_terminal(verdict, console) if shrunk is None else shrunk
     before, after = len(verdict.schedule or ()), len(best.schedule or ())
     if after < before:
-        console.out(f"\n{best.of.name}: found in {before} choices, shrunk to {after}")
+        console.out(f"\n{best.of.name}: found in {before} steps, shrunk to {after}")
     for note in verdict.notes:
         console.out(f"{best.of.name}: {note}", highlight=False)
     return print_run(console, best, folder, fold=True)
@@ -68,5 +68,5 @@ def shrink_on_terminal(verdict: Broken, console: Console) -> Broken:
         with Progress(console, f"shrinking {verdict.of.name}"):
             return shrink_and_prove(verdict, best.append)
     except KeyboardInterrupt:
-        console.out("interrupted; this is the smallest so far", highlight=False)
+        console.out("interrupted; this is the shortest counterexample so far", highlight=False)
         return replace(verdict, schedule=best[-1])

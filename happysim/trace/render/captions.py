@@ -79,7 +79,7 @@ def captions(
         sets_timers = choice.at is not None and after is not None and not choice.crashing
         # Without time it does not matter when a timer was set.
         timers = set_anew(before, choice) if sets_timers else ()
-        anew = [f"{timer} set anew" for timer in timers]
+        anew = [f"{timer} reset" for timer in timers]
         yield Caption(
             number,
             choice,

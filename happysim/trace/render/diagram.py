@@ -151,7 +151,7 @@ class _Picture:
         if cycle_from is not None:
             self._draw_cycle(rows[cycle_from:])
         if self.absent:
-            rows.append([(f"  No part in this run: {', '.join(self.absent)}", "dim")])
+            rows.append([(f"  Not involved in this run: {', '.join(self.absent)}", "dim")])
         return rows + self._conclusion()
 
     def _rows_below(self, lines: Sequence[str], states: Sequence[int]) -> list[list[Span]]:

@@ -38,19 +38,19 @@ _MANY = 300
 _MARKS = {
     Kind.FIRE: ("timer", "D", "tab:blue"),
     Kind.ACT: ("action", "s", "tab:blue"),
-    Kind.INVOKE: ("request of a client", "s", "tab:green"),
+    Kind.INVOKE: ("client request", "s", "tab:green"),
     Kind.START: ("start", "o", "tab:green"),
     Kind.CRASH: ("crash", "X", "tab:red"),
     Kind.RESTART: ("restart", "o", "tab:orange"),
 }
 # What a last step did, and its colour.
 _COLORS = {"broken": "tab:red", "raised": "tab:red", "reached": "tab:green"}
-_FAULT = ("other fault, or its end", "P", "tab:red")
+_FAULT = ("other fault or recovery", "P", "tab:red")
 # Spans on lanes: what they stand for, their colour and their width.
 _SPANS = {
-    "leads": ("leads", "gold", 7),
-    "down": ("is down", "0.35", 9),
-    "still": ("stands still", "tab:purple", 5),
+    "leads": ("leader", "gold", 7),
+    "down": ("down", "0.35", 9),
+    "still": ("paused", "tab:purple", 5),
 }
 
 
@@ -114,7 +114,7 @@ def _draw_ending(axes: Any, made: Timeline, run: Run, ending: str) -> str:
     (time, lane), color = made.last, _COLORS[ending]
     axes.axvline(time, color=color, linewidth=1.2, zorder=0)
     if made.cycle_from is not None:
-        axes.axvspan(made.cycle_from, time, color=color, alpha=0.08, label="repeats for ever")
+        axes.axvspan(made.cycle_from, time, color=color, alpha=0.08, label="cycle, repeats forever")
     elif lane is not None:
         ring = {"s": 150, "facecolor": "none", "edgecolor": color, "linewidth": 1.8, "zorder": 8}
         axes.scatter([time], [lane], clip_on=False, label=f"{ending} by this step", **ring)
@@ -217,7 +217,7 @@ def _draw_messages(axes: Any, messages: list[Message]) -> None:
     if messages:
         ends = [each.time for each in messages], [each.target for each in messages]
         axes.scatter(*ends, color="tab:gray", s=12, linewidth=0, zorder=5)
-        axes.plot([], [], marker="o", markersize=3.5, label="message, to the dot", **style)
+        axes.plot([], [], marker="o", markersize=3.5, label="message (dot: delivery)", **style)
 
 
 def _write_beside(axes: Any, made: Timeline, at: int) -> None:

@@ -33,7 +33,7 @@ class TimeAxis:
         self._unit, name = next(
             (each for each in _UNITS if self.times[-1] >= each[0]), _UNITS[0 if not gaps else -1]
         )
-        self.label = f"{name}; idle time is drawn shorter than it is" if is_timed else "steps"
+        self.label = f"{name}; idle time is compressed" if is_timed else "steps"
 
     def place(self, time: float) -> float:
         """Where a time stands; one between two moments in proportion."""

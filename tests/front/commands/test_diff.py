@@ -32,10 +32,10 @@ def test_the_same_choices_part_where_they_lead_to_different_worlds(
     said = lock.run("diff", str(trace), fenced)
     assert said.code == 1
     assert said.out.partition("\n\n")[2] == (
-        "The first worlds differ:\n"
+        "The initial states differ:\n"
         "  store.fenced  False | True\n"
-        "The first 6 choices are the same.\n"
-        "Choice 7 is the same, and leads to different worlds:\n"
+        "The first 6 steps are the same.\n"
+        "Step 7 is the same, and leads to different states:\n"
         "  deliver c1 -> store Write(token=1)\n"
         "  store.writes  [2, 1] | [2]\n"
     )
@@ -46,8 +46,8 @@ def test_a_run_parts_from_another_by_its_choice_or_its_end(lock: Project, trace:
     lock.write("other.trace", f"{cut}end\n")
     said = lock.run("diff", str(trace), "other.trace")
     assert said.out.partition("\n\n")[2] == (
-        "Choice 1 is the same.\n"
-        "Choice 2 is:\n"
+        "Step 1 is the same.\n"
+        "Step 2 is:\n"
         f"  in {trace}\n"
         "    fire lock lease\n"
         "      lock.holder: 'c1' -> None\n"

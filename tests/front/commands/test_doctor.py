@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from importlib.util import find_spec
 
 import pytest
@@ -44,7 +45,7 @@ def test_what_is_missing_comes_with_the_way_to_get_it(
     assert main(["doctor"]) == 2
     output = capsys.readouterr().out
     assert "the native kernel is not built" in output
-    assert "to do: searches are some 5 times slower; install Rust" in output
+    assert "to do: searches are about 5 times slower; install Rust" in output
     assert "`pip install --force-reinstall FOLDER`" in output
     assert "-m pip install rich" in output
     assert "-m pip install z3-solver" not in output

@@ -48,12 +48,12 @@ def test_each_change_is_told_in_the_order_of_the_file(lamp: Project, workers: st
     before = lamp.files()
     said = lamp.run("mutate", "lamp.py", "--show", "--workers", workers)
     assert said.out.splitlines()[:-1] == [
-        "lamp.py:9: noticed: Lamp.switch: self.state = 'on' -> nothing",
+        "lamp.py:9: killed: Lamp.switch: self.state = 'on' -> nothing",
         "    shines: Broken (no world of 2 satisfies it)",
-        "lamp.py:10: unnoticed: Lamp.switch: self.log = 'switched' -> nothing",
-        "lamp.py:13: never run: Lamp.reset: self.state = 'off' -> nothing",
+        "lamp.py:10: survived: Lamp.switch: self.log = 'switched' -> nothing",
+        "lamp.py:13: not covered: Lamp.reset: self.state = 'off' -> nothing",
         "",
-        "changes tried: 3; 1 noticed, 1 unnoticed, 1 never run, 0 undecided",
+        "mutants: 3; 1 killed, 1 survived, 1 not covered, 0 inconclusive",
     ]
     assert (said.code, lamp.files()) == (1, before)
 
@@ -72,14 +72,15 @@ def test_no_change_stays_behind_as_bytecode(lamp: Project, monkeypatch: pytest.M
 
 def test_runs_in_time_notice_changes_too(lamp: Project) -> None:
     lamp.edit("properties/room.py", ("def room", "@bounded(by=simulated(1, 4, until=3))\ndef room"))
-    assert "1 noticed, 1 unnoticed, 1 never run" in lamp.run("mutate", "lamp.py").out
+    assert "1 killed, 1 survived, 1 not covered" in lamp.run("mutate", "lamp.py").out
 
 
-def test_a_search_that_loses_its_end_is_undecided(project: Project) -> None:
+def test_a_search_that_loses_its_end_is_inconclusive(project: Project) -> None:
     project.count("p.py", "small = always(counting)(lambda world: world['a'].n <= 3)\n")
     out = project.run("mutate", "p.py", "--show").out
     assert (
-        "undecided: Counter.go: self.n += 1 -> self.n -= 1\n    small: Unknown (the budget" in out
+        "inconclusive: Counter.go: self.n += 1 -> self.n -= 1\n    small: Unknown (the budget"
+        in out
     )
     assert "world[" not in out, "the property beside the protocol is not to be changed"
 
@@ -95,10 +96,10 @@ def test_what_the_nodes_name_is_changed_and_nothing_else() -> None:
     [
         ("nope.py", ("", ""), "nope.py: No such file"),
         ("properties", ("", ""), "name one Python file"),
-        ("bad.py", ("", ""), "bad.py: is no Python"),
+        ("bad.py", ("", ""), "bad.py: is not valid Python"),
         ("other.py", ("", ""), "none of these properties imports other.py"),
-        ("properties/room.py", ("", ""), "nothing to change"),
-        ("lamp.py", ('"on"', '"red"'), "with nothing changed, shines: Broken"),
+        ("properties/room.py", ("", ""), "nothing to mutate"),
+        ("lamp.py", ('"on"', '"red"'), "without mutation, shines: Broken"),
         ("lamp.py", ("import Lamp", "import Lump"), "cannot be imported"),
         ("lamp.py", ('Lamp("a")', "1 / 0"), "ZeroDivisionError"),
     ],

@@ -213,7 +213,7 @@ def tried(tmp_path, monkeypatch, capsys):
         (LOGIN, r"POST /points, twice at once:\n  after POST /users .*\n  after POST /login"),
         pytest.param(
             TABLE,
-            r"PUT /birthday/77, twice at once:(.|\n)*,21\]\], and not 200 .*,22\]\]",
+            r"PUT /birthday/77, twice at once:(.|\n)*,21\]\], expected 200 .*,22\]\]",
             marks=sized(pytest.mark.slow, ()),
         ),
         (STEPS, r"POST /ship, twice at once:\n  after POST /pay\n"),
@@ -239,14 +239,14 @@ def test_a_random_run_finds_an_answer_that_a_crash_takes_back(tried, monkeypatch
     monkeypatch.setattr(budget, "_RUNS", (3,))
     code, text = tried(UNSYNCED, "--folder", "data")
     assert code == 1, text
-    assert "it was answered, and has not lasted" in text
+    assert "the request was acknowledged, but its effect was lost" in text
 
 
 @pytest.mark.parametrize("token", ["uuid.uuid4()", "secrets.token_urlsafe()"])
 def test_two_tokens_instead_of_one_are_a_failure(tried, token) -> None:
     code, text = tried(SESSION.format(token))
     assert code == 1, text
-    assert "the two answers have different ids" in text
+    assert "the two responses have different ids" in text
 
 
 @pytest.mark.slow

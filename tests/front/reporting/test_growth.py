@@ -90,7 +90,7 @@ def why(scenario: Any, worlds: int = 2000) -> str:
 
 @pytest.mark.parametrize(
     ("scenario", "what"),
-    [(clocks, "Clock.ticks has grown to "), (log, "Log.lines has got as long as ")],
+    [(clocks, "Clock.ticks has grown to "), (log, "Log.lines has reached length ")],
 )
 def test_a_field_that_grows_is_named_and_its_bound_ends_the_search(
     scenario: Any, what: str

@@ -50,8 +50,8 @@ def test_it_tells_seldom_and_beside_the_output_where_that_is_no_terminal(
     clock.seconds = 100.0
     lines_at(console, clock, *range(1, 60))
     first, *rest = capsys.readouterr().err.splitlines()
-    assert first.startswith("two_clients(): 10,000 worlds, 4,000 steps/s, depth 7, ")
-    assert first.endswith(" MiB, 10 s; Ctrl-C ends it with what is known")
+    assert first.startswith("two_clients(): 10,000 states, 4,000 transitions/s, depth 7, ")
+    assert first.endswith(" MiB, 10 s; Ctrl-C stops with the results so far")
     assert [line.split()[1] for line in rest] == ["20,000", "40,000"]
     assert out.getvalue() == ""
 
@@ -59,9 +59,9 @@ def test_it_tells_seldom_and_beside_the_output_where_that_is_no_terminal(
 def test_it_tells_worlds_speed_depth_memory_and_time(clock: Clock) -> None:
     console = Console(file=io.StringIO(), force_terminal=True)
     first, second = lines_at(console, clock, 2, 12)
-    assert first.startswith("two_clients(): 2,000 worlds, 4,000 steps/s, depth 7, ")
+    assert first.startswith("two_clients(): 2,000 states, 4,000 transitions/s, depth 7, ")
     assert first.endswith(" MiB, 2 s")
-    assert second.startswith("two_clients(): 12,000 worlds, 4,000 steps/s, depth 7, ")
+    assert second.startswith("two_clients(): 12,000 states, 4,000 transitions/s, depth 7, ")
 
 
 def test_it_is_told_anew_five_times_a_second_at_the_most(clock: Clock) -> None:

@@ -464,7 +464,7 @@ def test_colours_add_nothing_but_colours(run: Run, width: int) -> None:
     ("run", "ending", "last"),
     [
         (follow(two_clients(), OVERSLEPT, a_client_holds_a_token), "reached", "\u25cf reached"),
-        (follow(two_clients(), OVERSLEPT[:1]), "broken", "  No part in this run: store, c2"),
+        (follow(two_clients(), OVERSLEPT[:1]), "broken", "  Not involved in this run: store, c2"),
         (
             follow(splitters(), RAISING),
             "broken",

@@ -32,31 +32,52 @@ _BASELINE_SECONDS, _TIMES_AS_LONG, _MORE_SECONDS = 600.0, 10, 5.0
 
 def add_mutate(commands: Any) -> None:
     """The command `mutate`."""
-    command = commands.add_parser("mutate", help="which changes of a protocol no property notices")
+    command = commands.add_parser(
+        "mutate",
+        help="mutation testing: find bugs that no property would catch",
+        description="Make small changes (mutants) to a protocol, and check the properties against "
+        "each. A mutant is killed if a property fails; one that survives shows a gap in the "
+        f"properties or scenarios. Lines marked `# {PRAGMA}` are skipped.",
+        epilog="Exit codes: 0 all mutants were killed, 1 some survived or are not covered, "
+        "2 bad usage or input, 3 inconclusive.",
+    )
     add = command.add_argument
-    add("file", type=Path, metavar="FILE", help="the source of the protocol; it is not written")
+    add("file", type=Path, metavar="FILE", help="the protocol's source file; it is never modified")
     add(
         "targets",
         nargs="*",
         metavar="PROPERTIES",
-        help=f"as for `check` (default: FILE if it states any, else the folder `{FOLDER}`)",
+        help="files, folders or FILE::PROPERTY to check (default: FILE if it defines properties, "
+        f"otherwise the folder {FOLDER})",
     )
-    add("--sample", type=count, metavar="N", help="try so many of the changes (default: all)")
-    add("--seed", type=int, default=1, help="of the sample (default 1)")
-    add("--seconds", type=positive, metavar="S", help="of processor time, for each change")
-    add("--workers", type=count, metavar="N", default=os.cpu_count() or 1, help="processes")
-    add("--show", action="store_true", help="list what was noticed too, and by which property")
+    add("--sample", type=count, metavar="N", help="test only N random mutants (default: all)")
+    add("--seed", type=int, default=1, metavar="N", help="seed of the sample (default: 1)")
+    add(
+        "--seconds",
+        type=positive,
+        metavar="S",
+        help=f"CPU time limit for each mutant (default: {_TIMES_AS_LONG} times what the original "
+        f"takes, plus {_MORE_SECONDS:g})",
+    )
+    add(
+        "--workers",
+        type=count,
+        metavar="N",
+        default=os.cpu_count() or 1,
+        help="number of worker processes (default: one per CPU)",
+    )
+    add("--show", action="store_true", help="also list killed mutants, and what killed each")
     command.set_defaults(run=_mutate)
 
 
 def _mutate(options: argparse.Namespace, console: Console) -> int:
     if not hasattr(os, "fork"):
-        raise UsageError("mutate forks a process for each change, which this system cannot do")
+        raise UsageError("mutate forks a process for each mutant, which this system cannot do")
     trials = _Trials(options)
     known = trials.known
     every = wanted_mutants(trials.source, known.nodes if known.states_properties else None)
     if not every:
-        raise UsageError(f"{options.file}: nothing to change; name the file that has the handlers")
+        raise UsageError(f"{options.file}: nothing to mutate; name the file that has the handlers")
     chosen = sample(every, options.sample, options.seed) if options.sample else every
     counts, of_all = Counter[Fate](), f" of {len(every)}" * (len(chosen) < len(every))
     try:
@@ -67,9 +88,9 @@ def _mutate(options: argparse.Namespace, console: Console) -> int:
                 console.out(f"{line}\n    {why}" if why else line, highlight=False)
     finally:
         tally = ", ".join(f"{counts[fate]} {fate.value}" for fate in Fate)
-        console.out(f"\nchanges tried: {counts.total()}{of_all}; {tally}", highlight=False)
+        console.out(f"\nmutants: {counts.total()}{of_all}; {tally}", highlight=False)
     if counts[Fate.UNNOTICED] or counts[Fate.NEVER_RUN]:
-        advice = f"add a property or a scenario; mark a line that does not matter `# {PRAGMA}`"
+        advice = f"add a property or a scenario, or mark an irrelevant line with `# {PRAGMA}`"
         console.out(advice, highlight=False)
         return ResultStatus.FAILED.value
     return ResultStatus.UNDECIDED.value if counts[Fate.UNDECIDED] else ResultStatus.PASSED.value
@@ -126,7 +147,7 @@ def _read(file: Path) -> str:
     except OSError as error:
         raise UsageError(f"{file}: {error.strerror}; name one Python file of a protocol") from None
     except (SyntaxError, ValueError) as error:
-        raise UsageError(f"{file}: is no Python: {error}") from None
+        raise UsageError(f"{file}: is not valid Python: {error}") from None
     return source
 
 

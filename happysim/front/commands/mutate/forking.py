@@ -101,7 +101,9 @@ def _ended(job: Job, child: Any, receiving: Any) -> Ended:
     except EOFError:
         child.join()
         out_of_time = child.exitcode in (-signal.SIGXCPU, -signal.SIGKILL)
-        fault = TIME_RAN_OUT if out_of_time else f"the process ended with {child.exitcode}"
+        fault = (
+            TIME_RAN_OUT if out_of_time else f"the process ended with exit code {child.exitcode}"
+        )
         return Ended(job, fault=fault)
     finally:
         child.join()

@@ -36,10 +36,10 @@ _TIMES_THE_WORLDS, _MORE_WORLDS = 10, 2_000
 class Fate(enum.Enum):
     """What came of a change."""
 
-    NOTICED = "noticed"
-    UNNOTICED = "unnoticed"
-    NEVER_RUN = "never run"
-    UNDECIDED = "undecided"
+    NOTICED = "killed"
+    UNNOTICED = "survived"
+    NEVER_RUN = "not covered"
+    UNDECIDED = "inconclusive"
 
 
 @dataclass(frozen=True)
@@ -104,11 +104,11 @@ def baseline(file: Path, source: str, targets: list[Target], memory_mib: float) 
         for number, (scenario, properties) in enumerate(groups):
             began = time.process_time()
             say = partial(print, file=sys.stderr, flush=True)
-            progress = ProgressLog(f"{scenario}, with nothing changed", say)
+            progress = ProgressLog(f"{scenario}, without mutation", say)
             with tracing(str(file).__eq__) as traced:
                 report = _explore(scenario, properties, memory_mib=memory_mib, progress=progress)
             if why := judged(properties, report)[1]:
-                return f"with nothing changed, {why}; mend that, or name other properties"
+                return f"without mutation, {why}; fix that, or name other properties"
             most = _TIMES_THE_WORLDS * report.worlds + _MORE_WORLDS if report.complete else None
             lines = frozenset({*on_import.get(str(file), ()), *traced.get(str(file), ())})
             seconds = time.process_time() - began
@@ -116,9 +116,9 @@ def baseline(file: Path, source: str, targets: list[Target], memory_mib: float) 
     except Exception as error:
         return error_as_text(error)
     if not groups:
-        return "all of these properties must break; name some that hold"
+        return "all of these properties are expected to fail; name some that hold"
     if not imported:
-        return f"none of these properties imports {file.name}; name those that are about it"
+        return f"none of these properties imports {file.name}; name properties that check it"
     defined = vars(sys.modules[imported[0]])
     nodes = [
         name for name, each in defined.items() if isinstance(each, type) and issubclass(each, Node)

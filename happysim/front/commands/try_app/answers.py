@@ -71,7 +71,7 @@ class Volatile:
         others = sorted(self.masked(requests, each) for each in allowed)
         nearest = min(others, key=lambda each: sum(map(str.__ne__, each, answers)))
         return [
-            "{} {} got {}, and not {}".format(*request.resolved({})[:2], *_excerpts(got, expected))
+            "{} {} got {}, expected {}".format(*request.resolved({})[:2], *_excerpts(got, expected))
             for request, got, expected in zip(requests, answers, nearest, strict=True)
             if got != expected
         ]
@@ -92,7 +92,7 @@ class Volatile:
         paths = (path for each in self.paths.values() for path in each)
         names = {next((k for k in reversed(each) if k not in (_ANY, _KEYS)), "") for each in paths}
         listed = ", ".join(sorted(each or "a whole body" for each in names))
-        return listed and f"these differ from run to run, and were not compared: {listed}"
+        return listed and f"not compared, because they differ from run to run: {listed}"
 
 
 def _parsed(answer: str) -> Any:

@@ -126,7 +126,7 @@ class Checker:
                 with ended_by_the_watch(_RUN_PATIENCE_SECONDS):
                     sample = sampler.run(main, arguments, draw, records)
             except OutOfBudget:
-                self.notes.add("a random run was ended because the time had run out")
+                self.notes.add("a random run was stopped at the time limit")
                 raise OutOfTime from None
         self._hear(sampler.notes)
         return sample
@@ -184,7 +184,7 @@ class Checker:
         elif any(self._vary(trial.scene, order) for order in trial.orders):
             # Answers that vary at random may have more values than the runs have shown.
             trial.status, trial.is_sampled_out = Status.UNKNOWN, True
-            self.notes.add(f"only a search can decide {trial.title}, because its answers vary")
+            self.notes.add(f"only a search can decide {trial.title}, because its responses vary")
         else:
             raise self._failure(trial.scene, trial.rounds, draw, sample, why)
 
@@ -261,6 +261,6 @@ class Checker:
         self._hear(verdict.notes)
         if isinstance(verdict, Unknown):
             if time.perf_counter() < deadline:
-                self.notes.add(f"a search ended undecided: {verdict.reason}")
+                self.notes.add(f"a search was inconclusive: {verdict.reason}")
                 raise Undecided
             raise OutOfTime

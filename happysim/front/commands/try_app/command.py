@@ -126,7 +126,7 @@ def _summary(trials: Sequence[Trial], rejected: Sequence[Plan]) -> Iterator[str]
         answer = plan.answer and " ".join(plan.answer.text.split())
         yield f"{plan.request}, not exercised: it only got {answer:.160}"
     if rejected:
-        yield "give requests that get further: --request, --before, --header\n"
+        yield "to exercise them, pass valid requests with --request, --before or --header\n"
     counts = Counter(each.status for each in trials)
     parts = [f"{counts[e]} {e.value}" for e in Status if counts[e] or e is not Status.SAMPLED]
     if rejected:
@@ -138,11 +138,11 @@ def _notes(options: Any, checker: Checker, trials: Sequence[Trial]) -> Iterator[
     if runs := [each.runs for each in trials if each.status is Status.SAMPLED]:
         counts = " to ".join(map(str, sorted({min(runs), max(runs)})))
         yield f"a sampled trial passed {counts} random runs, and was not searched exhaustively"
-    yield f"requests and jobs took 0 s to 0.1 s; up to {options.overlaps + 1} came at once"
+    yield f"requests and jobs took 0 s to 0.1 s; up to {options.overlaps + 1} arrived together"
     if options.folder is None:
-        yield "what lasts through a crash was not checked: --folder names the app's files"
+        yield "durability across crashes was not checked: name the app's files with --folder"
     if checker.seconds_left <= 0:
-        yield "the time ran out: give more --seconds, --overlaps 0, or a few --request"
+        yield "the time ran out: raise --seconds, pass --overlaps 0, or choose requests with --request"
     notes = (each.replace("preemptions=1", "--preemptions 1") for each in sorted(checker.notes))
     yield from filter(None, [checker.volatile.note(), *notes])
 
@@ -155,7 +155,7 @@ def _checker(options: Any) -> tuple[Checker, list[Route]]:
         if ":" not in header or not header.isprintable():
             raise UsageError(f"--header {header!r}: write 'Authorization: Bearer ann'")
     if not options.seconds > 0:
-        raise UsageError(f"--seconds {options.seconds:g} allows nothing; give more than 0")
+        raise UsageError(f"--seconds {options.seconds:g} leaves no time; pass a number above 0")
     if str(Path.cwd()) not in sys.path:
         sys.path.insert(0, str(Path.cwd()))
     module, _, name = options.app.partition(":")
@@ -164,11 +164,13 @@ def _checker(options: Any) -> tuple[Checker, list[Route]]:
         APP, target, slow=options.slow, overlaps=options.overlaps, preemptions=options.preemptions
     ).happysim_start
     if not start.is_app:
-        raise UsageError(f"{target} is no ASGI app; a coroutine function is checked by program()")
+        raise UsageError(f"{target} is not an ASGI app; check a coroutine function with program()")
     routes = [Route(each.method, each.path, given=each) for each in dict.fromkeys(given)]
     routes = routes or routes_of(start.target)
     if not routes:
-        raise UsageError(f"{target} tells of no routes; name requests: --request 'POST /buy/pear'")
+        raise UsageError(
+            f"{target} has no routes that happysim can find; name requests: --request 'POST /buy/pear'"
+        )
     deadline = time.perf_counter() + options.seconds
     headers = tuple(options.header)
     checker = Checker(

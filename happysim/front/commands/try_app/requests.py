@@ -109,7 +109,7 @@ def parse_request(text: str) -> Request:
     """`POST /buy/pear`, perhaps with a body of JSON behind it. Raises `UsageError`."""
     method, path, body = (*text.split(maxsplit=2), "", "", "")[:3]
     if method not in _METHODS or not path.startswith("/"):
-        raise UsageError(f"""{text!r} is no request; write 'POST /orders {{"item": "pear"}}'""")
+        raise UsageError(f"""{text!r} is not a request; write 'POST /orders {{"item": "pear"}}'""")
     return Request(method, quote(path, safe="/?&=%+:,"), body)
 
 

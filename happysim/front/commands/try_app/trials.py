@@ -17,7 +17,9 @@ from happysim.front.commands.try_app.story import Story
 from happysim.programs.http_clients import NO_ANSWER, Request
 
 Rounds = tuple[tuple[Request, ...], ...]
-_DIFFERENT_IDS = "the two answers have different ids, tokens or times, and not the same ones"
+_DIFFERENT_IDS = (
+    "the two responses have different ids, tokens or times; in sequence they have the same"
+)
 
 
 class Kind(enum.Enum):
@@ -91,7 +93,7 @@ class Trial:
         """Return what is wrong with `answers`, given those of each of the `orders`."""
         requests, allowed = self.later, {each[1:] for each in oracle[0]} if oracle else set()
         if self.is_concurrent:
-            why = "no order of the two, one after the other, is answered so"
+            why = "no sequential order of the two requests gives these responses"
             requests = (*self.focus, *self.later)
             allowed = oracle[0] | {(b, a, *rest) for a, b, *rest in oracle[-1]}
             if self.kind is Kind.FIELDS:  # An update may answer with the other's field, or without.
@@ -99,9 +101,9 @@ class Trial:
         elif self.kind is Kind.ALONE or NO_ANSWER in answers[1:]:
             return ""
         elif answers[0] == NO_ANSWER:
-            why, allowed = "it has taken effect in part", allowed | oracle[1]
+            why, allowed = "the request took effect only in part", allowed | oracle[1]
         else:
-            why = "it was answered, and has not lasted"
+            why = "the request was acknowledged, but its effect was lost"
         lines = volatile.difference(requests, allowed, answers[-len(requests) :])
         if self.kind is Kind.TWICE and not lines:
             least = min(volatile.shared(requests, each) for each in allowed)
