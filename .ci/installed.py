@@ -12,8 +12,9 @@ import tempfile
 from importlib.metadata import version
 from pathlib import Path
 
-import happysim
 import happysimulator
+
+import happysim
 
 SOURCE = Path(__file__).resolve().parents[1] / "happysim"
 PROPERTY = """

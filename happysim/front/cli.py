@@ -39,6 +39,7 @@ from happysim.front.reporting.plain_console import PlainConsole
 from happysim.front.reporting.results import (
     ResultStatus,
 )
+from happysim.sandbox.debugger import DebuggerQuit
 from happysim.search.check import group_by_scenario
 from happysim.spec.property import Property
 
@@ -108,6 +109,10 @@ def _run(options: argparse.Namespace, document: Document) -> int:
             code: int = options.run(options, console)
     except KeyboardInterrupt:
         print("happysim: interrupted", file=sys.stderr)
+        document.interrupted = True
+        return ResultStatus.UNDECIDED.value
+    except DebuggerQuit:
+        print("happysim: quit in the debugger", file=sys.stderr)
         document.interrupted = True
         return ResultStatus.UNDECIDED.value
     except BrokenPipeError:

@@ -199,7 +199,8 @@ def test_a_saved_trace_is_realised_within_bounds_or_ruled_out(project: Project) 
     made = project.run("realise", str(trace), "--drift", "0.1", "--save", "timed")
     assert made.code == 1
     assert (
-        f"{trace}: rings_once is broken in virtual time, at 2 s:\n1 fire a ring\n2 fire" in made.out
+        f"{trace}: rings_once is violated in virtual time, at 2 s:\n1 fire a ring\n2 fire"
+        in made.out
     )
     assert "replay: happysim replay --in-time timed/ring/rings_once--" in made.out
     (timed,) = Path("timed").glob("*/*.trace")
@@ -210,7 +211,7 @@ def test_a_saved_trace_is_realised_within_bounds_or_ruled_out(project: Project) 
     project.write("ring.py", ring.replace("< 2", "< 3"))
     mended = project.run("realise", str(trace))
     assert mended.code == 2
-    assert "rings_once is not broken any more: nothing is wrong on this schedule" in mended.err
+    assert "rings_once is not broken any more: this schedule does not violate it" in mended.err
 
 
 def test_a_run_in_time_of_a_scenario_with_a_list_is_saved(project: Project) -> None:
@@ -308,7 +309,7 @@ WRONG = {
                       r"--timer rign: no node has such a timer; the timers are: none"),
     "timer in time": ("replay two.trace --in-time --timer rign=1", r"--timer rign: no node has"),
     "no drift": ("realise a.trace --drift fast", r"'fast' is not a number of seconds: write"),
-    "least above most": ("realise a.trace --latency 3:1", r"'3:1': the minimum is greater than the maximum"),
+    "least above most": ("realise a.trace --latency 3:1", r"'3:1': the minimum is greater"),
     "no time for it": ("realise a.trace --seconds -1", r"'-1' is not a positive number"),
     "timers": ("replay a.trace --timer t=1:2", r"--timer is of runs in time; add --in-time"),
     "no timer": ("replay a.trace --in-time --timer 1:2", r"'1:2': write NAME=MIN:MAX"),

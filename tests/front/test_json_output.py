@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from happysim.front.cli import parser
-from tests.support.json_output import document_of
+from tests.support.json_output import document_of, strict_json
 from tests.support.project import Project
 
 NOISY = """
@@ -220,6 +220,18 @@ def test_a_summary_comes_last_and_hides_only_plain_passes(lock: Project) -> None
     assert lines[-4].startswith("properties/lock.py 3 1 0 0 ")
     assert lines[-3].startswith("properties/mixed.py 2 (1 bounded) 0 2 (1 allowed) 1 ")
     assert lines[-1].startswith("5 passed, 1 failed, 2 inconclusive (1 allowed), 1 skipped")
+
+
+def test_show_exports_only_the_run_even_if_it_has_diverged(lock: Project) -> None:
+    trace = str(lock.trace())
+    lock.edit("properties/lock.py", ("class Client", "print('noise')\nclass Client"))
+    lock.edit(
+        "properties/lock.py", ("self.holder = None  #", "self.holder, self.token = None, 5  #")
+    )
+    said = lock.run("show", trace, "--format", "itf")
+    assert strict_json(said.out)["states"][1]["#meta"]["action"].startswith("deliver c")
+    assert said.err
+    assert lock.run("show", trace, "--format", "mermaid").out.startswith("sequenceDiagram\n")
 
 
 def test_graph_writes_only_dot_to_stdout(project: Project) -> None:

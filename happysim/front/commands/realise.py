@@ -68,7 +68,7 @@ def realise_trace(
     replayed = replay(trace, root)
     if not replayed.broken:
         raise TraceError(
-            f"{trace.source}: {replayed.prop.name} is not broken any more: "
+            f"{trace.source}: {replayed.prop.name} is no longer violated: "
             f"{replayed.drift or 'this schedule does not violate it'}"
         )
     trace = replace(trace, start=replayed.start)
@@ -175,5 +175,5 @@ def _summary_of(made: RealisedTrace) -> str:
     if made.run is None:
         orders = "in any order of independent steps" if made.reordered else "on this schedule"
         return f"{name}, {orders} and within these bounds:"
-    did = "reached" if made.prop.sort is Sort.REACHABLE else "broken"
+    did = "reached" if made.prop.sort is Sort.REACHABLE else "violated"
     return f"{name} is {did} in virtual time, at {made.run.seconds} s:"

@@ -24,12 +24,16 @@ from happysim.front.web.html_page import save_page
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken
 from happysim.trace.changes import table
+from happysim.trace.export.itf import itf
+from happysim.trace.export.mermaid import mermaid
 from happysim.trace.file.format import Trace
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read, save
 from happysim.trace.render.diagram import diagram
 from happysim.trace.render.plot import plot
 from happysim.trace.replay import replay
+
+_FORMATS = {"itf": itf, "mermaid": mermaid}
 
 
 def add_traces(commands: Any) -> None:
@@ -60,6 +64,13 @@ def add_traces(commands: Any) -> None:
         type=Path,
         metavar="FILE",
         help="write a page to FILE that steps through the run in a browser",
+    )
+    how.add_argument(
+        "--format",
+        dest="exports",
+        choices=list(_FORMATS),
+        help="write the run to stdout as ITF (the JSON trace format of Apalache and Quint) or as "
+        "a Mermaid sequence diagram",
     )
     drawing.set_defaults(run=_show)
 
@@ -96,7 +107,10 @@ def _show(options: argparse.Namespace, console: Console) -> int:
     if replayed.drift:
         console.out(replayed.drift, highlight=False)
     ending = "reached" if replayed.prop.sort is Sort.REACHABLE else "broken"
-    if options.plot is not None:
+    if options.exports is not None:
+        text = _FORMATS[options.exports](replayed.run, title=summary_of(replayed), ending=ending)
+        print(text, file=options.stdout)
+    elif options.plot is not None:
         plot(replayed.run, options.plot, title=summary_of(replayed), ending=ending)
         console.out(f"written: {short_path(options.plot)}", highlight=False)
     elif options.html is not None:

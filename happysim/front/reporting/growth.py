@@ -29,8 +29,8 @@ def growth_in(scenario: Scenario, properties: Sequence[Property] = ()) -> str:
     why = _growth(scenario)
     if why and any(each.sort is Sort.EVENTUALLY for each in properties):
         why += (
-            ". A bound would hide a livelock in which it keeps growing: for a ballot or a term, give the "
-            "property view=by_rank(...) instead"
+            ". A bound would hide a livelock in which it keeps growing: for a ballot or a "
+            "term, give the property view=by_rank(...) instead"
         )
     return why
 
@@ -65,8 +65,8 @@ def _growth(scenario: Scenario) -> str:
     if scenario.bounds.within is None and tables.network.kind != "duplicating":
         for choice, text in _sent_for_ever(tables):
             return (
-                f"`{choice}` can send {text} any number of times before it arrives, and each copy in "
-                "flight is a new state; write "
+                f"`{choice}` can send {text} any number of times before it arrives, and each "
+                "copy in flight is a new state; write "
                 "@bounded(within=lambda world: len(world.in_flight) <= 5), or "
                 "World.of(..., network=duplicating()), where one copy stands for any number"
             )

@@ -37,7 +37,7 @@ class ProgressLog:
         if seconds >= self.next:
             self.next = 2 * seconds
             self.write(
-                f"{_progress_text(self.title, found, seconds)}; Ctrl-C stops with the results so far"
+                f"{_progress_text(self.title, found, seconds)}; Ctrl-C stops with partial results"
             )
 
 

@@ -156,6 +156,8 @@ class _Picture:
 
     def _rows_below(self, lines: Sequence[str], states: Sequence[int]) -> list[list[Span]]:
         """Return rows for `lines` beside the columns. They are wrapped, so nothing is cut off."""
+        if not lines:
+            return []
         margin = self._bare(self.glyphs.line, states).ljust(self.text + 2)
         if self.room - 2 < _EVENT_MIN:
             margin = "  "

@@ -66,7 +66,7 @@ def test_it_passes_once_all_is_noticed_or_marked(lamp: Project) -> None:
 
 def test_no_change_stays_behind_as_bytecode(lamp: Project, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "dont_write_bytecode", False)
-    assert "tried: 2 of 3;" in lamp.run("mutate", "lamp.py", "--sample", "2").out
+    assert "mutants: 2 of 3;" in lamp.run("mutate", "lamp.py", "--sample", "2").out
     assert not list(lamp.root.rglob("lamp*.pyc"))
 
 

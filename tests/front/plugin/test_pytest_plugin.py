@@ -268,7 +268,7 @@ def test_a_search_that_takes_long_says_how_far_it_is(
     monkeypatch.setattr("happysim.front.reporting.progress._FIRST_SECONDS", 0.0)
     monkeypatch.setattr(shared_searches, "explore", long)
     project.count("properties/p.py", HOLDS)
-    said = ["counting(): 7 states, * transitions/s, *; Ctrl-C stops with the results so far"]
+    said = ["counting(): 7 states, * transitions/s, *; Ctrl-C stops with partial results"]
     run().stdout.fnmatch_lines(said)
 
 

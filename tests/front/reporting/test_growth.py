@@ -107,7 +107,7 @@ def test_a_field_that_grows_is_named_and_its_bound_ends_the_search(
 
 
 def test_a_client_that_asks_for_ever_is_named() -> None:
-    assert why(asking, 200).startswith("the client script client has asked ")
+    assert why(asking, 200).startswith("the client script client has made ")
 
 
 def test_where_nothing_grows_nothing_is_said() -> None:
@@ -134,7 +134,7 @@ class Resender(Node):
 
 def test_a_message_that_piles_up_is_named_and_either_remedy_ends_the_search() -> None:
     said = why(World.of(Resender("a")))
-    assert said.startswith("`fire a again` can send Ask() again and again")
+    assert said.startswith("`fire a again` can send Ask() any number of times")
     line = re.search(r"@(bounded\(.*\)), or World.of\(..., network=duplicating", said)
     assert line
     for mended in (
@@ -162,5 +162,5 @@ def test_a_timer_whose_data_grows_is_named() -> None:
 def test_a_bound_is_said_to_hide_livelocks_where_one_is_looked_for() -> None:
     scenario = scenario_of(lambda: World.of(Log("log")))
     explore(scenario, max_worlds=100)
-    assert "hides a livelock" in growth_in(scenario, [eventually(log)(lambda world: False)])
+    assert "would hide a livelock" in growth_in(scenario, [eventually(log)(lambda world: False)])
     assert "livelock" not in growth_in(scenario, [always(log)(lambda world: True)])

@@ -51,7 +51,7 @@ def test_it_tells_seldom_and_beside_the_output_where_that_is_no_terminal(
     lines_at(console, clock, *range(1, 60))
     first, *rest = capsys.readouterr().err.splitlines()
     assert first.startswith("two_clients(): 10,000 states, 4,000 transitions/s, depth 7, ")
-    assert first.endswith(" MiB, 10 s; Ctrl-C stops with the results so far")
+    assert first.endswith(" MiB, 10 s; Ctrl-C stops with partial results")
     assert [line.split()[1] for line in rest] == ["20,000", "40,000"]
     assert out.getvalue() == ""
 
@@ -67,7 +67,7 @@ def test_it_tells_worlds_speed_depth_memory_and_time(clock: Clock) -> None:
 def test_it_is_told_anew_five_times_a_second_at_the_most(clock: Clock) -> None:
     console = Console(file=io.StringIO(), force_terminal=True)
     lines = lines_at(console, clock, 0.1, 0.19, 0.3, 0.4, 0.45, 0.9)
-    assert [line.partition(" worlds")[0] for line in lines] == [
+    assert [line.partition(" states")[0] for line in lines] == [
         "two_clients()",
         "two_clients(): 300",
         "two_clients(): 900",

@@ -142,7 +142,7 @@ def _notes(options: Any, checker: Checker, trials: Sequence[Trial]) -> Iterator[
     if options.folder is None:
         yield "durability across crashes was not checked: name the app's files with --folder"
     if checker.seconds_left <= 0:
-        yield "the time ran out: raise --seconds, pass --overlaps 0, or choose requests with --request"
+        yield "the time ran out: raise --seconds, pass --overlaps 0, or name a few --request"
     notes = (each.replace("preemptions=1", "--preemptions 1") for each in sorted(checker.notes))
     yield from filter(None, [checker.volatile.note(), *notes])
 
@@ -168,9 +168,7 @@ def _checker(options: Any) -> tuple[Checker, list[Route]]:
     routes = [Route(each.method, each.path, given=each) for each in dict.fromkeys(given)]
     routes = routes or routes_of(start.target)
     if not routes:
-        raise UsageError(
-            f"{target} has no routes that happysim can find; name requests: --request 'POST /buy/pear'"
-        )
+        raise UsageError(f"{target} lists no routes; name requests: --request 'POST /buy/pear'")
     deadline = time.perf_counter() + options.seconds
     headers = tuple(options.header)
     checker = Checker(

@@ -55,7 +55,7 @@ def _verdict(trial: Trial) -> Fields:
         return verdict_record("holds", exhaustive=True)
     if trial.status is Status.SAMPLED:
         return verdict_record("unknown", reason="no violation found; not searched exhaustively")
-    reason = "\n".join(trial.lines).removeprefix("unknown: ")
+    reason = "\n".join(trial.lines)
     return verdict_record("unknown", reason=reason or "not decided; see the notes")
 
 
