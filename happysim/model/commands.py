@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from happysim.errors import DeterminismError, HappysimError, NoClock
+from happysim.errors import DeterminismError, NoClock
 from happysim.model.message import message
 
 _T = TypeVar("_T")
@@ -65,8 +65,10 @@ class SessionExpired(NoResult):
         return False
 
 
-class CommandRejected(HappysimError):
+class CommandRejected(Exception):
     """The state machine raised an exception for a client's command, which had no effect.
+
+    If a client script does not catch it, a search or a simulation reports that as a violation.
 
     Attributes:
         command: The command.

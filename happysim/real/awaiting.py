@@ -16,9 +16,8 @@ _LINGER_SECONDS = 1.0
 
 
 class _Nodes(Protocol):
-    _clients: dict[str, RealClient]
-
-    def _client(self, name: str) -> RealClient: ...
+    def _client(self) -> RealClient: ...
+    def _close(self, client: RealClient) -> list[asyncio.Task[None]]: ...
     async def _unless_failed(self, work: Any) -> Any: ...
 
 
@@ -53,16 +52,14 @@ class Awaiting:
     def _client(self) -> RealClient:
         task: Any = asyncio.current_task()
         if task not in self._clients:
-            self._clients[task] = self._spawned._client(f"client-{CHANCE.getrandbits(64):016x}")
+            self._clients[task] = self._spawned._client()
             later = task.get_loop().call_later
             task.add_done_callback(lambda _: later(_LINGER_SECONDS, self._close, task))
         return self._clients[task]
 
     def _close(self, task: Any) -> None:
-        client = self._clients.pop(task)
-        self._spawned._clients.pop(client._site.name, None)
-        for link in client.links.values():
-            link.task.cancel()
+        for ending in self._spawned._close(self._clients.pop(task)):
+            ending.cancel()
 
 
 @dataclass

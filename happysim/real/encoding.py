@@ -1,5 +1,7 @@
 """Frozen values as JSON, for sockets and files: `["module:Vote", 3]`.
 
+The names of the fields travel beside the values, once for each class (`layouts.py`).
+
 What is read is data. It names only standard value classes, and classes of plain data that are
 already loaded; in snapshots, only classes that whoever spawns has listed.
 """
@@ -22,11 +24,13 @@ from happysim.content.snapshots.snapshot import Snapshot
 from happysim.content.snapshots.tree import Constant, Tree
 from happysim.content.standard_values import FORMS, standard_class, standard_name
 from happysim.real.errors import SpawnError
+from happysim.real.layouts import Layouts, Renamed, layout_of, rearranged
 
 _BUILT_IN: tuple[type, ...] = (
     *(bool, int, float, str, bytes, bytearray, tuple, list, dict, set, frozenset),
     *(deque, defaultdict, OrderedDict, Counter),
 )
+_AS_IS = frozenset({type(None), int, str})
 _MAKERS = (restoring.lock, vars(copyreg)["__newobj__"])
 _TAGS_OF_DATA = {
     *(tree.AGAIN, tree.BOOL, tree.FLOAT, tree.TUPLE, tree.FROZENSET, tree.LIST, tree.DICT),
@@ -37,17 +41,33 @@ _TAGS_OF_DATA = {
 class Encoding:
     """`messages` are found even where no module names them; `classes` may be in snapshots."""
 
-    def __init__(self, messages: Iterable[type] = (), classes: Iterable[type] = ()) -> None:
+    def __init__(
+        self,
+        messages: Iterable[type] = (),
+        classes: Iterable[type] = (),
+        renamed: Renamed | None = None,
+    ) -> None:
+        self.renamed = dict(renamed or {})
+        self._names: dict[type, str] = {}
         self._plain = {_name(each): each for each in (*_BUILT_IN, *messages)}
         self._listed: dict[str, Any] = {
             _name(each): each for each in (*_BUILT_IN, *_MAKERS, *classes)
         }
 
-    def written(self, frozen: Any) -> Any:
-        """As `json` takes it. Raises `SpawnError` for a snapshot that would not be read."""
+    def written(self, frozen: Any, layouts: Layouts | None = None) -> Any:
+        """Return `frozen` as `json` takes it, and add the layouts of its classes to `layouts`.
+
+        Raises `SpawnError` for a snapshot that would not be read.
+        """
         if type(frozen) is tuple:
-            kind, *rest = frozen
-            return rest[0] if kind is Name else [self._note(kind), *map(self.written, rest)]
+            kind = frozen[0]
+            if kind is Name:
+                return frozen[1]
+            name = self._names.get(kind) or self._note(kind)
+            if layouts is not None and (layout := layout_of(kind)) is not None:
+                layouts[name] = layout
+            parts = frozen[1:]
+            return [name, *[x if type(x) in _AS_IS else self.written(x, layouts) for x in parts]]
         if type(frozen) is bytes:
             return {"bytes": base64.b64encode(frozen).decode()}
         if type(frozen) is Snapshot:
@@ -55,18 +75,19 @@ class Encoding:
         return {"class": self._note(frozen)} if isinstance(frozen, type) else frozen
 
     def _note(self, kind: type) -> str:
-        if name := standard_name(kind):
-            return name
-        name = _name(kind)
-        self._plain[name] = kind
+        name = standard_name(kind)
+        if not name:
+            name = _name(kind)
+            self._plain[name] = kind
+        self._names[kind] = name
         return name
 
     def _tree_written(self, part: Tree) -> Any:
         if type(part) is tuple:
             if part[0] not in _TAGS_OF_DATA:
                 raise SpawnError(
-                    f"an object that is sent, or durable, holds what is no data ({part[0]}); "
-                    "send or keep its data instead"
+                    f"a sent or durable object holds something other than data ({part[0]}); "
+                    "send or store its data instead"
                 )
             return list(map(self._tree_written, part))
         if type(part) is not Constant:
@@ -77,26 +98,29 @@ class Encoding:
             if listed is part.value:
                 return {"constant": name}
         raise SpawnError(
-            f"an object that is sent, or durable, holds {part.name}, which would not be read; "
+            f"a sent or durable object holds {part.name}, which could not be read back; "
             f"if that is a class, write spawn(..., classes=[{part.name}])"
         )
 
-    def read(self, data: Any) -> Frozen:
-        """The frozen value, or the part of one, that was written so. Raises `ValueError`."""
+    def read(self, data: Any, layouts: Layouts | None = None) -> Frozen:
+        """Return the frozen value that was written as `data` and `layouts`. Raises `ValueError`."""
         match data:
             case None | int() | str():
                 return data
             case ["bytearray", {"bytes": str(text)}]:
                 return bytearray, base64.b64decode(text, validate=True)
             case [str(name), *rest] if name != "bytearray":
-                return self._class(name), *map(self.read, rest)
+                kind = self._class(name)
+                parts = [x if type(x) in _AS_IS else self.read(x, layouts) for x in rest]
+                layout = layouts.get(name) if layouts else None
+                return kind, *rearranged(kind, layout, parts, self.renamed)
             case {"bytes": str(text)}:
                 return base64.b64decode(text, validate=True)
             case {"class": str(name)}:
                 return self._class(name)
             case {"object": root}:
                 return Snapshot(self._tree_read(root))
-        raise ValueError(f"{data!r:.60} is no value")
+        raise ValueError(f"{data!r:.60} is not a value")
 
     def _tree_read(self, data: Any) -> Tree:
         match data:
@@ -110,7 +134,7 @@ class Encoding:
                 return Snapshot.of(thaw(self.read(member))).tree
             case None | int() | str() | {"bytes": str()}:
                 return self.read(data)
-        raise ValueError(f"{data!r:.60} is no part of an object")
+        raise ValueError(f"{data!r:.60} is not part of an object")
 
     def _class(self, name: str) -> type:
         if name in self._plain:
@@ -122,7 +146,11 @@ class Encoding:
         for part in path.split("."):
             found = getattr(found, "__dict__", {}).get(part)
         if not isinstance(found, type) or not _is_plain(found):
-            raise ValueError(f"{name!r:.80} is no class of plain data that this process has loaded")
+            raise ValueError(
+                f"{name!r:.80} is not a dataclass, named tuple or enum that this process has "
+                "imported; import its module, or keep the old name as an alias if the class moved"
+            )
+        self._plain[name] = found
         return found
 
 

@@ -20,6 +20,7 @@ from happysim.content.snapshots.snapshot import snapshots_in
 from happysim.model.message import freeze_message
 from happysim.real.encoding import Encoding
 from happysim.real.errors import SpawnError
+from happysim.real.layouts import Layouts
 
 if TYPE_CHECKING:
     from ssl import SSLContext
@@ -43,21 +44,23 @@ class Wiring:
 
     def line(self, message: Frozen, call: int | None = None) -> bytes:
         """A message as it travels, with the number of the client's call that it is."""
-        line = json.dumps([self.encoding.written(message), call]).encode() + b"\n"
+        layouts: Layouts = {}
+        written = self.encoding.written(message, layouts)
+        line = json.dumps([written, call, layouts]).encode() + b"\n"
         if len(line) > LINE_BYTES_MAX:
-            raise SpawnError(f"a message takes {len(line):,} bytes, over 64 MiB; send it in parts")
+            raise SpawnError(f"a message has {len(line):,} bytes, over 64 MiB; send it in parts")
         return line
 
     def parsed(self, line: bytes) -> tuple[Any, int | None]:
         """The message of a line, and its number. Raises `ValueError` for any other line."""
         try:
-            written, call = json.loads(line)
-            message = thaw(self.encoding.read(written))
+            written, call, *layouts = json.loads(line)
+            message = thaw(self.encoding.read(written, *layouts))
             for each in snapshots_in(freeze_message(message, "a line")):
                 each.copy()
             return message, None if call is None else int(call)
         except Exception as error:
-            raise ValueError(f"it sent no message: {error}") from error
+            raise ValueError(f"it sent an invalid message: {error}") from error
 
 
 class Link:
@@ -103,7 +106,7 @@ class Link:
             writer.write(json.dumps([_PROTOCOL, self._source, self._target]).encode() + b"\n")
             async with asyncio.timeout(_GREETING_SECONDS):
                 if await reader.readuntil() != b"\n":
-                    raise ValueError("what listens there is no node")
+                    raise ValueError("the server at that address is not a node")
             self._trouble, self._pause = "", _REDIAL_SECONDS[0]
             self.was_tried.set()
             writing = asyncio.create_task(self._write(writer))
@@ -189,7 +192,7 @@ class Listener:
                     await asyncio.sleep(0)  # timers ring, however many lines wait
         except (ValueError, RecursionError, asyncio.LimitOverrunError) as error:
             whom = sender or writer.get_extra_info("peername")
-            log.warning("%s hangs up on %r: %s", self._name, whom, error)
+            log.warning("%s closed the connection from %r: %s", self._name, whom, error)
         finally:
             if self._writers.get(sender) is writer:
                 del self._writers[sender]
@@ -198,7 +201,7 @@ class Listener:
         match json.loads(line):
             case [protocol, str(sender), target] if (protocol, target) == (_PROTOCOL, self._name):
                 return sender
-        raise ValueError(f"it began with {line[:80]!r}; have all the same addresses?")
+        raise ValueError(f"it began with {line[:80]!r}; do all processes have the same addresses?")
 
     def close(self) -> list[asyncio.Task[None]]:
         """Stop listening; returns the tasks that are to be cancelled."""

@@ -24,6 +24,7 @@ class RealClient:
 
     def __init__(self, site: Site, wiring: Wiring, record: Callable[[str, str, Any], None]) -> None:
         self._site, self._wiring, self._record = site, wiring, record
+        self.name = site.name
         self.links = {to: Link(wiring, site.name, to, self._take) for to in wiring.addresses}
         # Above those of an earlier client of this name, whose answers may still come.
         self._number = time.time_ns() // 1000  # noqa: TID251

@@ -13,15 +13,16 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from happysim.content.freeze import freeze, thaw
+from happysim.content.freeze import thaw
 from happysim.errors import HandlerRaised, HappysimError
 from happysim.model.script import Operation
 from happysim.model.site import Site
 from happysim.model.timer import DataTimer, name_of
+from happysim.real.changes import Changes
 from happysim.real.links import Link, Listener, Wiring
 from happysim.real.real_host import CHANCE, RealHost, Receivers
 from happysim.real.storage import Storage
-from happysim.sim.runtime.stable_fields import FieldsWithSets
+from happysim.sim.runtime.values import STABLE, hints_of, promise_of
 from happysim.step.local_step import raised_by
 from happysim.step.process import NodeProcess, refuse_result
 
@@ -45,19 +46,33 @@ class RealNode:
         self._site.timers = process.site.timers
         self._messages = self._kind.happysim_handlers.receives
         self._storage = None if file is None else Storage(file, setting.wiring.encoding)
-        fields = dict(zip(self._kind.happysim_fields, process.made_with, strict=True))
-        on_disk = self._storage.fields if self._storage else {}
-        fields |= {name: on_disk[name] for name in process.disk.names if name in on_disk}
         self.node = object.__new__(self._kind)
-        vars(self.node).update({name: thaw(each) for name, each in fields.items()}, name=self.name)
-        self._durable = process.disk.names
-        self._sets = FieldsWithSets().of(self._kind, vars(self.node))
+        try:
+            self._changes = self._restore(process)
+        except BaseException:
+            if self._storage is not None:
+                self._storage.close()
+            raise
         self._timers: dict[str, asyncio.TimerHandle] = {}
         self._actions: dict[str, asyncio.TimerHandle] = {}
         self._links: dict[str, Link] = {}
         self._loop = asyncio.get_running_loop()
         self.listener = Listener(setting.wiring, self.name, self._deliver)
         self.is_up = False
+
+    def _restore(self, process: NodeProcess) -> Changes:
+        """Set the node's fields, and store the durable ones in the current format."""
+        names, durable = self._kind.happysim_fields, process.disk.names
+        fields = dict(zip(names, process.made_with, strict=True))
+        if self._storage is not None:
+            fields |= self._storage.read(self._kind.__name__, durable)
+        vars(self.node).update({name: thaw(each) for name, each in fields.items()}, name=self.name)
+        hints = hints_of(self._kind)
+        with_sets = [name for name in names if promise_of(hints.get(name, Any)) >= STABLE]
+        changes = Changes(vars(self.node), durable, with_sets)
+        if self._storage is not None:
+            self._storage.rewrite(changes.whole())
+        return changes
 
     def start(self) -> None:
         """Run `on_start`, and take messages from then on."""
@@ -96,15 +111,14 @@ class RealNode:
     def _step(self, handler: str, *arguments: Any, **about: Any) -> None:
         where = self._kind.happysim_where(handler, self.name)
         host = RealHost(self._site, where, self._timers, **about)
-        host._on_sync = partial(self._write, where)
+        host._on_sync = partial(self._sync, where)
         try:
             result = getattr(self.node, handler)(host, *arguments)
             host._closed = True
             if result is not None:
                 refuse_result(result, where)
-            if self._sets is not None:
-                self._sets.stabilise()
-            self._write(where)
+            self._changes.end_step(where)
+            self._write()
             self._send(host)
             self._plan(host)
         except Exception as error:
@@ -113,13 +127,15 @@ class RealNode:
             raised.__cause__ = error
             self._setting.fail(error if isinstance(error, HappysimError) else raised)
 
-    def _write(self, where: str) -> None:
-        # By content: a cheaper look would trust annotations, and could lose a write.
-        if self._storage is not None:
-            values = vars(self.node)
-            self._storage.write(
-                {name: freeze(values[name], f"{where}: {name}") for name in self._durable}
-            )
+    def _sync(self, where: str) -> None:
+        self._changes.sync(where)
+        self._write()
+
+    def _write(self) -> None:
+        # If the disk is full, the edits stay for the next attempt.
+        if self._storage is not None and self._changes.edits:
+            self._storage.write(self._changes.edits, self._changes.whole)
+            self._changes.edits.clear()
 
     def _send(self, host: RealHost) -> None:
         wiring = self._setting.wiring

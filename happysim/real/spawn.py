@@ -23,7 +23,7 @@ from happysim.worlds.world import World
 Address = str | tuple[str, int]
 
 
-def spawn(
+def spawn(  # noqa: PLR0913
     *nodes: Node | World,
     folder: str | os.PathLike[str] | None = None,
     addresses: Mapping[str, Address] | None = None,
@@ -32,6 +32,7 @@ def spawn(
     classes: Iterable[type] = (),
     action_seconds: float = 1.0,
     history: bool = False,
+    renamed: Mapping[str, str | None] | None = None,
 ) -> Spawned:
     """Run nodes, or those of a world, over TCP and by real clocks: `async with spawn(...) as n`.
 
@@ -59,7 +60,8 @@ def spawn(
         raise SpawnError("spawn: write tls=(SSLContext to listen with, SSLContext to dial with)")
     messages = [kind for one in processes.values() for kind in one.kind.happysim_handlers.receives]
     adopted = [kind for one in processes.values() for kind in _durable_classes(one)]
-    wiring = Wiring(where, Encoding(messages, [*adopted, *classes]), tls or (None, None))
+    encoding = Encoding(messages, [*adopted, *classes], _checked(renamed or {}))
+    wiring = Wiring(where, encoding, tls or (None, None))
     files = {name: _file(processes[name], folder) for name in here}
     _, seconds = seconds_pair(action_seconds, "spawn, action_seconds")
     return Spawned(processes, files, wiring, seconds, history)
@@ -80,6 +82,15 @@ def _processes(given: tuple[Any, ...]) -> dict[str, NodeProcess]:
         if each.kind.happysim_is_program:
             raise SpawnError(f"spawn: {name} is a program, and runs as it is, by asyncio.run")
     return found
+
+
+def _checked(renamed: Any) -> Mapping[str, str | None]:
+    if not isinstance(renamed, Mapping) or not all(
+        isinstance(old, str) and old.count(".") == 1 and isinstance(new, str | None)
+        for old, new in renamed.items()
+    ):
+        raise SpawnError(f'spawn: renamed={renamed!r}; write {{"Class.old_field": "new_field"}}')
+    return renamed
 
 
 def _are_two_contexts(tls: Any) -> bool:

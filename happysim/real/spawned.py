@@ -7,15 +7,16 @@ from collections.abc import Callable, Coroutine
 from pathlib import Path
 from typing import Any, TypeVar
 
-from happysim.errors import HappysimError
+from happysim.errors import DiskFull, HappysimError
 from happysim.model.awaited import SPAWNED
+from happysim.model.commands import SessionExpired
 from happysim.model.script import Script, ScriptFunction, call
 from happysim.model.site import Site
+from happysim.real import client_slots
 from happysim.real.awaiting import Awaiting
 from happysim.real.errors import SpawnError
 from happysim.real.links import Wiring
 from happysim.real.real_client import RealClient
-from happysim.real.real_host import CHANCE
 from happysim.real.real_node import RealNode, Setting
 from happysim.sim.runtime.client_history import ClientHistory
 from happysim.step.process import NodeProcess
@@ -49,6 +50,7 @@ class Spawned:
         self._nodes: dict[str, RealNode] = {}
         self._clients: dict[str, RealClient] = {}
         self._idle: list[RealClient] = []
+        self._generated: set[str] = set()
         self._errors: list[HappysimError] = []
         self._has_errors = asyncio.Event()
         self._is_running = False
@@ -86,22 +88,26 @@ class Spawned:
 
     async def call(self, to: str, message: Any, timeout: float | None = None) -> Any:
         """What a node responds to a message; `TimedOut()` after `timeout` seconds."""
-        client = self._idle.pop() if self._idle else self._client(_new_name())
+        client = self._idle.pop() if self._idle else self._client()
+        answer = None
         try:
-            return await self._unless_failed(client.call(call(to, message, timeout)))
+            answer = await self._unless_failed(client.call(call(to, message, timeout)))
+            return answer
         finally:
-            self._idle.append(client)
+            if isinstance(answer, SessionExpired):
+                await _ended(self._close(client))
+            elif client.name in self._clients:
+                self._idle.append(client)
 
     async def run(self, script: Script | ScriptFunction, *arguments: Any) -> Any:
         """Run a client script, or its function under a new name; returns what it returns."""
-        if not isinstance(script, Script):
-            script = Script(_new_name(), script, *arguments)
-        client = self._client(script.name)
+        client = self._client(script.name if isinstance(script, Script) else None)
         try:
+            if not isinstance(script, Script):
+                script = Script(client.name, script, *arguments)
             return await self._unless_failed(client.run(script))
         finally:
-            self._clients.pop(script.name, None)
-            await _ended([link.task for link in client.links.values()])
+            await _ended(self._close(client))
 
     async def until(self, condition: Callable[[], _T], timeout: float | None = None) -> _T:
         """Wait until `condition()` is true, and return that. Raises `TimeoutError`."""
@@ -130,7 +136,11 @@ class Spawned:
     async def _start(self, names: list[str]) -> None:
         # All have their ports before any sends.
         for name in names:
-            self._nodes[name] = RealNode(self._processes[name], self._setting, self._files[name])
+            try:
+                node = RealNode(self._processes[name], self._setting, self._files[name])
+            except DiskFull as error:
+                raise SpawnError(f"{name} cannot start: {error}") from None
+            self._nodes[name] = node
             await self._nodes[name].listener.bind()
         for name in names:
             self._nodes[name].start()
@@ -138,8 +148,8 @@ class Spawned:
 
     async def _stop(self) -> None:
         self._is_running = False
-        tasks = [link.task for each in self._clients.values() for link in each.links.values()]
-        self._clients, self._idle = {}, []
+        tasks = [task for each in list(self._clients.values()) for task in self._close(each)]
+        self._idle = []
         await _closed(tasks + [task for node in self._nodes.values() for task in node.stop()])
 
     def _check_running(self) -> None:
@@ -152,13 +162,24 @@ class Spawned:
             raise SpawnError(f"no node {name!r} runs here, but {', '.join(self._nodes) or 'none'}")
         return self._nodes[name]
 
-    def _client(self, name: str) -> RealClient:
+    def _client(self, name: str | None = None) -> RealClient:
         self._check_running()
+        if name is None:
+            name = client_slots.new_name()
+            self._generated.add(name)
         if name in self._clients or name in self._processes:
             raise SpawnError(f"the name {name!r} is in use; give the script another")
         site = Site(name, (), next(iter(self._processes.values())).site.receivers)
         made = self._clients[name] = RealClient(site, self._wiring, self._record)
         return made
+
+    def _close(self, client: RealClient) -> list[asyncio.Task[None]]:
+        """Forget `client`, and return the tasks that are to be cancelled."""
+        self._clients.pop(client.name, None)
+        if client.name in self._generated:
+            self._generated.remove(client.name)
+            client_slots.release(client.name)
+        return [link.task for link in client.links.values()]
 
     def _record(self, what: str, client: str, value: Any) -> None:
         if self._history is not None:
@@ -188,10 +209,6 @@ class Spawned:
         finally:
             await _ended(tasks)
         return task.result()
-
-
-def _new_name() -> str:
-    return f"client-{CHANCE.getrandbits(64):016x}"
 
 
 async def _ended(tasks: list[asyncio.Task[Any]]) -> None:

@@ -1,142 +1,220 @@
-"""The durable fields of one node, in a file of SQLite: all of a write is there, or nothing.
+"""The durable fields of one node, in a SQLite database: a write is there entirely or not at all.
 
-Each row is an edit of one field, with a checksum: "at this path, from here on, these parts". So a
-log that grows by an entry costs that entry. Once the edits of a field outweigh it, it is written
-whole in their place.
+A write adds one row of edits (`rows.py`), and then notes its number in a second file
+(`commit_file.py`). A crash can leave the database ahead of that file, but never behind it. So a
+database that is behind has lost acknowledged writes.
+
+All rows are replaced by one at each start, which also converts older formats and changed classes,
+and whenever the edits have become larger than the fields. Each such rewrite is one transaction.
 """
 
 from __future__ import annotations
 
+import errno
 import json
-import os
 import sqlite3
-import zlib
-from collections.abc import Iterator
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
 
 from happysim.content.freeze import Frozen, thaw
 from happysim.errors import DiskFull
+from happysim.real.changes import Edit
+from happysim.real.commit_file import (
+    MIGRATING,
+    NEW,
+    Commit,
+    create_commit,
+    make_folder,
+    read_commit,
+    write_commit,
+)
 from happysim.real.encoding import Encoding
 from happysim.real.errors import SpawnError
+from happysim.real.layouts import Layouts, by_current_name
+from happysim.real.rows import DamageError, Stored, chained, read_format_1, read_format_2
 
-_FORMAT = 1
-_SLACK_BYTES = 1 << 16
-# A path, the place from which parts are replaced (None: the value itself is), and the new parts.
-_Edit = tuple[tuple[int, ...], int | None, tuple[Frozen, ...]]
+_FORMAT = 2
+_SLACK_BYTES = 1 << 18
+# SQLITE_ERROR is how a query fails if the schema is damaged.
+_DAMAGE_CODES = (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_ERROR)
+_NO_ROOM = (errno.ENOSPC, errno.EFBIG, getattr(errno, "EDQUOT", errno.ENOSPC))
 
 
 class Storage:
-    """`fields` is what is on the disk. Raises `SpawnError` for a file in use, or a damaged one."""
+    """The files of one node. Call `read`, then `rewrite`, and from then on `write`.
+
+    Raises `SpawnError` if they are in use, damaged or cannot be accessed.
+    """
 
     def __init__(self, path: Path, encoding: Encoding) -> None:
         self.path, self._encoding = path, encoding
-        self.fields: dict[str, Frozen] = {}
-        # By field: how many bytes of edits may come before it is written whole again.
-        self._room: dict[str, int] = {}
+        self._commit_path = path.with_suffix(".commit")
+        self._last = MIGRATING
+        # The classes whose layouts the rows have, and the bytes of edits until the next rewrite.
+        self._layouts: Layouts = {}
+        self._room = 0
+        with self._explained():
+            make_folder(path.absolute().parent)
+            self._check_files()
+            self._file = sqlite3.connect(path, timeout=0, isolation_level=None)
         try:
-            _make_folder(path.absolute().parent)
-            self._file = sqlite3.connect(path, timeout=0)
-        except (OSError, sqlite3.Error) as error:
-            raise SpawnError(f"{path} cannot be opened: {error}; give another folder") from None
-        try:
-            self._read()
-        except Exception as error:
+            with self._explained():
+                self._stored = self._load()
+        except BaseException:
             self.close()
-            if getattr(error, "sqlite_errorcode", 0) == sqlite3.SQLITE_BUSY:
-                raise SpawnError(f"{path} is in use: this node runs already") from None
-            raise SpawnError(
-                f"{path} cannot be read: {error}. It is damaged, or holds classes that have "
-                "changed since; restore it, or remove it to begin with an empty disk"
-            ) from error
+            raise
 
-    def _read(self) -> None:
+    def _check_files(self) -> None:
+        """Look for missing files before SQLite makes a new database, and deletes the old log."""
+        log = self.path.with_name(f"{self.path.name}-wal")
+        if self.path.exists() and self.path.stat().st_size:
+            return
+        if self._commit_path.exists():
+            if read_commit(self._commit_path) == NEW:
+                return
+        elif not self.path.exists() and not log.exists():
+            create_commit(self._commit_path, NEW)
+            return
+        raise DamageError(f"{self.path.name} is {'empty' if self.path.exists() else 'missing'}")
+
+    def _load(self) -> Stored:
         run = self._file.execute
+        self._file.text_factory = bytes
         run("PRAGMA locking_mode=EXCLUSIVE")
-        if run("PRAGMA user_version").fetchone()[0] > _FORMAT:
-            raise ValueError("a later version of happysim has written it")
+        version = run("PRAGMA user_version").fetchone()[0]
+        if run("PRAGMA quick_check(1)").fetchone()[0] != b"ok":
+            raise DamageError("SQLite's integrity check fails")
+        if version > _FORMAT:
+            raise SpawnError(
+                f"{self.path} has format {version}, and this version of happysim reads formats up "
+                f"to {_FORMAT}; upgrade happysim, or restore the file if no later one wrote it"
+            )
+        has_commit = self._commit_path.exists()
+        commit = read_commit(self._commit_path) if has_commit else None
+        if commit is None and (has_commit or version == _FORMAT):
+            how = "fails its checksum" if has_commit else "is missing"
+            raise DamageError(f"{self._commit_path.name} {how}")
+        stored = Stored({}, {}, [])
+        if version == _FORMAT and commit is not None:
+            stored = read_format_2(self._file)
+            _check_commits(stored.commits, commit)
+            self._last = stored.commits[-1]
+        elif version == 1 and commit in (None, MIGRATING):
+            stored = read_format_1(self._file)
+        elif commit != NEW or version:
+            raise DamageError("the database has lost its acknowledged writes")
         for each in ("journal_mode=WAL", "synchronous=FULL", "fullfsync=ON"):
             run(f"PRAGMA {each}")
-        run(f"PRAGMA user_version={_FORMAT}")
-        run("CREATE TABLE IF NOT EXISTS edits (number INTEGER PRIMARY KEY, field, edit, checksum)")
-        rows = run("SELECT field, edit, checksum FROM edits ORDER BY number").fetchall()
-        for name, text, checksum in rows:
-            if _checksum(name, text) != checksum:
-                raise ValueError(f"the checksum of the field {name} fails")
-            path, start, written = json.loads(text)
-            parts = tuple(map(self._encoding.read, written))
-            self.fields[name] = _edited(self.fields.get(name), path, start, parts)
-        for value in self.fields.values():
-            thaw(value)
+        return stored
 
-    def write(self, fields: dict[str, Frozen]) -> None:
-        """Return once these are on the disk. Raises `DiskFull`, and `SpawnError` for all else."""
+    def read(self, owner: str, names: Collection[str]) -> dict[str, Frozen]:
+        """Return the stored values of the durable fields `names` of the node class `owner`."""
+        (fields, layouts, _), self._stored = self._stored, Stored({}, {}, [])
         try:
-            with self._file:
-                for name, value in fields.items():
-                    if name not in self.fields or value != self.fields[name]:
-                        self._write(name, value)
-        except sqlite3.Error as error:
-            if error.sqlite_errorcode == sqlite3.SQLITE_FULL:
-                raise DiskFull(f"{self.path}: the disk is full") from None
-            raise SpawnError(f"{self.path} cannot be written: {error}") from None
-        self.fields.update(fields)
+            fields = by_current_name(owner, fields, names, self._encoding.renamed)
+            found = {name: self._encoding.read(data, layouts) for name, data in fields.items()}
+            for value in found.values():
+                thaw(value)
+        except Exception as error:
+            why = error if isinstance(error, ValueError) else repr(error)
+            raise SpawnError(
+                f"{self.path} is intact, but does not fit the classes of this program: {why}"
+            ) from error
+        return found
 
-    def _write(self, name: str, value: Frozen) -> None:
-        if name in self.fields and self._room.get(name, 0) > 0:
-            self._room[name] -= sum(
-                self._add(name, one) for one in _edits(self.fields[name], value)
+    def rewrite(self, fields: dict[str, Frozen]) -> None:
+        """Replace all that is stored by `fields`. Raises as `write` does."""
+        layouts: Layouts = {}
+        edits = [Edit((name,), None, None, (value,)) for name, value in fields.items()]
+        data = self._encoded(edits, layouts)
+        with self._explained():
+            if self._last == MIGRATING and not self._commit_path.exists():
+                create_commit(self._commit_path, MIGRATING)
+        self._commit(
+            chained(self._last.number + 1, data, 0),
+            data,
+            "DROP TABLE IF EXISTS edits",
+            "CREATE TABLE IF NOT EXISTS writes (number INTEGER PRIMARY KEY, data, checksum)",
+            "DELETE FROM writes",
+            f"PRAGMA user_version={_FORMAT}",
+        )
+        self._layouts, self._room = layouts, len(data) + _SLACK_BYTES
+
+    def write(self, edits: Sequence[Edit], whole: Callable[[], dict[str, Frozen]]) -> None:
+        """Return once `edits` are on the disk. `whole` returns the fields after them.
+
+        Raises `DiskFull` if nothing was written for lack of room, and otherwise `SpawnError`.
+        """
+        if self._room <= 0:
+            self.rewrite(whole())
+            return
+        layouts: Layouts = {}
+        data = self._encoded(edits, layouts, self._layouts)
+        self._commit(chained(self._last.number + 1, data, self._last.checksum), data)
+        self._layouts.update(layouts)
+        self._room -= len(data)
+
+    def _encoded(self, edits: Sequence[Edit], used: Layouts, known: Collection[str] = ()) -> bytes:
+        written = self._encoding.written
+        rows = [[*edit[:3], [written(part, used) for part in edit.parts]] for edit in edits]
+        layouts = {name: layout for name, layout in used.items() if name not in known}
+        return json.dumps([layouts, rows], separators=(",", ":")).encode()
+
+    def _commit(self, commit: Commit, data: bytes, *statements: str) -> None:
+        run = self._file.execute
+        with self._explained(), self._file:
+            run("BEGIN")
+            for each in statements:
+                run(each)
+            run("INSERT INTO writes VALUES (?, ?, ?)", (commit.number, data, commit.checksum))
+        # The row is there even if the rest fails, so its edits must not be added a second time.
+        self._last, room, self._room = commit, self._room, 0
+        try:
+            write_commit(self._commit_path, commit)
+        except OSError as error:
+            raise SpawnError(
+                f"{self._commit_path} cannot be written: {error}; the last write was not "
+                "acknowledged, and the node has stopped"
+            ) from None
+        self._room = room
+
+    @contextmanager
+    def _explained(self) -> Iterator[None]:
+        """Turn the errors of SQLite and of the operating system into ours."""
+        try:
+            yield
+        except (DamageError, OSError, sqlite3.Error, UnicodeDecodeError) as error:
+            raise self._error(error) from None
+
+    def _error(self, error: Exception) -> Exception:
+        code = getattr(error, "sqlite_errorcode", 0) & 0xFF
+        if code == sqlite3.SQLITE_BUSY:
+            return SpawnError(f"{self.path} is in use: this node is already running")
+        # Python raises the second if SQLite's message quotes a damaged schema.
+        if isinstance(error, DamageError | UnicodeDecodeError) or code in _DAMAGE_CODES:
+            return SpawnError(
+                f"{self.path} is damaged: {error}. The node does not run, because it may have lost "
+                f"writes that it acknowledged. Restore {self.path.name}, {self.path.name}-wal and "
+                f"{self._commit_path.name} from one copy. Removing all three starts the node "
+                "empty, which is unsafe for a member of a consensus group: replace that instead"
             )
-        else:
-            self._file.execute("DELETE FROM edits WHERE field = ?", (name,))
-            self._room[name] = self._add(name, ((), None, (value,))) + _SLACK_BYTES
-
-    def _add(self, name: str, edit: _Edit) -> int:
-        text = json.dumps([*edit[:2], list(map(self._encoding.written, edit[2]))])
-        row = name, text, _checksum(name, text)
-        self._file.execute("INSERT INTO edits VALUES (NULL, ?, ?, ?)", row)
-        return len(text)
+        if code == sqlite3.SQLITE_FULL or getattr(error, "errno", None) in _NO_ROOM:
+            return DiskFull(
+                f"{self.path}: the disk is full. No acknowledged write is lost; free some space"
+            )
+        return SpawnError(
+            f"{self.path} cannot be accessed: {error}. Check the folder's permissions, the free "
+            "space and any quota, and start the node again"
+        )
 
     def close(self) -> None:
         self._file.close()
 
 
-def _make_folder(folder: Path) -> None:
-    """Make a folder that is still there after a loss of power."""
-    if folder.is_dir():
-        return
-    _make_folder(folder.parent)
-    folder.mkdir(exist_ok=True)
-    if os.name == "posix":
-        parent = os.open(folder.parent, os.O_RDONLY)
-        try:
-            os.fsync(parent)
-        finally:
-            os.close(parent)
-
-
-def _checksum(name: str, text: str) -> int:
-    return zlib.crc32(f"{name} {text}".encode())
-
-
-def _edits(old: Any, new: Any, path: tuple[int, ...] = ()) -> Iterator[_Edit]:
-    if type(old) is not tuple or type(new) is not tuple or old[0] is not new[0]:
-        yield path, None, (new,)
-        return
-    common = min(len(old), len(new))
-    if old[:common] != new[:common]:
-        for at in range(1, common):
-            if old[at] != new[at]:
-                if len(old) != len(new):
-                    common = at
-                    break
-                yield from _edits(old[at], new[at], (*path, at))
-    if len(old) != len(new):
-        yield path, common, new[common:]
-
-
-def _edited(value: Any, path: list[int], start: int | None, parts: tuple[Frozen, ...]) -> Frozen:
-    if path:
-        at = path[0]
-        return *value[:at], _edited(value[at], path[1:], start, parts), *value[at + 1 :]
-    return parts[0] if start is None else (*value[:start], *parts)
+def _check_commits(found: list[Commit], acknowledged: Commit) -> None:
+    last = found[-1].number if found else 0
+    if not found or last < acknowledged.number:
+        raise DamageError(f"it ends at write {last}, but {acknowledged.number} were acknowledged")
+    if found[0].number <= acknowledged.number and acknowledged not in found:
+        raise DamageError(f"its write {acknowledged.number} is not the one that was acknowledged")

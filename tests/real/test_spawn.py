@@ -218,11 +218,11 @@ HELLO = b'["happysim/1", "c", "a"]\n'
 @pytest.mark.parametrize(
     ("sent", "said"),
     [
-        (b"GET / HTTP/1.1\r\n", "hangs up"),
+        (b"GET / HTTP/1.1\r\n", "closed the connection"),
         (b'["happysim/1", "c", "b"]\n', "the same addresses"),
-        (HELLO + b'[["subprocess:Popen", "x"], null]\n', "no class of plain data"),
+        (HELLO + b'[["subprocess:Popen", "x"], null]\n', "not a dataclass"),
         (HELLO + b'[{"object": {"constant": "subprocess:Popen"}}, null]\n', "is not among"),
-        (HELLO + b'[["happysim.spec.objects:Put", "k"], null]\n', "sent no message"),
+        (HELLO + b'[["happysim.spec.objects:Put", "k"], null]\n', "invalid message"),
         (HELLO + b'[["happysim.model.script:TimedOut"], null]\n', "no handler for TimedOut"),
     ],
 )

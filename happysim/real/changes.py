@@ -1,0 +1,343 @@
+"""Change tracking: turns what a handler did to a node's fields into edits of their frozen form.
+
+An immutable value is remembered as it is. A mutable one gets a *shadow*: the objects that it held
+when it was last looked at. Looking again compares by identity, and descends only into items that
+are mutable or were replaced. Annotations are not trusted, because a wrong one would lose a write.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import enum
+from collections import Counter, defaultdict, deque
+from collections.abc import Callable, Iterable, Sequence
+from functools import cache
+from itertools import compress
+from operator import ne
+from typing import Any, NamedTuple
+
+from happysim.content.codec import field_names, held_fields
+from happysim.content.freeze import Frozen, freeze
+from happysim.content.names import Name
+from happysim.content.stable_set import StableFrozenSet, StableSet
+from happysim.content.standard_values import standard_name
+from happysim.real.splices import DictDiff, Items, Splice, flattened, splices
+from happysim.sandbox.cpython import EXACT_ATOMS, FIELD_ATOMS
+from happysim.sim.runtime.values import stable
+
+Path = tuple[Any, ...]
+# A replaced run of more items than this is stored whole, and not compared pairwise.
+_PAIRWISE_MAX = 8
+# More mutable items than this are frozen in one native call, which is faster than a visit to each.
+_VISITED_MAX = 64
+
+
+class Edit(NamedTuple):
+    """In the frozen value at `path`, `[start:stop]` becomes `parts`.
+
+    A path is a field's name and then indexes. If `start` is None, `parts[0]` replaces the value.
+    """
+
+    path: Path
+    start: int | None
+    stop: int | None
+    parts: tuple[Frozen, ...]
+
+
+class _Shape(NamedTuple):
+    """How the values of a class are taken apart: frozen, they are `(*head, *items)`."""
+
+    head: Callable[[Any], tuple[Any, ...]]
+    items: Callable[[Any], Items]
+    is_mutable: bool
+    is_record: bool = False
+
+
+class _Shadow:
+    """A mutable value as it was last seen. `inner` has the shadows of mutable items by index."""
+
+    __slots__ = ("contents", "diff", "head", "inner", "items")
+
+    def __init__(self, head: tuple[Any, ...], items: Iterable[Any]) -> None:
+        self.head, self.items = head, items if type(items) is tuple else list(items)
+        self.inner: dict[int, _Shadow | _Opaque] = {}
+        self.diff: DictDiff | None = None
+        # If there are many mutable items: the frozen form of each, by its shadow.
+        self.contents: dict[_Shadow | _Opaque, Frozen] = {}
+
+
+class _Opaque:
+    """A mutable value that is not taken apart, such as an adopted object, as it was last seen."""
+
+    __slots__ = ("frozen",)
+
+    def __init__(self, frozen: Frozen) -> None:
+        self.frozen = frozen
+
+
+class Changes:
+    """Follows the fields of one node, given as its `vars`.
+
+    `edits` grows with each change of a `durable` field, until the caller clears it. The fields in
+    `with_sets` are followed only to replace new built-in sets, so that they iterate as in a search.
+    """
+
+    def __init__(
+        self, values: dict[str, Any], durable: Sequence[str], with_sets: Sequence[str] = ()
+    ) -> None:
+        self._values, self._durable = values, durable
+        self._volatile = [name for name in with_sets if name not in durable]
+        self._seen: dict[str, Any] = dict.fromkeys((*durable, *with_sets))
+        self._unstable: dict[str, None] = {}
+        self._name, self._is_durable = "", False
+        self.edits: list[Edit] = []
+        self._look(durable, is_durable=True, where="")
+        self.edits.clear()
+
+    def whole(self) -> dict[str, Frozen]:
+        """Return the durable fields as last seen: the form that later edits apply to."""
+        return {name: _frozen(self._seen[name]) for name in self._durable}
+
+    def sync(self, where: str) -> None:
+        """Add the changes of durable fields to `edits`. `where` names the handler for errors."""
+        self._look(self._durable, True, where)
+
+    def end_step(self, where: str) -> None:
+        """As `sync`, after replacing the built-in sets that the handler has stored."""
+        self._look(self._volatile, False, where)
+        self.sync(where)
+        if self._unstable:
+            names = list(self._unstable)
+            for name in names:
+                self._values[name] = stable(self._values[name])
+            self._look([name for name in names if name not in self._durable], False, where)
+            self._look([name for name in names if name in self._durable], True, where)
+            self._unstable.clear()
+
+    def _look(self, names: Iterable[str], is_durable: bool, where: str) -> None:
+        values, seen = self._values, self._seen
+        self._is_durable = is_durable
+        for name in names:
+            value = values[name]
+            if value is not seen[name]:
+                self._name = name
+                try:
+                    seen[name] = self._update(seen[name], value, (name,))
+                except Exception:
+                    # A handler may catch this, with the shadow updated in part.
+                    seen[name] = _Opaque(None)
+                    # The message of this one says where in the field the value is.
+                    freeze(value, f"{where}: {name}")
+                    raise
+
+    def _update(self, old: Any, value: Any, path: Path) -> Any:
+        """Record the edits from `old`, a shadow or an immutable value, and return the new one."""
+        kind = type(value)
+        if kind in EXACT_ATOMS and type(old) is kind and old == value:
+            return value
+        shape = _shape_of(kind)
+        if type(shape) is _Shape:
+            if type(old) is kind:
+                old = _Shadow(shape.head(old), shape.items(old))
+            if type(old) is _Shadow and old.head == shape.head(value):
+                if kind is set:
+                    self._unstable[self._name] = None
+                self._update_items(old, value, shape, path)
+                return old if shape.is_mutable or old.inner else value
+        new = self._shadow(value)
+        if self._is_durable:
+            if type(old) is _Opaque and type(new) is _Opaque:
+                self.edits += _edits_by_value(old.frozen, new.frozen, path)
+                old.frozen = new.frozen
+                return old
+            if shape is not None or type(old) is not kind or freeze(old) != freeze(new):
+                self.edits.append(Edit(path, None, None, (_frozen(new),)))
+        return new
+
+    def _update_items(self, shadow: _Shadow, value: Any, shape: _Shape, path: Path) -> None:
+        if shape.items is flattened:
+            shadow.diff = shadow.diff or DictDiff()
+            found = shadow.diff.splices(shadow.items, value)  # type: ignore[arg-type]
+        else:
+            now = shape.items(value)
+            found = _replaced(shadow.items, now) if shape.is_record else splices(shadow.items, now)
+            if found and type(now) is tuple:
+                self._splice(shadow, found, path, now)
+                return
+        if found:
+            self._splice(shadow, found, path, None)
+        elif shadow.inner:
+            self._visit(shadow, shadow.inner, path)
+
+    def _splice(self, shadow: _Shadow, found: list[Splice], path: Path, now: Items | None) -> None:
+        """Apply `found` to `shadow`. `now` is the result, if there is no need to compute it."""
+        kept = _moved(shadow.inner, found)
+        inner, offset, shift = dict(kept), len(shadow.head), 0
+        for start, stop, items in found:
+            at = start + shift
+            if stop - start == len(items) <= _PAIRWISE_MAX:
+                made = [
+                    self._update(
+                        shadow.inner.get(index, shadow.items[index]),
+                        item,
+                        (*path, offset + index + shift),
+                    )
+                    for index, item in enumerate(items, start)
+                ]
+            else:
+                made = [*map(self._shadow, items)]
+                if self._is_durable:
+                    parts = tuple(map(_frozen, made))
+                    self.edits.append(Edit(path, offset + at, offset + stop + shift, parts))
+            inner.update((i, each) for i, each in enumerate(made, at) if type(each) in _MUTABLE)
+            shift += len(items) - (stop - start)
+        if now is None:
+            now = shadow.items if type(shadow.items) is list else list(shadow.items)
+            for start, stop, items in reversed(found):
+                now[start:stop] = items
+        shadow.items, shadow.inner = now, inner
+        self._visit(shadow, kept, path)
+
+    def _visit(self, shadow: _Shadow, indexes: Iterable[int], path: Path) -> None:
+        """Look for changes inside the mutable items at `indexes`."""
+        inner, items = shadow.inner, shadow.items
+        before, shadow.contents = shadow.contents, {}
+        if len(inner) > _VISITED_MAX and self._is_durable:
+            contents: Any = freeze([*map(items.__getitem__, inner)])
+            shadow.contents = dict(zip(inner.values(), contents[1:], strict=True))
+            differs = map(ne, map(before.get, inner.values()), contents[1:])
+            indexes = list(compress(inner, differs))
+        offset = len(shadow.head)
+        for index in indexes:
+            inner[index] = self._update(inner[index], items[index], (*path, offset + index))
+
+    def _shadow(self, value: Any) -> Any:
+        """Return a new shadow of `value`, or `value` itself if it is immutable."""
+        kind = type(value)
+        if kind in FIELD_ATOMS:
+            return value
+        shape = _shape_of(kind)
+        if kind is set or kind is frozenset:
+            self._unstable[self._name] = None
+        elements = frozenset.__iter__(value) if isinstance(value, frozenset) else ()
+        if any(self._shadow(each) is not each for each in elements):
+            shape = _OPAQUE
+        if shape is None:
+            return value
+        if type(shape) is not _Shape:
+            stable(value)
+            return _Opaque(freeze(value) if self._is_durable else None)
+        items = shape.items(value)
+        inner = {
+            index: made
+            for index, item in enumerate(items)
+            if type(item) not in FIELD_ATOMS and (made := self._shadow(item)) is not item
+        }
+        if not inner and not shape.is_mutable:
+            return value
+        shadow = _Shadow(shape.head(value), items)
+        shadow.inner = inner
+        return shadow
+
+
+_MUTABLE = (_Shadow, _Opaque)
+
+
+def _frozen(seen: Any) -> Frozen:
+    if type(seen) is _Opaque:
+        return seen.frozen
+    if type(seen) is not _Shadow:
+        return freeze(seen)
+    if not seen.inner:
+        return *seen.head, *freeze(tuple(seen.items))[1:]  # type: ignore[index]
+    return *seen.head, *[_frozen(seen.inner.get(at, item)) for at, item in enumerate(seen.items)]
+
+
+def _replaced(old: Items, new: Items) -> list[Splice]:
+    """Return the splices of a record, whose fields never move."""
+    return [Splice(at, at + 1, [item]) for at, item in enumerate(new) if item is not old[at]]
+
+
+def _moved(inner: dict[int, Any], found: list[Splice]) -> dict[int, Any]:
+    """Return the shadows of the items that `found` leaves, by their new indexes."""
+    kept, shift, pending = {}, 0, found[::-1]
+    for index in sorted(inner):
+        while pending and pending[-1].stop <= index:
+            start, stop, items = pending.pop()
+            shift += len(items) - (stop - start)
+        if not pending or index < pending[-1].start:
+            kept[index + shift] = inner[index]
+    return kept
+
+
+def _edits_by_value(old: Any, new: Any, path: Path) -> list[Edit]:
+    """Return the edits between two frozen values."""
+    if old == new:
+        return []
+    are_alike = type(old) is type(new) is tuple and old[0] is new[0]
+    if not are_alike or new[0] in (Name, bytearray):
+        return [Edit(path, None, None, (new,))]
+    if len(old) == len(new):
+        changed = compress(range(len(new)), map(ne, old, new))
+        return [edit for at in changed for edit in _edits_by_value(old[at], new[at], (*path, at))]
+    common = min(len(old), len(new))
+    start = next(compress(range(common), map(ne, old, new)), common)
+    from_end = map(ne, reversed(old), reversed(new))
+    end = next(compress(range(common - start), from_end), common - start)
+    return [Edit(path, start, len(old) - end, new[start : len(new) - end])]
+
+
+def _itself(value: Any) -> Any:
+    return value
+
+
+def _kind(value: Any) -> tuple[Any, ...]:
+    return (type(value),)
+
+
+_SET = _Shape(lambda _: (set,), lambda value: list(set.__iter__(value)), True)
+_SHAPES: dict[type, _Shape] = {
+    tuple: _Shape(_kind, _itself, False),
+    list: _Shape(_kind, _itself, True),
+    dict: _Shape(_kind, flattened, True),
+    Counter: _Shape(_kind, flattened, True),
+    defaultdict: _Shape(lambda value: (defaultdict, _factory(value)), flattened, True),
+    deque: _Shape(lambda value: (deque, value.maxlen), list, True),
+    # In the order of the hash table, which is cheap to follow. Reading does not depend on it.
+    set: _SET,
+    StableSet: _SET,
+}
+_OPAQUE = "opaque"
+
+
+def _factory(table: defaultdict[Any, Any]) -> Any:
+    return freeze(defaultdict(table.default_factory))[1]  # type: ignore[index]
+
+
+@cache
+def _shape_of(kind: type) -> _Shape | str | None:
+    """Return None for a class of immutable values that are replaced whole."""
+    if kind in _SHAPES:
+        return _SHAPES[kind]
+    if hasattr(kind, "__freeze__"):
+        return _OPAQUE
+    is_leaf = kind in FIELD_ATOMS or kind in (Name, frozenset, StableFrozenSet)
+    if is_leaf or issubclass(kind, enum.Enum) or standard_name(kind):
+        return None
+    if dataclasses.is_dataclass(kind):
+        is_mutable = not kind.__dataclass_params__.frozen  # type: ignore[attr-defined]
+        return _Shape(_kind, _fields_of(kind), is_mutable, is_record=True)
+    if issubclass(kind, tuple) and hasattr(kind, "_fields"):
+        return _Shape(_kind, tuple, False, is_record=True)
+    return _OPAQUE
+
+
+def _fields_of(kind: type) -> Callable[[Any], Items]:
+    names, held = field_names(kind), held_fields(kind)
+
+    def fields(value: Any) -> Items:
+        if len(getattr(value, "__dict__", held)) != len(held):
+            freeze(value)  # raises: an attribute that is not a field would not be stored
+        return tuple([getattr(value, name) for name in names])
+
+    return fields

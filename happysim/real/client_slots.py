@@ -1,0 +1,30 @@
+"""Names for the clients that users do not name. `model/client_names.py` says what they are for."""
+
+from __future__ import annotations
+
+import os
+import time
+
+from happysim.model.client_names import GeneratedName, generated_name
+from happysim.real.real_host import CHANCE
+
+# The last name of each free slot. All `spawn` blocks of a process share them.
+_FREE: list[GeneratedName] = []
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_FREE.clear)
+
+
+def new_name() -> str:
+    """Return a name that no client has had. Pass it to `release` once its client has ended."""
+    try:
+        slot, last = _FREE.pop()
+    except IndexError:
+        slot, last = f"{CHANCE.getrandbits(64):016x}", 0
+    return str(GeneratedName(slot, max(time.time_ns() // 1000, last + 1)))  # noqa: TID251
+
+
+def release(name: str) -> None:
+    """Let a later client use the slot of `name`, which `new_name` returned."""
+    parts = generated_name(name)
+    assert parts is not None
+    _FREE.append(parts)

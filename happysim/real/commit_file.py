@@ -1,0 +1,84 @@
+"""`NAME.commit`: says which write of a node was the last to be acknowledged.
+
+SQLite takes a damaged or truncated log for the end of the log, and an empty file for a new
+database. Only a record outside of it can tell that from a crash. The record is overwritten in
+place, and is far smaller than a sector, so a crash leaves the old one or the new one.
+"""
+
+from __future__ import annotations
+
+import os
+import struct
+import sys
+import zlib
+from pathlib import Path
+from typing import NamedTuple
+
+_MAGIC = b"happysim"
+_RECORD = struct.Struct("<8sqI")
+
+
+class Commit(NamedTuple):
+    """The `number` of a write, from 1, and the `checksum` of the row that holds it."""
+
+    number: int
+    checksum: int = 0
+
+    def packed(self) -> bytes:
+        record = _RECORD.pack(_MAGIC, *self)
+        return record + zlib.crc32(record).to_bytes(4, "little")
+
+
+# Before the first write: of a new node, and of one whose database has format 1.
+NEW, MIGRATING = Commit(-1), Commit(0)
+
+
+def read_commit(path: Path) -> Commit | None:
+    """Return the record in the file at `path`, or None if the file is damaged."""
+    data = path.read_bytes()
+    if len(data) < _RECORD.size:
+        return None
+    commit = Commit(*_RECORD.unpack_from(data)[1:])
+    return commit if commit.packed() == data else None
+
+
+def create_commit(path: Path, commit: Commit) -> None:
+    """Create the file at `path` atomically."""
+    draft = path.with_name(f"{path.name}.new")
+    try:
+        draft.write_bytes(b"")
+        write_commit(draft, commit)
+        draft.replace(path)
+    finally:
+        draft.unlink(missing_ok=True)
+    sync_folder(path.parent)
+
+
+def write_commit(path: Path, commit: Commit) -> None:
+    """Overwrite the record, and return once it is on the disk."""
+    with path.open("r+b", buffering=0) as file:
+        data = commit.packed()
+        if file.write(data) != len(data):
+            raise OSError(f"{path.name} was written only in part")
+        if sys.platform == "linux":
+            os.fdatasync(file.fileno())
+        else:
+            os.fsync(file.fileno())
+
+
+def make_folder(folder: Path) -> None:
+    """Make a folder that is still there after a loss of power."""
+    if not folder.is_dir():
+        make_folder(folder.parent)
+        folder.mkdir(exist_ok=True)
+        sync_folder(folder.parent)
+
+
+def sync_folder(folder: Path) -> None:
+    """Return once the names in `folder` are on the disk."""
+    if os.name == "posix":
+        descriptor = os.open(folder, os.O_RDONLY)
+        try:
+            os.fsync(descriptor)
+        finally:
+            os.close(descriptor)

@@ -1,0 +1,117 @@
+"""Fields are stored and sent by name, so classes can change between two runs."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections import namedtuple
+from dataclasses import field, make_dataclass
+from typing import Any
+
+import pytest
+
+from happysim import Node, SpawnError, Write, durable, on, spawn
+from happysim.content.freeze import freeze
+from happysim.real.encoding import Encoding
+from happysim.real.links import Wiring
+
+
+class Box(Node):
+    values: list[Any] = durable([])
+
+    @on(Write)
+    def write(self, host: Any, sender: str, request: Write) -> None:
+        self.values.append(request.value)
+        host.respond(None)
+
+
+def payment(*fields: Any) -> Any:
+    """Define the next version of the class `Payment` of this module."""
+    made = globals()["Payment"] = make_dataclass("Payment", fields, frozen=True)
+    made.__module__ = __name__
+    return made
+
+
+def run(folder: Any, *writes: Any, node: Any = None, **options: Any) -> Any:
+    async def main() -> Any:
+        async with spawn(node or Box("box"), folder=folder, **options) as nodes:
+            for each in writes:
+                await nodes.call("box", Write(each))
+            return nodes["box"]
+
+    return asyncio.run(main())
+
+
+def nested(kind: Any, **fields: Any) -> Any:
+    return Write((frozenset({kind(**fields)}), kind(**{**fields, "payer": kind(**fields)})))
+
+
+def test_a_nested_class_gains_and_reorders_fields(tmp_path: Any) -> None:
+    run(tmp_path, nested(payment("payer", "payee"), payer="a", payee="b"))
+    new = payment(
+        "payee", "payer", ("note", str, "none"), ("tags", tuple, field(default_factory=tuple))
+    )
+    expected = [nested(new, payer="a", payee="b"), new("c", "d", "given")]
+    assert run(tmp_path, expected[1]).values == expected
+    assert run(tmp_path).values == expected
+
+
+def test_so_does_a_named_tuple(tmp_path: Any) -> None:
+    old = globals()["Point"] = namedtuple("Point", "x y")
+    run(tmp_path, old(x=1, y=2))
+    globals()["Point"] = namedtuple("Point", "y x z", defaults=[3])
+    assert run(tmp_path).values[0]._asdict() == {"x": 1, "y": 2, "z": 3}
+
+
+@pytest.mark.parametrize(
+    ("fields", "said"),
+    [
+        (["payer"], r'holds Payment\.payee.*renamed=\{"Payment\.payee"'),
+        (["payer", ("to", str, "")], r"holds Payment\.payee"),
+        (
+            ["payer", "payee", "note"],
+            "before Payment had the field note; give that field a default",
+        ),
+    ],
+)
+def test_a_change_that_would_lose_data_is_an_error(fields: Any, said: str, tmp_path: Any) -> None:
+    run(tmp_path, payment("payer", "payee")("a", "b"))
+    payment(*fields)
+    with pytest.raises(SpawnError, match=f"is intact, but .*{said}"):
+        run(tmp_path)
+    old = payment("payer", "payee")
+    assert run(tmp_path).values == [old("a", "b")]
+
+
+def test_fields_are_renamed_and_dropped_on_request(tmp_path: Any) -> None:
+    run(tmp_path, payment("payer", "payee", "note")("a", "b", "c"))
+    new = payment("to", "payer", ("payee", str, "reused"))
+    renamed = {"Payment.payee": "to", "Payment.note": None}
+    for options in ({"renamed": renamed}, {"renamed": renamed}, {}):
+        assert run(tmp_path, **options).values == [new("b", "a", "reused")]
+    with pytest.raises(SpawnError, match=r"Class\.old_field"):
+        run(tmp_path, renamed={"payee": "to"})
+
+
+def test_the_same_goes_for_the_durable_fields_of_a_node(tmp_path: Any) -> None:
+    run(tmp_path, 1)
+
+    class Box(Node):
+        count: int = durable(7)
+        items: list[Any] = durable([])
+
+    with pytest.raises(SpawnError, match=r"holds Box\.values"):
+        run(tmp_path, node=Box("box"))
+    node = run(tmp_path, node=Box("box"), renamed={"Box.values": "items"})
+    assert (node.count, node.items) == (7, [1])
+
+
+def test_a_message_of_an_older_process_is_read_by_name() -> None:
+    def wiring() -> Wiring:
+        return Wiring({}, Encoding(), (None, None))
+
+    line = wiring().line(freeze(payment("payer", "payee")("a", "b")))
+    new = payment("payee", "payer", ("note", str, ""))
+    assert wiring().parsed(line) == (new("b", "a"), None)
+    with pytest.raises(ValueError, match="2 unnamed fields"):
+        wiring().parsed(json.dumps(json.loads(line)[:2]).encode())
