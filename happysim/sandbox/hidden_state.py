@@ -103,7 +103,7 @@ def places_of(kind: type, ownership: Ownership) -> _Places:
             # That it remembers is free; that somebody changes what it gave is not.
             if _is_followed(value.__module__, ownership):
                 look = partial(_spoilt, value, ownership)
-                found[f"what `{value.__qualname__}` keeps in its cache"] = look
+                found[f"the cache of `{value.__qualname__}`"] = look
             pending.append(value.__wrapped__)
         elif not isinstance(value, (type, FunctionType)):
             if id(value) not in holders and len(holders) < _PARTS_MAX:
@@ -175,12 +175,12 @@ def _named(function: FunctionType, found: _Places, ownership: Ownership) -> list
     for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
         look = partial(getattr, cell, "cell_contents", None)
         values.append(look())
-        found[f"`{name}`, around {where}"] = look
+        found[f"`{name}` in the closure of {where}"] = look
     if vars(function).keys() - _OUR_ATTRIBUTES:
         found[f"the attributes of {where}"] = partial(dict, vars(function))
     defaults = [*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()]
     if any(type(each) not in ATOMS for each in defaults):
-        found[f"a default of {where}"] = partial(list, defaults)
+        found[f"a default argument of {where}"] = partial(list, defaults)
         values += defaults
     return values
 

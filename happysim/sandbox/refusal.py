@@ -20,12 +20,12 @@ _F = TypeVar("_F", bound=Callable[..., Any])
 # What a property does beside judging is its own affair, as long as it draws nothing.
 _JUDGES_MAY = frozenset(KINDS) - {"chance"}
 _INSTEAD = {
-    "time": "a node learns of time by its timers, host.set_timer(name, seconds)",
-    "chance": "host.choose([...]) makes it a choice, and a search tries each",
-    "files": "what a node keeps is in its fields, and on its disk if they are durable",
-    "network": "a node speaks by host.send(name, message)",
-    "processes": "each run has others; give the node a field that holds what it needs",
-    "threads": "a node does one thing at a time; for what comes later, set a timer",
+    "time": "use a timer, host.set_timer(name, seconds)",
+    "chance": "use host.choose([...]), so that the search tries every option",
+    "files": "keep data in the node's fields, and make them durable to survive a crash",
+    "network": "send messages with host.send(name, message)",
+    "processes": "processes differ between runs; pass the value to the node in a field",
+    "threads": "a node is single-threaded; set a timer for background work",
 }
 # What these do is no part of a run: log lines have times, a module that is loaded may do anything
 # once, and a debugger or a measurement of coverage looks on.
@@ -83,18 +83,18 @@ class Refusal(Surroundings):
             return
         where = self.where or _title(callers)
         instead = self.instead or (
-            f"{_INSTEAD[reach.kind]}. If nothing that it does depends on the answer, write "
+            f"{_INSTEAD[reach.kind]}. If its behaviour does not depend on the result, write "
             f'World.of(..., allows=["{reach.kind}"])'
         )
         self.refused = DeterminismError(
-            f"{where} calls {reach.name}(){_lines(callers)}, which is refused: {instead}"
+            f"{where} calls {reach.name}(){_lines(callers)}, which is not allowed: {instead}"
         )
         raise self.refused
 
 
 def refusal_of_judges() -> Refusal:
     """The surroundings of properties and bounds: they may not draw chance."""
-    return Refusal("it", _JUDGES_MAY, "it depends on its worlds alone")
+    return Refusal("it", _JUDGES_MAY, "it may depend only on the states that it is given")
 
 
 def judging(function: Callable[..., _T]) -> Callable[..., _T]:
@@ -132,7 +132,7 @@ def _lines(callers: list[FrameType]) -> str:
     near, handler = own[0], own[-1]
     if near.f_code.co_filename == handler.f_code.co_filename:
         return f" ({_place(near)})"
-    return f" ({_place(handler)}, by way of {_place(near)})"
+    return f" ({_place(handler)}, via {_place(near)})"
 
 
 def _title(callers: list[FrameType]) -> str:

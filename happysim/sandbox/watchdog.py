@@ -135,7 +135,9 @@ class Watch:
             self._over_since = math.inf
             if call is not None and lasted >= self._named_at:
                 self._named_at *= 2
-                _LOG.warning("%s has been running for %.0f s; Ctrl-C ends it", call.text, lasted)
+                _LOG.warning(
+                    "%s has been running for %.0f s; press Ctrl-C to stop", call.text, lasted
+                )
             return False
         self._over_since = min(now, self._over_since)
         goes_on = call is not None and lasted >= _LONG

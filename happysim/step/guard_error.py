@@ -14,6 +14,6 @@ class GuardError(ProtocolError):
     def of(cls, where: str, action: str, error: BaseException) -> GuardError:
         """The error for what the guard let out."""
         said = f"{type(error).__name__}: {error}"
-        made = cls(f"{where}: its guard raised {said}; a guard only reads fields")
+        made = cls(f"{where}: its guard raised {said}; a guard should only read fields")
         made.action = action
         return made

@@ -20,8 +20,8 @@ NEW, UP, FAILING, DOWN = "new", "up", "failing", "down"
 
 # What a handler may depend on, as errors say it.
 ADVICE = (
-    "a handler may read its fields, its message and its host only: no state elsewhere, "
-    "no id() or hash() of text; use host.choose and timers"
+    "a handler may depend only on its fields, its message and its host, not on other state, "
+    "id() or the hash() of a string; use host.choose and timers"
 )
 # The faults of disks that show at a restart.
 AT_RESTART = tuple(name for name, base in DISK_BUDGETS.items() if base == "restarts")

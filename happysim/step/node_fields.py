@@ -40,7 +40,7 @@ def _check_names(kind: type[Node], values: dict[str, Any], name: str, where: str
     if len(values) == len(kind.happysim_fields) + 1 and values.get("name") == name:
         return
     if values.get("name") != name:
-        raise ProtocolError(f"{where}: a node's name is fixed ({name!r}); leave it alone")
+        raise ProtocolError(f"{where}: a node's name ({name!r}) cannot be changed")
     for extra in sorted(set(values) - {"name", *kind.happysim_fields}):
         raise ProtocolError(
             f"{where}: {name}.{extra} is not a declared field of {kind.__name__}; "

@@ -93,8 +93,8 @@ class NodeProcess:
             fresh = freeze_fields(made, self.name, f"{kind.__name__}({self.name!r})")
         except TypeError as error:
             raise ProtocolError(
-                f"upgrade of {self.name}: {kind.__name__}({self.name!r}) cannot be made: {error}; "
-                "give its fields defaults"
+                f"upgrade of {self.name}: {kind.__name__}({self.name!r}) cannot be created: "
+                f"{error}; give its fields defaults"
             ) from None
         mine = dict(zip(self.kind.happysim_fields, self.made_with, strict=True))
         pairs = zip(kind.happysim_fields, fresh, kind.happysim_durable, strict=True)
@@ -215,7 +215,7 @@ class NodeProcess:
         unknown = sorted(set(carried) - set(new.disk.names))
         if unknown:
             raise ProtocolError(
-                f"{where}: it gave {', '.join(unknown)}; the durable fields of "
+                f"{where}: it returned {', '.join(unknown)}; the durable fields of "
                 f"{new.kind.__name__} are {', '.join(new.disk.names) or 'none'}"
             )
         fields = tuple(
@@ -372,19 +372,20 @@ class NodeProcess:
     def _difference(self, name: str, first: Outcome, second: Outcome) -> str:
         where = f"{self._where(name)} is not deterministic"
         if first.raised or second.raised:
-            return f"{where}: {first.raised or second.raised} in one of two equal runs; {ADVICE}"
+            raised = first.raised or second.raised
+            return f"{where}: {raised} in only one of two identical runs; {ADVICE}"
         for field, one, two in zip(
             self.kind.happysim_fields, first.state.fields, second.state.fields, strict=True
         ):
             if one != two:
                 path, was, now = differences(field, one, two)[0]
                 shown = f"{was:.60} and {now:.60}"
-                return f"{where}: field `{path}` became {shown} in two equal runs; {ADVICE}"
+                return f"{where}: field `{path}` became {shown} in two identical runs; {ADVICE}"
         timers = (first.state, first.delays) != (second.state, second.delays)
-        part = "its timers" if timers else "what it sent"
+        part = "its timers" if timers else "the messages it sent"
         if first._replace(progress=None) == second._replace(progress=None):
-            part = "what it synced"
-        return f"{where}: {part} differed in two equal runs; {ADVICE}"
+            part = "the data it synced"
+        return f"{where}: {part} differed in two identical runs; {ADVICE}"
 
 
 def _sync(host: Host, node: Node, name: str, before: tuple[Frozen, ...]) -> Sync:
@@ -417,8 +418,8 @@ def refuse_result(result: object, where: str) -> NoReturn:
     if isinstance(result, Coroutine):
         result.close()
     raise ProtocolError(
-        f"{where} returned a {type(result).__name__}; a handler returns nothing "
-        "(it must not be a generator or a coroutine either)"
+        f"{where} returned a {type(result).__name__}; a handler must return None, "
+        "and cannot be a generator or a coroutine"
     )
 
 
@@ -426,7 +427,7 @@ def unknown_message(kind: type[Node], name: str, message: type) -> ProtocolError
     """The error for a message that the class which a node runs does not handle."""
     return ProtocolError(
         f"{name} runs {kind.__name__}, which does not handle {message.__name__}; add a handler, or "
-        "let such messages be dropped with Faults(ignores_unknown=True)"
+        "drop such messages with Faults(ignores_unknown=True)"
     )
 
 

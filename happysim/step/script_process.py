@@ -91,7 +91,7 @@ class ScriptProcess:
         except (Exception, SystemExit) as error:
             raise ProtocolError(f"{where}: raised {type(error).__name__}: {error}") from error
         if self._content(step) != self._content(again):
-            raise DeterminismError(f"{where}: it asks two things in two equal runs; {ADVICE}")
+            raise DeterminismError(f"{where}: its requests differ in two identical runs; {ADVICE}")
         return step
 
     def _step(self, answers: tuple[Frozen, ...]) -> Step:

@@ -59,8 +59,8 @@ def changes(before: World, after: World) -> tuple[Change, ...]:
     """
     if before.tables.names != after.tables.names:
         raise ScenarioError(
-            "changes(before, after) compares two worlds of the same nodes, not of "
-            f"{', '.join(before.tables.names)} and of {', '.join(after.tables.names)}"
+            "changes(before, after) needs two worlds with the same nodes, but got "
+            f"{', '.join(before.tables.names)} and {', '.join(after.tables.names)}"
         )
     found: list[Change] = []
     for slot, name in enumerate(before.tables.names):
@@ -224,7 +224,7 @@ def raised(run: Run) -> str | None:
     found = find(run.worlds[-1], last)
     if found is not None and isinstance(found[2], Move):
         return found[2].raised and found[2].raised.reason
-    raise ScenarioError(f"the last choice of this run is not enabled in its last world: {last}")
+    raise ScenarioError(f"the last step of this run is not enabled in its last state: {last}")
 
 
 def replaced(before: str, after: str, becomes: str = "->", dots: str = "...") -> str:

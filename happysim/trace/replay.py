@@ -25,7 +25,7 @@ from happysim.trace.file.resolve import resolve, start_of
 from happysim.trace.searches import Effort, Searched, Searches, SharedResults
 from happysim.worlds.world import World
 
-_REMEDY = "Save the trace anew, or put the line right."
+_REMEDY = "Record the trace again, or correct the line."
 
 
 @dataclass(frozen=True)
@@ -103,8 +103,8 @@ def _searched(replayed: Replayed, effort: Effort, shared: SharedResults) -> Repl
         run = replace(run, wrong=None)
     if run.wrong is None and replayed.stale:
         raise TraceError(
-            f"{replayed.stale}; no violation was found near the schedule either. If it has a new "
-            "name, put that into the trace; if it is gone, delete the trace or its lines"
+            f"{replayed.stale}; no violation was found near the schedule either. If it was "
+            "renamed, rename it in the trace; if it was removed, delete the trace or its lines"
         )
     return replace(replayed, prop=prop, run=run, searched=searched)
 
@@ -159,13 +159,13 @@ def _followed(trace: Trace, prop: Property, world: World) -> Run:
         return _with_times(follow(world, _choices_of(trace), prop, skip_missing=True), trace)
     where = trace.where("hot" if trace.hot else "cycle")
     if not prop.is_of_liveness:
-        raise TraceError(f"{where}: {prop.name} awaits nothing in the end; take this line out")
+        raise TraceError(f"{where}: {prop.name} is not a liveness property; remove this line")
     steps = trace.first, *trace.steps
     begin, end = steps[-1 - trace.cycle], steps[-1]
     may_differ = prop.liveness.view is not None or can_pile_up(world.tables)
     if len({begin.digest, end.digest} - {"?"}) > 1 and not may_differ:
         raise TraceError(
-            f"{where}: these choices are no cycle: the world is {begin.digest} in line "
+            f"{where}: these steps are not a cycle: the state is {begin.digest} in line "
             f"{begin.line}, and {end.digest} in line {end.line}. {_REMEDY}"
         )
     return follow_lasso(world, trace.schedule, prop, trace.cycle, trace.hot)
@@ -174,7 +174,7 @@ def _followed(trace: Trace, prop: Property, world: World) -> Run:
 def _drift_of_cycle(trace: Trace, run: Run) -> str:
     if run.cycle is None or (run.cycle, len(run.schedule)) == (trace.cycle, len(trace.steps)):
         return ""
-    return f"{trace.where('cycle')}: the run goes on in another way now"
+    return f"{trace.where('cycle')}: replay diverged: the run now ends in a different cycle"
 
 
 def _choices_of(trace: Trace) -> Sequence[Choice | str]:
@@ -196,8 +196,8 @@ def _check_taken(trace: Trace, step: Step, here: World) -> None:
     """Raise `TraceError` for a choice that cannot have been taken in this world, as recorded."""
     if not stale_name(step.choice, here) and (why := impossible(step.choice, here)):
         raise TraceError(
-            f"{trace.source}, line {step.line}: nobody can have taken this choice: {step.choice}\n"
-            f"  The world before it is as recorded, and {why}. {_REMEDY}"
+            f"{trace.source}, line {step.line}: this step is impossible: {step.choice}\n"
+            f"  The state before it is as recorded, and {why}. {_REMEDY}"
         )
 
 
@@ -215,29 +215,29 @@ def _missing(trace: Trace, step: Step, world: World) -> str:
     try:
         enabled = "".join(f"\n    {choice}" for choice in world.choices()) or "\n    (nothing)"
     except NoClock:
-        enabled = " (it takes a clock to say what)"
+        enabled = " (unknown, because a handler reads the clock)"
     letter = f"in flight: {step.choice.removeprefix('deliver ')}"
     waits = any(re.sub(r" \(\d+ times\)$", "", line) == letter for line in world.lines())
-    why = " (it is in flight, but held back)" if waits else ""
+    why = " (it is in flight, but cannot be delivered yet)" if waits else ""
     if wanted := Choice.parse(step.choice):
         there = [what for source, what in world.arriving(wanted.node) if source == wanted.source]
         why += next(filter(None, (advice_on(wanted.what, what) for what in there)), "")
     return (
-        f"{trace.source}, line {step.line}: not enabled any more: {step.choice}{why}\n"
-        f"  enabled there:{enabled}"
+        f"{trace.source}, line {step.line}: no longer enabled: {step.choice}{why}\n"
+        f"  enabled steps:{enabled}"
     )
 
 
 def _drift_of_end(trace: Trace, last: Step, run: Run) -> str:
     """The run has come to its end, where the trace goes on."""
-    why = raised(run) or "the property says so there already"
-    return f"{trace.source}, line {last.line}: the run ends after `{last.choice}` now: {why}"
+    why = raised(run) or "the property is already decided there"
+    return f"{trace.source}, line {last.line}: the run now ends after `{last.choice}`: {why}"
 
 
 def _drift_of_first(trace: Trace, world: World, new: Collection[str]) -> str:
     if is_as_recorded(trace.first, world, new):
         return ""
-    at = f"{trace.source}, line {trace.first.line}: the first world drifted"
+    at = f"{trace.source}, line {trace.first.line}: replay diverged in the initial state"
     return f"{at}: {difference(trace, world)}{advice_on_first(trace, world)}"
 
 
@@ -246,12 +246,20 @@ def _drift_of_step(
 ) -> str:
     if is_as_recorded(step, after, new):
         return ""
-    at = f"{trace.source}, line {step.line}: the world after `{step.choice}` drifted"
+    at = f"{trace.source}, line {step.line}: replay diverged after `{step.choice}`"
     changed = {f"{each.node}.{each.field}": each.after_text for each in changes(before, after)}
     now = {name: text for name, text in changed.items() if name not in new}
     for name, recorded, found in _differences(dict(step.changed), now):
         return f"{at}: {_field(name, recorded, found)}{advice_on(recorded, found)}"
-    return f"{at}: what is in flight, or the faults left, differ"
+    sent = ", ".join(f"{what} to {to}" for to, what in _sent(before, after)) or "nothing"
+    return f"{at}: the messages in flight or the fault budgets differ; the step now sends {sent}"
+
+
+def _sent(before: World, after: World) -> Iterator[tuple[str, str]]:
+    """Yield the receiver and the text of each message that is in flight only in `after`."""
+    for name in after.tables.names:
+        old = set(before.arriving(name))
+        yield from ((name, each[1]) for each in after.arriving(name) if each not in old)
 
 
 def _differences(
@@ -265,7 +273,7 @@ def _differences(
 
 def _field(name: str, recorded: str | None, now: str | None) -> str:
     if recorded is None:
-        return f"{name} is {now} now, and is not in the trace"
+        return f"{name} now changes to {now}, but did not change in the trace"
     if now is None:
-        return f"{name} was {recorded} in the trace, and is not so now"
-    return f"{name} is {now} now, and was {recorded} in the trace"
+        return f"{name} changed to {recorded} in the trace, but does not change now"
+    return f"{name} is now {now}, but was {recorded} in the trace"

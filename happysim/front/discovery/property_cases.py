@@ -60,9 +60,9 @@ def _rows(
     """The cases of one mark, whose parameters these are: the id, arguments and marks of each."""
     names, given = argument_names(argnames), list(argvalues)
     if indirect:
-        raise ValueError("no fixture can give an argument to a scenario; leave `indirect` out")
+        raise ValueError("a scenario's argument cannot come from a fixture; remove `indirect`")
     if not given:
-        raise ValueError(f"no values for {', '.join(names)}, so nothing is judged; give some")
+        raise ValueError(f"no values for {', '.join(names)}, so nothing would be checked")
     listed = [None] * len(given) if callable(ids) or not ids else [*islice(ids, len(given))]
     if len(listed) < len(given):
         raise ValueError(f"{len(given)} cases, but ids for {len(listed)}; give one for each")

@@ -42,7 +42,7 @@ def parse_target(text: str) -> Target:
         before = path_text.partition(":")[0]
         hint = "; write FILE::PROPERTY for one property" if Path(before).is_file() else ""
         if path_text == FOLDER:
-            hint = f"; name a file of properties, or keep them in a folder `{FOLDER}`"
+            hint = f"; name a file with properties, or put them in the folder `{FOLDER}`"
         raise CollectError(f"{path_text}: there is no such file or folder{hint}")
     if separator and (path.is_dir() or not name):
         raise CollectError(f"{text}: name one property of one file: FILE::PROPERTY")
@@ -56,7 +56,7 @@ def import_file(path: Path, root: Path) -> ModuleType:
     """Import a file, as `properties.lock` where it lies below `root`. Raises `CollectError`."""
     path, root = path.resolve(), root.resolve()
     if path.suffix != ".py":
-        raise CollectError(f"{short_path(path)}: properties are written in a Python file (.py)")
+        raise CollectError(f"{short_path(path)}: properties must be in a Python file (.py)")
     try:
         parts = path.relative_to(root).with_suffix("").parts
     except ValueError:
@@ -75,7 +75,7 @@ def import_file(path: Path, root: Path) -> ModuleType:
         raise CollectError(f"{short_path(path)}: {error}") from error
     except (Exception, SystemExit) as error:
         missing = isinstance(error, ModuleNotFoundError)
-        hint = "; install it, or name its folder in PYTHONPATH" if missing else ""
+        hint = "; install it, or add its folder to PYTHONPATH" if missing else ""
         raise CollectError(
             f"{short_path(path)}: cannot be imported: {type(error).__name__}: {error}{hint}"
         ) from error
@@ -86,12 +86,12 @@ def _import_alone(path: Path) -> ModuleType:
     name = path.stem
     known = sys.modules.get(name)
     if known is not None or name in sys.stdlib_module_names:
-        home = getattr(known, "__file__", None) or "a module of Python"
+        home = getattr(known, "__file__", None) or "a built-in module"
         if known is not None and Path(home).resolve() == path:
             return known
         raise CollectError(
             f"{short_path(path)}: the name {name} is taken by {home}; "
-            "run this in the folder of the project that the file belongs to, or rename the file"
+            "run the command from the root of the file's project, or rename the file"
         )
     spec = importlib.util.spec_from_file_location(name, path)
     if spec is None or spec.loader is None:
@@ -156,8 +156,8 @@ def check_has_scenario(name: str, value: object, module: ModuleType) -> None:
     held = inspect.getclosurevars(value).nonlocals.values()
     if any(isinstance(each, Scenario) and each.function.__name__ == name for each in held):
         raise CollectError(
-            f"{module.__name__}.{name}: a property is stated over a scenario; "
-            "write @always(scenario) with the function that makes the world"
+            f"{module.__name__}.{name}: a property needs a scenario; "
+            "write @always(scenario) with the function that returns the World"
         )
 
 
@@ -201,7 +201,7 @@ def collect_properties(
                     matched = True
                     found.setdefault(id(prop), (path, prop))
         if not matched:
-            there = f"it has {', '.join(known)}" if known else "state one with @always(scenario)"
+            there = f"it has {', '.join(known)}" if known else "define one with @always(scenario)"
             wanted = f"property {each.name!r}" if known else "properties"
             raise CollectError(f"{each.path}: no {wanted} there; {there}")
     return list(found.values())

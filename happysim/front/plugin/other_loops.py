@@ -19,7 +19,7 @@ _STOCK = (asyncio.SelectorEventLoop, getattr(asyncio, "ProactorEventLoop", None)
 _DEPTH, _OBJECTS_MAX = 5, 2000
 _REAL = (asyncio.AbstractEventLoop, socket.SocketType)
 _SHARED = (type, ModuleType, FunctionType, FrameType, pytest.Config, pytest.FixtureRequest)
-_ONLY_ASYNCIO = "only the event loop of asyncio is emulated"
+_ONLY_ASYNCIO = "only asyncio's event loop is emulated"
 
 
 def in_place_of(loop: Any, source: str) -> Callable[[], Any] | None:

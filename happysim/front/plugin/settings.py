@@ -44,7 +44,7 @@ def search_settings(config: pytest.Config) -> tuple[PolicyOptions, dict[str, Any
         options = parser.parse_args(words)
         return PolicyOptions.of(options), budgets_of(options)
     except HappysimError as error:
-        raise pytest.UsageError(f"settings of happysim: {error}") from error
+        raise pytest.UsageError(f"happysim settings: {error}") from error
 
 
 def _name_and_value(line: str) -> tuple[str, str]:

@@ -23,8 +23,8 @@ def misspelt(text: str) -> str:
     if choice is None or choice.kind.is_timed or as_spelt(choice) == choice:
         return ""
     meant = as_meant(text)
-    advice = f"write `{meant}`" if meant and meant != text else "put there what was sent"
-    return f"no message or value reads so: {text}; {advice}"
+    advice = f"write `{meant}`" if meant and meant != text else "write the message that was sent"
+    return f"this is not a valid message or value: {text}; {advice}"
 
 
 def is_recorded(step: Step, world: World) -> bool:
@@ -42,7 +42,7 @@ def impossible(text: str, world: World) -> str:
     if is_about and (choice.source, choice.what) not in world.arriving(choice.node):
         return "no such message is in flight there"
     if any(not world.faults_left[budget] for budget in choice.budgets):
-        return f"no {' or '.join(choice.budgets)} are left there"
+        return f"the fault budget has no {' or '.join(choice.budgets)} left"
     state = world.tables.states[slot].values[world.state_number(slot)]
     if is_about or not isinstance(state, NodeState):
         return ""

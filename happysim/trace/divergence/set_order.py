@@ -15,8 +15,8 @@ from happysim.trace.file.format import Trace
 from happysim.worlds.world import World
 
 ADVICE = (
-    "; it is the same in another order: where that comes from a set, each process has its own, so "
-    "go through sorted(...) instead"
+    "; only the order differs: the order of a set varies between Python processes, so "
+    "iterate over sorted(...) instead"
 )
 _PART = re.compile(r"'(?:[^'\\]|\\.)*'|\"(?:[^\"\\]|\\.)*\"|-?[\w.]+|\S")
 

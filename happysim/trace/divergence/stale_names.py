@@ -39,7 +39,7 @@ def stale_name(text: str, world: World) -> str:
     }
     what, there = names.get(choice.kind, ("", [choice.what]))
     if not (is_named(choice.what, there) if choice.kind is Kind.FIRE else choice.what in there):
-        return f"{target} has no {what} {choice.what} any more, but {_listed(there)}"
+        return f"{target} no longer has the {what} {choice.what}; it has {_listed(there)}"
     return ""
 
 
@@ -48,7 +48,7 @@ def missing_process(text: str, world: World) -> str:
     choice, known = Choice.parse(text), world.tables.names
     for name in () if choice is None else _processes(choice):
         if name not in known:
-            return f"there is no {name} in this world any more, but {_listed(known)}"
+            return f"the scenario no longer has {name}; it has {_listed(known)}"
     return ""
 
 
@@ -78,12 +78,12 @@ def _message(target: str, text: str, handlers: Iterable[Handlers]) -> str:
     fields = [field_names(kind) for kind in kinds if kind.__name__ == name]
     if not fields:
         declared = [kind.__name__ for kind in kinds if kind is not HostPing]
-        return f"{target} takes no {name} any more, but {_listed(declared)}"
+        return f"{target} no longer handles {name}; it handles {_listed(declared)}"
     named = _fields_in(text)
     # A message that has only gained fields can still be matched.
     if named is None or any(set(named) <= set(each) for each in fields):
         return ""
-    return f"{name} has other fields than {_listed(named)} now: {_listed(fields[0])}"
+    return f"{name} had the fields {_listed(named)}, but now has {_listed(fields[0])}"
 
 
 def _fields_in(text: str) -> tuple[str, ...] | None:

@@ -25,9 +25,9 @@ def name_of(key: str, kind: type) -> ClassName:
     """The name of a class that is an argument. Raises `TraceError` where it leads nowhere."""
     name = ClassName(kind.__module__, kind.__qualname__)
     if not _can_stand_there(kind):
-        why = f"it is no node, and no part of {_PROTOCOLS}; write a scenario that passes it on"
+        why = f"it is not a node class and not in {_PROTOCOLS}; write a scenario that passes it"
     elif _found(name) is not kind:
-        why = "it is not defined at the top of its module; move it there"
+        why = "it is not defined at the top level of its module; move it there"
     else:
         return name
     raise TraceError(f"argument {key} of the scenario is {name}, which a trace cannot name: {why}")
@@ -43,14 +43,14 @@ def class_of(key: str, name: ClassName, root: Path, where: str) -> type:
         import_below(root, name.module, where)
     elif name.module not in sys.modules:
         raise TraceError(
-            f"{where}: {name.module} is not imported for a class: it is no part of {_PROTOCOLS}, "
-            f"and not below a folder `{_FOLDER}`"
+            f"{where}: {name.module} was not imported, because it is not in {_PROTOCOLS} "
+            f"and not in a folder named `{_FOLDER}`"
         )
     found = _found(name)
     if found is None:
-        raise TraceError(f"{where}: there is no such class any more; put its new name there")
+        raise TraceError(f"{where}: this class no longer exists; write its new name there")
     if not _can_stand_there(found):
-        raise TraceError(f"{where}: it is no node, and no part of {_PROTOCOLS}")
+        raise TraceError(f"{where}: it is not a node class and not in {_PROTOCOLS}")
     return found  # type: ignore[no-any-return]
 
 

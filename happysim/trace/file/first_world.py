@@ -107,22 +107,22 @@ def difference(trace: Trace, world: World) -> str:
     names = {each.name for each in now}
     for name, text in recorded.items():
         if name not in names:
-            return f"{name} was {text} in the trace, and is not so now"
+            return f"{name} was {text} in the trace, but no longer exists"
     others = [each for each in now if each.name not in recorded]
     changed = _changed(others, trace.defaults) if trace.defaults else _new(others)
     for each in now:
         if each.text != recorded.get(each.name, each.text):
-            return f"{each.name} is {each.text} now, and was {recorded[each.name]} in the trace"
+            return f"{each.name} is now {each.text}, but was {recorded[each.name]} in the trace"
         if each in changed:
-            why = "was not so" if trace.defaults else "is not"
-            return f"{each.name} is {each.text} now, and {why} in the trace"
+            why = "had another value" if trace.defaults else "is not"
+            return f"{each.name} is now {each.text}, but {why} in the trace"
     if not trace.defaults or checksum(others) == trace.defaults:
-        return "what is in flight, or the faults left, differ"
+        return "the messages in flight or the fault budgets differ"
     # The trace may name a field later that was renamed, or is gone.
     for name in (name for step in trace.steps for name, _ in step.changed):
         if name not in names and not name.endswith(".unsynced"):
-            return f"there is no {name} now"
-    return "of the fields that had their defaults one is gone, or several are not as they were"
+            return f"{name} no longer exists"
+    return "among the fields that had their default values, one was removed or several have changed"
 
 
 def _new(fields: Iterable[Field]) -> list[Field]:

@@ -66,7 +66,10 @@ NAME = re.compile(r"[\w-]+(\.[\w-]+)*:[\w.<>]+")
 
 
 class TraceError(HappysimError):
-    """A trace that cannot be read, or that names what is not there. Says file and line."""
+    """Raised if a trace cannot be read or saved, or names something that does not exist.
+
+    The message names the file and the line.
+    """
 
 
 @dataclass(frozen=True)
@@ -171,8 +174,8 @@ def argument_text(key: str, value: Any) -> str:
     if not same:
         raise TraceError(
             f"argument {key} of the scenario is {value!r:.60} (a {type(value).__name__}), which a "
-            "trace cannot hold; pass a class, or finite numbers, text, and tuples, lists, dicts or "
-            "sets of them"
+            "trace cannot store; pass a class, or finite numbers, text, and tuples, lists, dicts "
+            "or sets of them"
         )
     return text
 
@@ -188,10 +191,8 @@ def dumps(trace: Trace) -> str:
             module = name.partition(":")[0]
             advice = "give the property a name in its module: `name = ...`"
             if not NAME.fullmatch(f"{module}:name"):
-                advice = "rename the file, so that a module could be called so"
-            raise TraceError(
-                f"{name!r} is no `module:name` that a trace could lead back to; {advice}"
-            )
+                advice = "rename the file to a valid module name"
+            raise TraceError(f"{name!r} is not a `module:name` that a replay can import; {advice}")
     lines = [f"{MAGIC}{VERSION}"]
     lines.append(f"property: {trace.prop}")
     lines.append(f"scenario: {trace.scenario}")
@@ -214,7 +215,7 @@ def dumps(trace: Trace) -> str:
         lines += [f"{step.choice} @ {step.digest}{time}", *_indented(step)]
     for line in lines:
         if not line.isprintable():
-            raise TraceError(f"a trace holds one printable line for each fact, not {line!r:.80}")
+            raise TraceError(f"a trace can only store printable single-line text, not {line!r:.80}")
     return "\n".join([*lines, "end", ""])
 
 

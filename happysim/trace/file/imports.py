@@ -50,8 +50,8 @@ def _check_location(module_name: str, root: Path, where: str, name: str) -> None
     candidates = [root / relative.with_suffix(".py"), root / relative / "__init__.py"]
     if file_of(root, module_name) is None:
         raise TraceError(
-            f"{where}: there is no module {module_name:.80} below {root}; "
-            "replay it in the folder of the project that it belongs to, or put the module's new "
+            f"{where}: there is no module {module_name:.80} in {root}; "
+            "replay the trace from the root of its project, or write the module's new "
             "name into the trace"
         )
     is_inside = "." in module_name
@@ -67,7 +67,7 @@ def _check_location(module_name: str, root: Path, where: str, name: str) -> None
     origin = spec.origin if spec is not None else None
     if origin is None or Path(origin).resolve() not in [path.resolve() for path in candidates]:
         raise TraceError(
-            f"{where}: {module_name} is {origin or 'something else'} here, and not a file below "
+            f"{where}: {module_name} is {origin or 'something else'} here, not a file in "
             f"{root}; rename one of the two"
         )
     if not is_inside:
@@ -78,6 +78,6 @@ def _check_text(module_name: str, root: Path, where: str, name: str) -> None:
     """Raise `TraceError` for a file whose text does not look like one of properties."""
     if not ProjectText(root).may_state(module_name, name):
         raise TraceError(
-            f"{where}: {module_name} was not run: by its text it states no property; put the "
-            "module that states it into the line `property:`"
+            f"{where}: {module_name} was not imported, because it defines no property; name the "
+            "module that defines it in the line `property:`"
         )

@@ -83,27 +83,27 @@ class _Reader:
                     self.check_characters(line)
                 return line
         self.at += 1
-        raise self.fail(f"the file ends here, cut short: {wanted} should follow")
+        raise self.fail(f"the file is truncated: expected {wanted}")
 
     def check_characters(self, line: str) -> None:
         """Raise `TraceError` for what cannot be seen, or looks like a blank and is none."""
         odd = odd_character(line)
         if odd:
             meant = as_meant(line.partition(" @ ")[0])
-            advice = f"write `{meant}`" if meant else "take it out, or put a plain blank there"
-            raise self.fail(f"this line holds a character that no trace has ({odd}); {advice}")
+            advice = f"write `{meant}`" if meant else "remove it, or replace it with a space"
+            raise self.fail(f"this line contains an invalid character ({odd}); {advice}")
 
     def read(self) -> Trace:
         self.check_version(self.next("the version"))
         headers, arguments = self.headers()
-        line = self.next("the first world")
+        line = self.next("the initial state")
         match = _FIRST.fullmatch(line)
         if match is None:
-            raise self.fail(f"`world` and its digest should stand here, not {line!r:.60}")
+            raise self.fail(f"expected `world` and its digest, not {line!r:.60}")
         start_line = self.at
         first = Step("world", match[1], self.changed(), line=start_line)
         steps = []
-        while (line := self.next("a choice, or `end`")) != "end":
+        while (line := self.next("a step or `end`")) != "end":
             steps.append(self.step(line))
         for number in range(self.at, len(self.lines)):
             if self.lines[number].strip():
@@ -130,12 +130,14 @@ class _Reader:
         for name, least, most in (("cycle", 0, choices), ("hot", 1, _HOT_MAX)):
             text = headers.get(name, str(least))
             if not re.fullmatch(r"[0-9]{1,9}", text) or not least <= int(text) <= most:
-                why = f"`{name}` is a number of choices from {least} to {most}, not {text!r:.20}"
+                why = f"`{name}` must be a number of steps from {least} to {most}, not {text!r:.20}"
                 raise self.fail(why, self.places[name])
         if "hot" not in headers:
             return int(headers["cycle"]) if "cycle" in headers else None, 0
         if "cycle" in headers:
-            raise self.fail("`hot` is of a run without a `cycle`; take one out", self.places["hot"])
+            raise self.fail(
+                "a trace cannot have both `hot` and `cycle`; remove one", self.places["hot"]
+            )
         return 0, int(headers["hot"])
 
     def check_version(self, line: str) -> None:
@@ -165,11 +167,11 @@ class _Reader:
             name, separator, value = line.partition(": ")
             if not separator or name not in _HEADERS or name in found:
                 expected = ", ".join(_HEADERS)
-                raise self.fail(f"a header is `name: value`, each once, of {expected}")
+                raise self.fail(f"expected `name: value`, with each name once: {expected}")
             if name == "argument":
                 key, literal = self.argument(value)
                 if key in arguments:
-                    raise self.fail(f"the argument {key} is there twice")
+                    raise self.fail(f"the argument {key} is given twice")
                 self.check_characters(value)
                 arguments[key] = literal
                 name = f"argument {key}"
@@ -180,7 +182,7 @@ class _Reader:
             self.places[name] = self.at
         self.at += 1
         if found.get("budgets", UNLIMITED) != UNLIMITED:
-            raise self.fail(f"`budgets` is {UNLIMITED!r}, or not there at all")
+            raise self.fail(f"`budgets` must be {UNLIMITED!r} or omitted")
         for name in ("property", "scenario"):
             if not NAME.fullmatch(found.get(name, "")):
                 raise self.fail(f"the header needs `{name}: module:name`")
@@ -188,14 +190,14 @@ class _Reader:
             calm = self.time("calm", found["calm"]) if "calm" in found else None
             self.course = Course(self.time("until", found["until"]), tuple(ends), calm)
         elif "calm" in found or ends:
-            raise self.fail("`calm` and `then` stand after `until: 20 s`, the end of the run")
+            raise self.fail("`calm` and `then` need an end time, such as `until: 20 s`")
         return found, tuple(arguments.items())
 
     def time(self, name: str, value: str) -> int:
         """A header that is a time, in nanoseconds."""
         match = _TIME.fullmatch(value)
         if match is None or match["text"]:
-            raise self.fail(f"write a time, as `{name}: 20 s`", self.places[name])
+            raise self.fail(f"expected a time, such as `{name}: 20 s`", self.places[name])
         return _nanoseconds(match["at"])
 
     def end(self, value: str) -> Choice:
@@ -203,7 +205,7 @@ class _Reader:
         match = _TIME.fullmatch(value)
         choice = Choice.parse(match["text"] or "", _nanoseconds(match["at"])) if match else None
         if choice is None:
-            raise self.fail("write what ends a fault and its time, as `then: resume n1 at 7 s`")
+            raise self.fail("expected the end of a fault, such as `then: resume n1 at 7 s`")
         return choice
 
     def argument(self, text: str) -> tuple[str, Any]:
@@ -217,18 +219,17 @@ class _Reader:
         except (ValueError, TypeError, SyntaxError, MemoryError, RecursionError):
             shown = f"{text!r:.60}"
             raise self.fail(
-                "an argument is `argument: name = literal`, or a class as `module:Class`, not "
-                f"{shown}"
+                f"expected `argument: name = literal`, or a class as `module:Class`, not {shown}"
             ) from None
 
     def step(self, line: str) -> Step:
         match = _CHOICE.fullmatch(line)
         if match is None and not any(self.lines[self.at :]):
-            raise self.fail("the file ends here, cut short: `end` should be its last line")
+            raise self.fail("the file is truncated: its last line must be `end`")
         if match is None:
             raise self.fail(
-                "a choice and ` @ ` and its digest (in a timed trace also ` at ` and its time, in "
-                f"seconds) should stand here: {line!r:.60}"
+                "expected a step, ` @ ` and its digest (in a timed trace also ` at ` and its time "
+                f"in seconds), not {line!r:.60}"
             )
         if not is_choice(match["text"]):
             raise self.fail(self.no_choice(match["text"]))
@@ -246,11 +247,11 @@ class _Reader:
         """Why a text is that of no choice, with what to write instead."""
         kind, meant = text.split(" ", maxsplit=1)[0], as_meant(text)
         if meant:
-            return f"this is not how a choice is spelt: {text!r:.60}; write `{meant}`"
+            return f"this step is misspelled: {text!r:.60}; write `{meant}`"
         if kind not in _KINDS:
             kinds = ", ".join(each.value for each in Kind)
-            return f"{kind!r:.30} is no kind of choice; those are {kinds}"
-        return f"{text!r:.60} is no choice; write {FORMS[Kind(kind)]}"
+            return f"{kind!r:.30} is not a kind of step; the kinds are {kinds}"
+        return f"{text!r:.60} is not a valid step; write {FORMS[Kind(kind)]}"
 
     def changed(self) -> tuple[tuple[str, str], ...]:
         found = []
@@ -258,7 +259,7 @@ class _Reader:
             name, separator, text = self.next("a field").strip().partition(" = ")
             # A choice that was indented may hold ` = ` as well.
             if not separator or " " in name:
-                raise self.fail("a field that changed is `    node.field = value`")
+                raise self.fail("expected a changed field: `    node.field = value`")
             found.append((name, text))
         return tuple(found)
 

@@ -33,8 +33,8 @@ def resolve(trace: Trace, root: Path) -> Property:
     prop = _find(module, name, trace)
     if prop.scenario.name != trace.scenario:
         raise TraceError(
-            f"{trace.where('scenario')}: {name} is a property of {prop.scenario.name} now, "
-            f"not of {trace.scenario}; put the new name into the line `scenario:`"
+            f"{trace.where('scenario')}: {name} is now a property of {prop.scenario.name}, "
+            f"not of {trace.scenario}; update the line `scenario:`"
         )
     arguments = tuple(
         (
@@ -49,7 +49,7 @@ def resolve(trace: Trace, root: Path) -> Property:
         inspect.signature(prop.scenario.function).bind(**dict(arguments))
     except TypeError as error:
         raise TraceError(
-            f"{trace.where('scenario')}: the arguments do not fit the scenario "
+            f"{trace.where('scenario')}: the arguments do not match the scenario "
             f"{trace.scenario}: {error}"
         ) from None
     if tuple(prop.scenario.arguments) == arguments and not trace.loose:
@@ -68,14 +68,14 @@ def _find(module: ModuleType, name: str, trace: Trace) -> Property:
             if each.scenario.name == trace.scenario:
                 return no_handler_raises(each.scenario)
         raise TraceError(
-            f"{trace.where('scenario')}: {module.__name__} states no property over "
-            f"{trace.scenario} any more"
+            f"{trace.where('scenario')}: {module.__name__} no longer has a property of "
+            f"{trace.scenario}"
         )
     if name not in stated:
         known = ", ".join(sorted(stated)) or "none"
         raise TraceError(
-            f"{trace.where('property')}: {module.__name__} has no property {name!r} any more; "
-            f"it has {known}; put the new name into the line `property:`"
+            f"{trace.where('property')}: {module.__name__} no longer has a property {name!r}; "
+            f"it has {known}; update the line `property:`"
         )
     return stated[name]
 

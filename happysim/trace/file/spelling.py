@@ -37,10 +37,10 @@ _BEHIND = {
     Kind.RESTART: re.compile(r"(wiped|stale|rotten .+|misdirected .+ to .+|as \w+)?"),
 }
 _MESSAGE = "`{} SENDER -> RECEIVER Message(field=value)`"
-_FAULT = "`{0} NODE`, or with what befalls its disk, such as `{0} NODE {1}`"
+_FAULT = "`{0} NODE`, or with a disk fault, such as `{0} NODE {1}`"
 # How a choice of each kind is spelt, for people.
 FORMS = {
-    **{kind: f"`{kind.value} ...` as a simulation does" for kind in Kind},
+    **{kind: f"`{kind.value} ...` as a simulation records it" for kind in Kind},
     **{kind: _MESSAGE.format(kind.value) for kind in (*OF_MESSAGES, Kind.INVOKE)},
     **{kind: f"`{kind.value} NODE`" for kind in (Kind.START, Kind.FILL, Kind.FREE)},
     Kind.FIRE: "`fire NODE timer`",

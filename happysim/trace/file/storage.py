@@ -24,7 +24,7 @@ def read(path: Path) -> Trace:
         raise TraceError(f"{path}: cannot be read as a trace: {error.strerror}") from None
     except UnicodeDecodeError:
         raise TraceError(
-            f"{path}: cannot be read as a trace: it is no text; "
+            f"{path}: cannot be read as a trace: it is not a text file; "
             f"a trace begins with `{MAGIC}{VERSION}`"
         ) from None
     return loads(text, str(path))
@@ -75,7 +75,7 @@ def save(trace: Trace, folder: Path) -> Path:
         if path.exists():
             if path.read_bytes() == content:
                 return path
-            raise TraceError(f"{path} was edited since it was saved; move it out of the way")
+            raise TraceError(f"{path} was edited after it was saved; move or delete it")
         try:
             part.write_bytes(content)
             part.replace(path)

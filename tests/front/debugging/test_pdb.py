@@ -25,7 +25,7 @@ Typed = Callable[..., None]
         ("sums.py::with_threads", 1, "threads", ["b bump", "c", "p name * 3", "cl 1"], "'aaa'"),
     ],
 )
-def test_replay_stops_in_the_code_of_a_step(  # noqa: PLR0913
+def test_replay_stops_in_the_code_of_a_step(
     shop: Project,
     typed: Typed,
     *,
