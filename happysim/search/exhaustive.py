@@ -17,6 +17,7 @@ from happysim.kernel.contract import OUTSIDE, Exploration, Numbers, Plan
 from happysim.kernel.memory import machine_mib
 from happysim.kernel.switch import kernel_for
 from happysim.model.choice import Choice
+from happysim.sandbox.debugger import PROMPT
 from happysim.sandbox.watchdog import ended_by_the_watch
 from happysim.search.dead_messages import ReducedModel
 from happysim.search.endless import places_round, way_round
@@ -177,19 +178,34 @@ class Exhaustive(JudgedSearch):
         may be none, for a message that was left out may lead on.
         """
         if self.reduced is None:
-            self.explored = self.visit_once(self.judge, plan, self.telling(plan))
+            self.explored = self._visit_unpaused(plan, self.telling(plan))
             return self.explored
         began, found = time.perf_counter(), dict(self.judge.findings)
         while True:
-            self.reduced.begin()
             left = plan.seconds and max(1e-9, plan.seconds - (time.perf_counter() - began))
-            explored = self.visit_once(self.judge, replace(plan, seconds=left), self.progress)
+            explored = self._visit_unpaused(replace(plan, seconds=left), self.progress)
             self.worlds_in_all += explored.worlds
             self.settled = self.reduced.learn()
             if self.settled:
                 return explored
             if explored.stopped in _BROKEN_OFF:
                 self.judge.forget(Sort.QUIESCENT)
+                return explored
+            self.judge.reopen(found)
+
+    def _visit_unpaused(self, plan: Plan, progress: Progress | None) -> Exploration:
+        """Search once, or again if time at a debugger's prompt has used up the time limit.
+
+        The native kernel has its own clock, which does not stop at the prompt.
+        """
+        began, found, left = time.perf_counter(), dict(self.judge.findings), plan.seconds
+        while True:
+            paused = PROMPT.seconds
+            if self.reduced is not None:
+                self.reduced.begin()
+            explored = self.visit_once(self.judge, replace(plan, seconds=left), progress)
+            left = (plan.seconds or 0) - (time.perf_counter() - began)
+            if explored.stopped != "seconds" or paused == PROMPT.seconds or left <= 0:
                 return explored
             self.judge.reopen(found)
 

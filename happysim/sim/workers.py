@@ -27,6 +27,7 @@ from multiprocessing.process import BaseProcess
 from typing import TypeVar
 
 from happysim.errors import HappysimError
+from happysim.sandbox.debugger import DebuggerQuit
 from happysim.sandbox.watchdog import forget_watch, without_thread
 
 _T = TypeVar("_T")
@@ -100,7 +101,7 @@ def _work(job: Callable[[int], _T], numbers: range, pipe: Connection) -> None:
     for number in numbers:
         try:
             made = job(number)
-        except Exception:
+        except (Exception, DebuggerQuit):  # Only the parent can show a debugger's prompt.
             pipe.send((_RAISED, None))
             return
         pipe.send(("", made))
@@ -123,5 +124,9 @@ def _in_order(job: Callable[[int], _T], count: int, pipes: list[Connection]) -> 
                 f"the process that makes run {number} was killed; for want of memory, perhaps: "
                 "make shorter runs, or give workers=1"
             ) from None
-        # A run is a function of its number: here it raises the same, where it can be seen.
-        yield job(number) if said == _RAISED else made
+        if said == _RAISED:
+            # A run is a function of its number: here it raises the same, where it can be seen, or
+            # stops at the same breakpoint. Its worker has ended.
+            yield from map(job, range(number, count))
+            return
+        yield made

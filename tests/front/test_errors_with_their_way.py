@@ -64,9 +64,9 @@ def test_what_a_handler_does_wrong_is_a_counterexample(
     (path,) = project.root.glob("traces/p/no_handler_raises--*.trace")
     replayed = project.run("replay", str(path))
     assert replayed.code == 1
-    assert "no_handler_raises is broken in 3 choices, as recorded" in replayed.out
+    assert "no_handler_raises is violated in 3 steps, as recorded" in replayed.out
     project.edit("p.py", (handler, "pass"))
-    assert "not broken any more" in project.run("replay", str(path)).out
+    assert "no longer violated" in project.run("replay", str(path)).out
 
 
 @pytest.mark.parametrize(
@@ -119,7 +119,7 @@ def test_a_guard_that_raises_is_a_counterexample(project: Project, by: str, step
     replayed = project.run("replay", str(path))
     assert (replayed.code, "as recorded" in replayed.out) == (1, True), replayed
     project.edit("p.py", (guard, "self.n < 3"))
-    assert "not broken any more" in project.run("replay", str(path)).out
+    assert "no longer violated" in project.run("replay", str(path)).out
 
 
 def test_an_error_does_not_keep_others_from_being_judged(project: Project) -> None:

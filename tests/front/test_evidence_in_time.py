@@ -122,7 +122,7 @@ def test_a_trace_stays_red_until_the_mistake_is_mended(
     project.write("yard.py", WATCHDOG.replace(old, new))
     said = project.run("replay", trace)
     assert (said.code, said.err) == (code, "")
-    assert ("is not broken any more in time" in said.out) == (code == 0)
+    assert ("is no longer violated in virtual time" in said.out) == (code == 0)
     if how != "untimed":
         assert project.run("replay", "--in-time", trace).code == code
 

@@ -71,10 +71,21 @@ def test_a_run_is_shrunk_to_what_matters() -> None:
     found = find(runs(adding, adders=3), loses, settings=settings(DRAWN, max_examples=1000))
     # All have to act. Once one is heard, the others would change nothing: that is no choice.
     assert len(found.schedule) == 4
-    assert repr(found).startswith("<Run of 4 choices>\n    act a")
+    assert repr(found).startswith("adding(adders=3).after(\n    'act a")
     # What a failing test prints: of dataclasses Hypothesis would print every field.
     assert pretty(found) == repr(found)
     assert pretty(found.schedule[0]) == f"<{found.schedule[0]}>"
+
+
+def test_a_run_is_reported_as_code_that_rebuilds_it() -> None:
+    def named(adders: int) -> dict[str, World]:
+        return {"x": adding(adders)}
+
+    named.__qualname__ = "named"
+    strategy = runs(named, adders=st.integers(2, 3))
+    found = find(strategy, lambda run: len(run.schedule) == 2, settings=DRAWN)
+    assert (found.arguments, found.start) == ({"adders": 2}, "x")
+    assert eval(pretty(found), {"named": named}) == found.world
 
 
 class Fragile(Node):
@@ -91,10 +102,10 @@ def test_a_handler_that_raises_fails_the_test_and_names_the_run() -> None:
 
     with pytest.raises(HandlerRaised, match="raised ValueError: no") as caught:
         draw()
-    assert "at the end of <Run of 1 choice>\n    act f fail" in caught.value.__notes__
+    assert "in the last step of world().after(\n    'act f fail',\n)" in caught.value.__notes__
 
 
 @pytest.mark.parametrize("steps", [-1, 1.5])
 def test_steps_are_a_whole_number(steps: float) -> None:
-    with pytest.raises(ScenarioError, match=r"steps is a whole number, 0 or more"):
+    with pytest.raises(ScenarioError, match=r"steps must be an integer, 0 or more"):
         runs(adding, steps=steps)  # type: ignore[arg-type]

@@ -81,7 +81,7 @@ def test_the_page_and_the_plot_show_the_cycle(project: Project) -> None:
 @pytest.mark.parametrize(
     ("change", "code", "said"),
     [
-        (("self.line and not self.queues", "False"), 0, "not broken any more"),
+        (("self.line and not self.queues", "False"), 0, "no longer violated"),
         (
             ('host.set_timer("again")\n\n    @on(Granted)', "self.ask(host)\n\n    @on(Granted)"),
             1,
@@ -102,7 +102,7 @@ def test_a_replay_follows_the_code(
 @pytest.mark.parametrize(
     ("header", "said"),
     [
-        ("cycle: 6", "these choices are no cycle"),
+        ("cycle: 6", "these steps are not a cycle"),
         ("cycle: 8", "from 0 to 7"),
         ("cycle: -1", "from 0 to 7"),
         ("hot: 99999999", "from 1 to"),
@@ -143,7 +143,7 @@ def test_a_replay_sees_that_a_timer_is_no_longer_set_anew(project: Project) -> N
     path = str(project.trace("p.py::stands"))
     assert "as recorded" in project.run("replay", path).out
     project.edit("p.py", ("if host.choose(self.renews)", "if not host.choose(self.renews)"))
-    assert "not broken any more" in project.run("replay", path).out
+    assert "no longer violated" in project.run("replay", path).out
 
 
 def test_a_cycle_in_which_messages_pile_up_replays(project: Project) -> None:

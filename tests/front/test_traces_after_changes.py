@@ -151,7 +151,7 @@ def test_a_bug_one_step_beyond_a_schedule_that_is_followed_exactly_fails(
     assert not replayed(project, path, Effort.MATCH).broken
     said = project.run("replay", path)
     assert said.code == 1
-    assert "is broken in 3 choices, on a schedule near the saved one" in said.out
+    assert "is violated in 3 steps, on a schedule near the saved one" in said.out
 
 
 @pytest.mark.parametrize("name", ["paid twice", "paid twice, timed", "no retry, timed"])

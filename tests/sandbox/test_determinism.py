@@ -55,7 +55,7 @@ def test_a_field_that_depends_on_the_surroundings_is_named(read: Callable[[], An
 
 @reads
 def test_a_message_that_depends_on_the_surroundings_is_told(read: Callable[[], Any]) -> None:
-    with pytest.raises(DeterminismError, match="what it sent differed"):
+    with pytest.raises(DeterminismError, match="the messages it sent differed"):
         one_node(lambda node, host: host.send("n", Ping(read()))).choices()
 
 

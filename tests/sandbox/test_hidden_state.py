@@ -131,13 +131,13 @@ def _around() -> type[Node]:
     [
         (InItsClass, "InItsClass.seen"),
         (InANewAttribute, "the attributes of InANewAttribute"),
-        (InADefault, "a default of InADefault.go"),
+        (InADefault, "a default argument of InADefault.go"),
         (InAGlobal, "the global `armed` of"),
         (InAReboundGlobal, "the global `total` of"),
         (InACounter, "the global `numbers` of"),
         (InAGenerator, "the global `draws` of"),
         (InAnotherClass, "Registry.made"),
-        (_around(), "`seen`, around"),
+        (_around(), "`seen` in the closure of"),
     ],
 )
 def test_what_is_kept_outside_the_fields_is_named_in_each_check(
@@ -145,7 +145,7 @@ def test_what_is_kept_outside_the_fields_is_named_in_each_check(
 ) -> None:
     prop = always(lambda: World.of(kind("a"), Sender("s")))(lambda world: True)
     for _ in range(2):
-        with pytest.raises(DeterminismError, match="makes wrong verdicts") as refused:
+        with pytest.raises(DeterminismError, match="verdicts could be wrong") as refused:
             check(prop)
         assert place in str(refused.value)
 
@@ -182,7 +182,7 @@ def test_what_holds_state_is_looked_into(held: Any, change: Callable[[Any], Any]
         def go(self, host: Host, sender: str, message: Go) -> None:
             change(held)
 
-    with pytest.raises(DeterminismError, match="Holds changes `held`, around"):
+    with pytest.raises(DeterminismError, match="Holds changes `held` in the closure of"):
         check(always(lambda: World.of(Holds("a"), Sender("s")))(lambda world: True))
 
 
@@ -255,7 +255,7 @@ def test_what_a_cached_function_gave_is_not_to_be_changed() -> None:
     for kind, place in ((InACachedList, "registry"), (InACachedDict, "members")):
         prop = always(lambda kind=kind: World.of(kind("a"), Sender("s")))(lambda world: True)
         for _ in range(2):
-            with pytest.raises(DeterminismError, match=f"what `{place}` keeps in its cache"):
+            with pytest.raises(DeterminismError, match=f"the cache of `{place}`"):
                 check(prop)
     reads = always(lambda: World.of(ReadsACachedDict("a"), Sender("s")))(lambda world: True)
     members.cache_clear()
@@ -317,7 +317,7 @@ def test_our_protocols_keep_nothing_that_changes() -> None:
 def test_simulations_and_proofs_look_for_it_too(by: Policy) -> None:
     for kind in (InItsClass, InAGlobal):
         prop = always(lambda kind=kind: World.of(kind("a"), Sender("s")))(lambda world: True)
-        with pytest.raises(DeterminismError, match="makes wrong verdicts"):
+        with pytest.raises(DeterminismError, match="verdicts could be wrong"):
             check(prop, by=by)
 
 

@@ -98,7 +98,7 @@ def test_a_call_that_reaches_outside_is_refused_by_its_name_and_its_line(name: s
         assert f"Actor.act on n calls {shown}(" in str(refused.value)
         if isinstance(CALLS[name], FunctionType):
             line = CALLS[name].__code__.co_firstlineno
-            assert f"by way of test_refusal.py, line {line})" in str(refused.value)
+            assert f"via test_refusal.py, line {line})" in str(refused.value)
 
 
 @pytest.mark.parametrize("caught", [Exception, BaseException])
@@ -232,7 +232,7 @@ def test_a_scenario_can_allow_a_kind_and_the_verdict_says_so() -> None:
 
 
 def test_an_unknown_kind_is_refused_with_those_there_are() -> None:
-    with pytest.raises(ScenarioError, match=r"'clocks' is no kind .*; these are time, chance"):
+    with pytest.raises(ScenarioError, match=r"'clocks' is not a kind .*; choose from time, chance"):
         one_node(lambda node, host: None, allows=["clocks"])
 
 

@@ -128,7 +128,9 @@ def test_what_migrate_has_no_place_for_is_an_error() -> None:
             return fields
 
     world = pair(("a", Careless))
-    with pytest.raises(ProtocolError, match="it gave gone, total; the durable fields of Careless"):
+    with pytest.raises(
+        ProtocolError, match="it returned gone, total; the durable fields of Careless"
+    ):
         world.after("crash a", "restart a as Careless")
 
 

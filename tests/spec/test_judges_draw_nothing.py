@@ -42,7 +42,7 @@ def lucky(*_: Any) -> bool:
     return random.random() < 2
 
 
-REFUSED = r"it calls random\.random\(\) .*it depends on its worlds alone"
+REFUSED = r"it calls random\.random\(\) .*it may depend only on the states that it is given"
 
 
 @pytest.mark.parametrize(

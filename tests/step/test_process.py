@@ -246,12 +246,12 @@ def generator(node: Any, host: Host) -> Any:
     [
         (lambda node, host: setattr(node, "extra", 1), ["n.extra", "not a declared", "extra: "]),
         (delete, ["n.value", "deleted", "None"]),
-        (rename, ["name is fixed", "'n'"]),
+        (rename, ["cannot be changed", "'n'"]),
         (share, ["n", "same list", "copy"]),
         (raw, ["n.value['k'][0]", "builtin_function", "plain data"]),
         (keep_host, ["n.value", "Host"]),
         (keep_self, ["n.value", "Actor", "name"]),
-        (lambda node, host: 3, ["returned a int", "returns nothing"]),
+        (lambda node, host: 3, ["returned a int", "must return None"]),
         (generator, ["returned a generator", "coroutine"]),
         (lambda node, host: host.send("z", Ping()), ["host.send", "no node 'z'", "it has n"]),
         (
@@ -346,7 +346,7 @@ def test_a_guard_that_raises_is_named() -> None:
 
     with pytest.raises(ProtocolError) as refused:
         World.of(Guarded("n")).choices()
-    for part in ("Guarded.act on n", "guard raised AttributeError", "only reads fields"):
+    for part in ("Guarded.act on n", "guard raised AttributeError", "should only read fields"):
         assert part in str(refused.value)
 
 

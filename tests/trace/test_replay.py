@@ -189,12 +189,12 @@ def test_a_trace_edited_by_hand_replays_without(
 
 # -- what has changed since ----------------------------------------------------------------------
 
-FIRST = "a.trace, line 6: the first world drifted: "
-AFTER_2 = "a.trace, line 13: the world after `deliver c1 -> store Put(value=2)` drifted: "
+FIRST = "a.trace, line 6: replay diverged in the initial state: "
+AFTER_2 = "a.trace, line 13: replay diverged after `deliver c1 -> store Put(value=2)`: "
 CHANGES = {
     "a field is renamed": (
         "values", "items", True,
-        f"{FIRST}there is no store.values now",
+        f"{FIRST}store.values no longer exists",
     ),
     "a field is new": (
         "limit: int = 9", "limit: int = 9\n    epoch: int = 1\n    late: bool = False", True, "",
@@ -206,45 +206,46 @@ CHANGES = {
     ),
     "a default is changed": (
         "limit: int = 9", "limit: int = 8", True,
-        f"{FIRST}store.limit is 8 now, and was not so in the trace",
+        f"{FIRST}store.limit is now 8, but had another value in the trace",
     ),
     "a class is renamed": ("Client(", "Customer(", True, ""),
     "a value is changed": (
         "append(request.value)", "append(request.value * 10)", True,
-        f"{AFTER_2}store.values is [20] now, and was [2] in the trace",
+        f"{AFTER_2}store.values is now [20], but was [2] in the trace",
     ),
     "another field changes too": (
         "self.values.append", "self.limit -= 1; self.values.append", True,
-        f"{AFTER_2}store.limit is 8 now, and is not in the trace",
+        f"{AFTER_2}store.limit now changes to 8, but did not change in the trace",
     ),
     "a field changes no more": (
         "self.values.append(request.value)", "self.limit = 9; host.send('store', request)", False,
-        f"{AFTER_2}store.values was [2] in the trace, and is not so now",
+        f"{AFTER_2}store.values changed to [2] in the trace, but does not change now",
     ),
     "more is sent": (
         'Put(self.sent))', 'Put(self.sent)); host.send("store", Put(7))', True,
-        "a.trace, line 7: the world after `act c1 ask` drifted: "
-        "what is in flight, or the faults left, differ",
+        "a.trace, line 7: replay diverged after `act c1 ask`: "
+        "the messages in flight or the fault budgets differ; "
+        "the step now sends Put(value=1) to store, Put(value=7) to store",
     ),
     "a fault is allowed": (
         'Client("c1"))', 'Client("c1"), faults=Faults(drops=1))', True,
-        f"{FIRST}what is in flight, or the faults left, differ",
+        f"{FIRST}the messages in flight or the fault budgets differ",
     ),
     "a handler raises": (
         "self.values.append(request.value)", "self.values[7]", False,
-        "a.trace, line 13: the run ends after `deliver c1 -> store Put(value=2)` now: Store.put on "
+        "a.trace, line 13: the run now ends after `deliver c1 -> store Put(value=2)`: Store.put on "
         "store raised IndexError: list index out of range (orders.py, line 16, in put)",
     ),
     "the last handler raises": (
         "self.values.append(request.value)", "self.values.append(2 // (request.value - 1))", True,
-        "a.trace, line 15: the run ends after `deliver c1 -> store Put(value=1)` now: Store.put on "
+        "a.trace, line 15: the run now ends after `deliver c1 -> store Put(value=1)`: Store.put on "
         "store raised ZeroDivisionError: integer division or modulo by zero (orders.py, line 16, "
         "in put)",
     ),
     "the property is stricter": (
         "values == sorted(values) or", "len(values) < 1 or", True,
-        "a.trace, line 13: the run ends after `deliver c1 -> store Put(value=2)` now: "
-        "the property says so there already",
+        "a.trace, line 13: the run now ends after `deliver c1 -> store Put(value=2)`: "
+        "the property is already decided there",
     ),
     "the property is looser": ("values == sorted(values)", "True", False, ""),
 }  # fmt: skip
@@ -266,11 +267,11 @@ def test_a_choice_that_is_missing_is_told_with_what_was_enabled(project: Project
     trace = project.trace()
     project.change("Put(self.sent)", "Put(self.sent + 1)")
     replayed = project.replay(trace)
-    first = "a.trace, line 7: the world after `act c1 ask` drifted: what is in flight"
+    first = "a.trace, line 7: replay diverged after `act c1 ask`: the messages in flight"
     assert replayed.drift.startswith(first)
     assert replayed.missing == (
-        "a.trace, line 15: not enabled any more: deliver c1 -> store Put(value=1)\n"
-        "  enabled there:\n"
+        "a.trace, line 15: no longer enabled: deliver c1 -> store Put(value=1)\n"
+        "  enabled steps:\n"
         "    deliver c1 -> store Put(value=3)\n"
         "    deliver c1 -> store Put(value=4)",
     )
@@ -279,7 +280,7 @@ def test_a_choice_that_is_missing_is_told_with_what_was_enabled(project: Project
     assert (
         gone.drift
         == gone.missing[0]
-        == ("a.trace, line 7: not enabled any more: act c1 ask\n  enabled there:\n    (nothing)")
+        == ("a.trace, line 7: no longer enabled: act c1 ask\n  enabled steps:\n    (nothing)")
     )
     assert len(gone.missing) == 5
 
@@ -303,12 +304,14 @@ def test_a_trace_whose_names_are_gone_does_not_pass_for_mended(project: Project)
     project.change("Put", "Add")
     found = project.replay(trace)
     assert found.broken
-    assert found.stale == "a.trace, line 13: store takes no Put any more, but Add"
+    assert found.stale == "a.trace, line 13: store no longer handles Put; it handles Add"
     renamed = project.replay(loads(dumps(trace).replace("Put", "Add"), "a.trace"))
     assert renamed.broken
     assert not renamed.missing
     project.change("self.values.append(request.value)", "self.values = [request.value]")
-    with pytest.raises(TraceError, match=r"line 13: store takes no Put any more, but Add; no viol"):
+    with pytest.raises(
+        TraceError, match=r"line 13: store no longer handles Put; it handles Add; no viol"
+    ):
         project.replay(trace)
 
 
@@ -321,7 +324,7 @@ def test_a_delivery_that_has_become_harmless_is_taken_and_drifts(project: Projec
     replayed = project.replay(trace)
     assert replayed.missing == ()
     assert replayed.drift.startswith(
-        "a.trace, line 15: the world after `deliver c1 -> store Put(value=1)` drifted: "
+        "a.trace, line 15: replay diverged after `deliver c1 -> store Put(value=1)`: "
     )
 
 
@@ -349,7 +352,7 @@ def test_a_handler_that_raises_replays_wherever_its_scenario_is_written(project:
     assert replayed.broken
     assert replayed.exact
     assert str(replayed.run.wrong).startswith("Store.put on store raised IndexError")
-    with pytest.raises(TraceError, match="orders states no property over orders:one_client any"):
+    with pytest.raises(TraceError, match="orders no longer has a property of orders:one_client"):
         project.replay(trace)
 
 
@@ -440,7 +443,7 @@ def test_an_argument_may_be_a_class(project: Project) -> None:
     assert other.run.schedule != project.replay(trace).run.schedule
     project.change("Careless", "Careful")
     with pytest.raises(
-        TraceError, match=r"kind = orders:Careless: there is no such class any more; put its new"
+        TraceError, match=r"kind = orders:Careless: this class no longer exists; write its new"
     ):
         project.replay(trace)
 
@@ -461,47 +464,47 @@ def test_a_class_may_be_in_another_file_of_properties(project: Project) -> None:
 
 DECLARED = "orders:in_order", "orders:one_client"
 HOSTILE = {
-    "a function of Python": ("os:system", "os:system", "", r"os has no property 'system' any more"),
-    "a module of Python": ("antigravity:fly", "antigravity:x", "", r"no module antigravity below"),
-    "a submodule of Python": ("xmlrpc.server:x", "x:y", "", r"no module xmlrpc\.server below"),
-    "a module outside the root": ("outside:x", "outside:y", "", r"no module outside below"),
-    "a name that another module has": ("sched:x", "sched:y", "", r"sched is .* not a file below"),
-    "a function of the project": ("orders:wipe", "orders:wipe", "", r"no property 'wipe' any more"),
+    "a function of Python": ("os:system", "os:system", "", r"os no longer has a property 'system'"),
+    "a module of Python": ("antigravity:fly", "antigravity:x", "", r"no module antigravity in"),
+    "a submodule of Python": ("xmlrpc.server:x", "x:y", "", r"no module xmlrpc\.server in"),
+    "a module outside the root": ("outside:x", "outside:y", "", r"no module outside in"),
+    "a name that another module has": ("sched:x", "sched:y", "", r"sched is .* not a file in"),
+    "a function of the project": ("orders:wipe", "orders:wipe", "", r"no longer has a property 'wipe'"),
     "a function that is no scenario": (
-        "orders:in_order", "orders:wipe", "", r"is a property of orders:one_client now, not of"
+        "orders:in_order", "orders:wipe", "", r"is now a property of orders:one_client, not of"
     ),
     "a scenario that no property has": (
-        "orders:no_handler_raises", "orders:wipe", "", r"orders states no property over orders:wipe"
+        "orders:no_handler_raises", "orders:wipe", "", r"orders no longer has a property of orders:wipe"
     ),
-    "a method": ("orders:Store.put", "orders:wipe", "", r"orders has no property 'Store\.put'"),
+    "a method": ("orders:Store.put", "orders:wipe", "", r"orders no longer has a property 'Store\.put'"),
     "an argument too many": (
-        *DECLARED, "argument: last = 3\n", r"the arguments do not fit the scenario orders:"
+        *DECLARED, "argument: last = 3\n", r"the arguments do not match the scenario orders:"
     ),
     "an argument of another kind": (
         *DECLARED, "argument: fail = True\n", r"got an unexpected keyword argument 'fail'"
     ),
     "a class of Python": (
-        *DECLARED, "argument: first = subprocess:Popen\n", r"subprocess:Popen: it is no node"
+        *DECLARED, "argument: first = subprocess:Popen\n", r"subprocess:Popen: it is not a node class"
     ),
     "a function as a class": (
-        *DECLARED, "argument: first = orders:wipe\n", r"first = orders:wipe: it is no node, and no"
+        *DECLARED, "argument: first = orders:wipe\n", r"first = orders:wipe: it is not a node class and"
     ),
     "a class that the project imports": (
-        *DECLARED, "argument: first = orders:Path\n", r"first = orders:Path: it is no node, and no"
+        *DECLARED, "argument: first = orders:Path\n", r"first = orders:Path: it is not a node class and"
     ),
     "a class of a module that is not imported": (
-        *DECLARED, "argument: first = evil:Node\n", r"evil is not imported for a class"
+        *DECLARED, "argument: first = evil:Node\n", r"evil was not imported, because"
     ),
     "a class of no protocol": (
-        *DECLARED, "argument: first = happysim.protocols.pax:Node\n", r"there is no such class any"
+        *DECLARED, "argument: first = happysim.protocols.pax:Node\n", r"this class no longer exists"
     ),
     "a class outside the root": (
         *DECLARED, "argument: first = a.properties.evil:Node\n", r"no module a\.prop"
     ),
     "no such property": (
-        "orders:order", "orders:one_client", "", r"no property 'order' any more; it has all_arrive"
+        "orders:order", "orders:one_client", "", r"no longer has a property 'order'; it has all_arrive"
     ),
-    "a dotted name that climbs": ("orders.os:system", "x:y", "", r"no module orders\.os below"),
+    "a dotted name that climbs": ("orders.os:system", "x:y", "", r"no module orders\.os in"),
 }  # fmt: skip
 
 
@@ -557,7 +560,7 @@ def test_a_module_that_cannot_be_imported_is_told(project: Project) -> None:
     [
         ("return 1 / 0", r"the scenario one_client\(\) raised ZeroDivisionError: division by zero"),
         ("return None", r"one_client\(\) returned a NoneType, not a World"),
-        ("return {}", r"one_client\(\) returned no world at all"),
+        ("return {}", r"one_client\(\) returned no worlds"),
     ],
 )
 def test_a_scenario_without_a_world_is_told(project: Project, body: str, why: str) -> None:
@@ -598,7 +601,7 @@ def test_a_file_that_states_no_property_is_not_run(
     project.write(RAN, "tools/__init__.py")
     project.write(text + RAN, path)
     named = f"happysim trace 2\nproperty: {module}:x\nscenario: {module}:x\n\nworld ?\nend\n"
-    with pytest.raises(TraceError, match=rf"a\.trace, line 2: {module} was not run: by its text"):
+    with pytest.raises(TraceError, match=rf"a\.trace, line 2: {module} was not imported, because"):
         project.replay(loads(named, "a.trace"))
     assert not (project.root / "ran").exists()
 

@@ -38,14 +38,17 @@ def test_it_happens_again_in_time() -> None:
 @pytest.mark.parametrize(
     ("old", "new", "says"),
     [
-        ("store.limit = 9", "store.limit = 7", "store.limit is 9 now, and was 7 in the trace"),
-        ("    store.limit = 9\n", "", "store.limit is 9 now, and is not in the trace"),
-        ("store.limit", "store.size", "store.size was 9 in the trace, and is not so now"),
-        ("c1.sent", "c1.sent", "what is in flight, or the faults left, differ"),
+        ("store.limit = 9", "store.limit = 7", "store.limit is now 9, but was 7 in the trace"),
+        ("    store.limit = 9\n", "", "store.limit is now 9, but is not in the trace"),
+        ("store.limit", "store.size", "store.size was 9 in the trace, but no longer exists"),
+        ("c1.sent", "c1.sent", "the messages in flight or the fault budgets differ"),
     ],
 )
 def test_the_first_field_that_drifted_is_named(old: str, new: str, says: str) -> None:
     text = next(path.read_text() for path in TRACES if path.stem.startswith("kept"))
     # As if the first world had been another.
     other = text.replace("world 1ed003df", "world 00000000").replace(old, new, 1)
-    assert replay(loads(other), ROOT).drift == f"trace, line 9: the first world drifted: {says}"
+    assert (
+        replay(loads(other), ROOT).drift
+        == f"trace, line 9: replay diverged in the initial state: {says}"
+    )

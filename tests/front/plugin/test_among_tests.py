@@ -103,7 +103,9 @@ def test_a_property_that_the_module_uses_is_left_to_it_and_named(project, run, r
     project.count("test_p.py", f"{HEAD}{BROKEN}\n{rest}\n")
     result = run("-v")
     result.assert_outcomes(passed=2)
-    result.stdout.fnmatch_lines(["happysim: test_p.py::small is left to the tests that use it"])
+    result.stdout.fnmatch_lines(
+        ["happysim: test_p.py::small was not collected, because tests use it"]
+    )
 
 
 @pytest.mark.parametrize("line", ["from test_p import small", "from test_p import *"])
@@ -122,7 +124,7 @@ def test_marks_and_fixtures_apply(project, run):
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("@always\ndef bare(world):\n    return False", "*bare: a property is stated over a*"),
+        ("@always\ndef bare(world):\n    return False", "*bare: a property needs a*"),
         (
             f"import unittest{BROKEN}class Case(unittest.TestCase):\n    b = small.over(counting)",
             "Case.b: pytest cannot collect a property from a unittest.TestCase*",
@@ -192,4 +194,6 @@ def test_a_property_file_that_imports_through_a_helper_is_collected(project, run
 def test_the_properties_that_are_left_to_tests_are_counted_with_xdist_too(project, run):
     pytest.importorskip("xdist")
     project.count("test_p.py", f"{HEAD}{BROKEN}{USES['a test']}")
-    run("-n1").stdout.fnmatch_lines(["happysim: properties left to the tests that use them: 1;*"])
+    run("-n1").stdout.fnmatch_lines(
+        ["happysim: properties not collected because tests use them: 1;*"]
+    )

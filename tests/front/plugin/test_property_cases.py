@@ -89,8 +89,8 @@ def test_one_case_is_explored(project: Project) -> None:
 @pytest.mark.parametrize(
     ("mark", "said"),
     [
-        ("'n', []", "no values for n, so nothing is judged"),
-        ("'n', [1], indirect=True", "no fixture can give an argument"),
+        ("'n', []", "no values for n, so nothing would be checked"),
+        ("'n', [1], indirect=True", "argument cannot come from a fixture"),
         ("'n, kind', [1]", "1 is not one value for each of n, kind"),
         ("'n', [1, 2], ids=['a']", "2 cases, but ids for 1"),
     ],

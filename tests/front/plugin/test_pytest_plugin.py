@@ -322,19 +322,21 @@ def test_a_trace_is_a_test_that_its_property_holds_now(
     project.edit("properties/p.py", ("    n: int = 0", "    n: int = -1"))
     result = run("traces", "-rP")
     result.assert_outcomes(passed=1)
-    result.stdout.fnmatch_lines(["*drift*", "*the first world drifted: a.n is -1 now*"])
+    result.stdout.fnmatch_lines(
+        ["*drift*", "*replay diverged in the initial state: a.n is now -1*"]
+    )
 
 
 @pytest.mark.parametrize(
     ("change", "said"),
     [
         (("it is 2", "it is two"), ""),
-        (("n < 2 or", "n < 4 or"), "tiny must break on this schedule, and does not"),
-        (("self.n += 1", "self.n += 2"), "line 8: the world after `act a go` drifted: a.n is 2"),
+        (("n < 2 or", "n < 4 or"), "tiny must be violated on this schedule, but is not"),
+        (("self.n += 1", "self.n += 2"), "line 8: replay diverged after `act a go`: a.n is now 2"),
         (("    n: int = 0", "    m: int = 0\n    n: int = 0"), ""),
-        (("    n: int = 0", "    n: float = 0.0"), "tiny is broken, but not as recorded"),
-        (("def go", "def went"), "a has no action go any more, but went"),
-        (("def tiny", "def huge"), "has no property 'tiny' any more; it has huge"),
+        (("    n: int = 0", "    n: float = 0.0"), "tiny is violated, but not as recorded"),
+        (("def go", "def went"), "a no longer has the action go; it has went"),
+        (("def tiny", "def huge"), "no longer has a property 'tiny'; it has huge"),
     ],
 )
 def test_the_trace_of_a_mistake_must_break_as_recorded(
@@ -357,7 +359,7 @@ def test_the_trace_of_a_witness_must_lead_there(project: Project, run: Runner) -
     project.edit("properties/p.py", ("n == 2", "n == 9"))
     result = run("traces")
     result.assert_outcomes(failed=1)
-    assert "two must be reached on this schedule, and does not" in result.stdout.str()
+    assert "two must be reached on this schedule, but is not" in result.stdout.str()
 
 
 def test_a_trace_that_cannot_be_read_fails_with_file_and_line(

@@ -75,8 +75,8 @@ def test_a_trace_on_which_the_order_of_a_set_decided_says_so(tmp_path: Path) -> 
     assert len(paths) == 4
     same, other = (happysim(tmp_path, seed, "replay", *paths) for seed in (1, 2))
     assert same.count("as recorded") == 4
-    assert "another order" not in same
-    told = [line for line in other.splitlines() if "in another order: where that comes" in line]
+    assert "only the order" not in same
+    told = [line for line in other.splitlines() if "only the order differs" in line]
     assert [path for path in paths if any(line.startswith(path) for line in told)] == paths, other
 
 

@@ -29,16 +29,16 @@ def three(kind: type[Any], **given: Any) -> World:
     return World.of(kind("n1", given=1), kind("n2", given=1, **given), kind("n3", given=1))
 
 
-SEVERAL = "of the fields that had their defaults one is gone, or several are not as they were"
+SEVERAL = "among the fields that had their default values, one was removed or several have changed"
 DIFFERENCES = {
-    "a default": (server(limit=9), server(limit=8), {}, {}, "n1.limit is 8 now, and was not so"),
-    "a new field": (server(), server(epoch=0), {}, {}, "n1.epoch is 0 now, and was not so"),
-    "a value": (Base, Base, {}, {"limit": 5}, "n2.limit is 5 now, and was not so"),
+    "a default": (server(limit=9), server(limit=8), {}, {}, "n1.limit is now 8, but had another value"),
+    "a new field": (server(), server(epoch=0), {}, {}, "n1.epoch is now 0, but had another value"),
+    "a value": (Base, Base, {}, {"limit": 5}, "n2.limit is now 5, but had another value"),
     "a value that is a default now": (
-        Base, Base, {"limit": 5}, {}, "n2.limit is 9 now, and was 5 in the trace"
+        Base, Base, {"limit": 5}, {}, "n2.limit is now 9, but was 5 in the trace"
     ),
     "a default and a value": (
-        server(limit=9), server(limit=8), {}, {"log": [1]}, "n2.log is [1] now, and was not so"
+        server(limit=9), server(limit=8), {}, {"log": [1]}, "n2.log is now [1], but had another value"
     ),
     "two defaults": (server(limit=9, log=[]), server(limit=8, log=[1]), {}, {}, SEVERAL),
     "a field that is gone": (server(epoch=0), server(), {}, {}, SEVERAL),

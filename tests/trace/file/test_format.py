@@ -157,7 +157,7 @@ def test_an_argument_keeps_its_type(value: Any) -> None:
 def test_a_text_of_two_lines_is_refused() -> None:
     world = World.of(Odd("n"))
     run = Run((Choice(Kind.FIRE, "n", what="two\nlines"),), (world, world))
-    with pytest.raises(TraceError, match=r"one printable line for each fact, not 'fire n two\\n"):
+    with pytest.raises(TraceError, match=r"printable single-line text, not 'fire n two\\n"):
         dumps(record(run, prop="p:q", scenario="p:s"))
 
 
@@ -165,7 +165,7 @@ def test_a_text_of_two_lines_is_refused() -> None:
 @pytest.mark.parametrize("header", ["prop", "scenario"])
 def test_a_name_that_leads_nowhere_is_refused(header: str, name: str) -> None:
     names = {"prop": "p:q", "scenario": "p:s", header: name}
-    with pytest.raises(TraceError, match=r"is no `module:name` that a trace could lead back to"):
+    with pytest.raises(TraceError, match=r"is not a `module:name` that a replay can import"):
         dumps(record(Run((), (meeting(()),)), **names))
 
 
@@ -252,11 +252,11 @@ def test_a_run_in_time_is_read_with_how_it_would_have_gone_on() -> None:
 @pytest.mark.parametrize(
     ("old", "new", "why"),
     [
-        ("until: 20 s", "until: 20", "line 4: write a time, as `until: 20 s`"),
-        ("calm: 12.5 s", "calm: n1 at 12.5 s", "line 5: write a time, as `calm: 20 s`"),
-        ("until: 20 s\n", "", "`calm` and `then` stand after `until: 20 s`"),
-        ("resume n1 at 7.25 s", "resume n1", "line 6: write what ends a fault and its time"),
-        ("sent at 4 s", "sent 4 s", "a choice and ` @ ` and its digest"),
+        ("until: 20 s", "until: 20", "line 4: expected a time, such as `until: 20 s`"),
+        ("calm: 12.5 s", "calm: n1 at 12.5 s", "line 5: expected a time, such as `calm: 20 s`"),
+        ("until: 20 s\n", "", "`calm` and `then` need an end time"),
+        ("resume n1 at 7.25 s", "resume n1", "line 6: expected the end of a fault"),
+        ("sent at 4 s", "sent 4 s", "a step, ` @ ` and its digest"),
     ],
 )
 def test_what_is_wrong_with_a_time_is_said_by_line(old: str, new: str, why: str) -> None:
@@ -269,14 +269,14 @@ MALFORMED = {
     "another file": (1, "happysim trace 2", "#!/bin/sh", "not a trace"),
     "another version": (1, "trace 2", "trace 3", "version '3' of the format; this happysim"),
     "no version": (1, "trace 2", "trace ", "not a trace: it should begin with"),
-    "unknown header": (5, "argument: names", "seed: 7\nx", "a header is `name: value`, each once"),
-    "no value": (2, "property: properties.lock:unfenced", "property:", "a header is `name: value`"),
-    "header twice": (9, "found: shortest", "reason: b", "each once"),
-    "argument twice": (5, "argument: names", "argument: fenced", "argument fenced is there twice"),
+    "unknown header": (5, "argument: names", "seed: 7\nx", "expected `name: value`, with each name once"),
+    "no value": (2, "property: properties.lock:unfenced", "property:", "expected `name: value`"),
+    "header twice": (9, "found: shortest", "reason: b", "each name once"),
+    "argument twice": (5, "argument: names", "argument: fenced", "argument fenced is given twice"),
     "no property": (9, "property: properties.lock:unfenced\n", "", "needs `property: module:name`"),
     "a path": (10, "properties.lock:two", "../../lock:two", "needs `scenario: module:name`"),
     "a call": (10, "two_clients", "two_clients()", "needs `scenario: module:name`"),
-    "argument without =": (4, "fenced = False", "fenced", "an argument is `argument: name = lit"),
+    "argument without =": (4, "fenced = False", "fenced", "expected `argument: name = lit"),
     "a class by its path": (4, "False", "properties/lock:Careless", "class as `module:Class`, not"),
     "a class by its attribute": (4, "False", "properties.lock:Careless.x", "`module:Class`, not"),
     "argument of no name": (4, "fenced = False", "f-x = False", "not 'f-x = False'"),
@@ -291,15 +291,15 @@ MALFORMED = {
     "huge number": (4, "False", "9" * DEEP, "name = literal`"),
     "open text": (4, "False", "'abc", "name = literal`"),
     "null character": (4, "False", "'\0'", "name = literal`"),
-    "no blank line": (10, "\n\nworld", "\nworld", "a header is `name: value`"),
+    "no blank line": (10, "\n\nworld", "\nworld", "expected `name: value`"),
     "no world": (11, "world 2d94d988", "deliver a -> b M() @", "`world` and its digest"),
-    "short digest": (11, "2d94d988", "2d94d98", "`world` and its digest should stand here"),
-    "short checksum": (11, "46d1f0bc5a7c21e9", "46d1f0bc", "`world` and its digest should stand"),
-    "digest in capitals": (13, "8ad9da06", "8AD9DA06", "a choice and ` @ ` and its digest"),
-    "no digest": (13, " @ 8ad9da06", "", "should stand here: 'deliver c1 -> lock Acquire()'"),
-    "no choice": (16, "fire lock lease @", "launch lock lease @", "'launch' is no kind of choice"),
-    "only a digest": (16, "fire lock lease @ ?", " @ ?", "a choice and ` @ ` and its digest"),
-    "field without =": (14, "token = 1", "token: 1", "a field that changed is `    node.field ="),
+    "short digest": (11, "2d94d988", "2d94d98", "expected `world` and its digest"),
+    "short checksum": (11, "46d1f0bc5a7c21e9", "46d1f0bc", "expected `world` and its digest"),
+    "digest in capitals": (13, "8ad9da06", "8AD9DA06", "a step, ` @ ` and its digest"),
+    "no digest": (13, " @ 8ad9da06", "", "seconds), not 'deliver c1 -> lock Acquire()'"),
+    "no choice": (16, "fire lock lease @", "launch lock lease @", "'launch' is not a kind of step"),
+    "only a digest": (16, "fire lock lease @ ?", " @ ?", "a step, ` @ ` and its digest"),
+    "field without =": (14, "token = 1", "token: 1", "expected a changed field: `    node.field ="),
     "more": (18, "end\n", "end\nfire a b @ ?\n", "nothing may follow `end`"),
 }  # fmt: skip
 
@@ -322,7 +322,7 @@ def test_a_trace_cut_short_anywhere_is_refused() -> None:
         with pytest.raises(TraceError, match=r"^trace, line \d+: "):
             loads(TEXT[:size])
     for left in ("", "deliver a -> b Pi", "en"):
-        with pytest.raises(TraceError, match=r"line 17: the file ends here, cut short: "):
+        with pytest.raises(TraceError, match=r"line 17: the file is truncated: "):
             loads(TEXT.removesuffix("end\n") + left)
 
 

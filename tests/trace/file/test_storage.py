@@ -66,7 +66,7 @@ def test_saving_again_changes_nothing_and_an_edited_file_is_kept(tmp_path: Path)
     assert save(loads(TEXT), tmp_path) == path
     assert path.stat().st_mtime_ns == 7
     path.write_text("by hand")
-    with pytest.raises(TraceError, match=r"was edited since it was saved; move it out of the way"):
+    with pytest.raises(TraceError, match=r"was edited after it was saved; move or delete it"):
         save(loads(TEXT), tmp_path)
     assert path.read_text() == "by hand"
 
