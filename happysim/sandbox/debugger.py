@@ -41,7 +41,13 @@ def _patch_pdb() -> None:
     debugger = getattr(sys.modules.get("pdb"), "Pdb", None)
     if debugger is None or hasattr(debugger.interaction, "happysim_wraps"):
         return
-    real = debugger.interaction
+    real, real_set_trace = debugger.interaction, debugger.set_trace
+
+    @wraps(real_set_trace)
+    def set_trace(self: Any, frame: FrameType | None = None, **named: Any) -> None:
+        # A skipped breakpoint must not replace the trace function that preempts threads.
+        if PROMPT.may_stop is None or PROMPT.may_stop():
+            real_set_trace(self, frame or sys._getframe(1), **named)
 
     @wraps(real)
     def interaction(self: Any, frame: FrameType | None, *rest: Any, **named: Any) -> None:
@@ -52,7 +58,7 @@ def _patch_pdb() -> None:
             _interact(self, lambda: real(self, frame, *rest, **named))
 
     vars(interaction)["happysim_wraps"] = real
-    debugger.interaction = interaction
+    debugger.interaction, debugger.set_trace = interaction, set_trace
 
 
 def patch_pytest() -> None:

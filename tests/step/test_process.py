@@ -262,7 +262,7 @@ def generator(node: Any, host: Host) -> Any:
             lambda node, host: host.send("n", message(type("Ping", (), {"__module__": "other"}))()),
             ["n has no handler for Ping", "the Ping it takes is that of", "not of other"],
         ),
-        (lambda node, host: host.send(["n"], Ping()), ["to one node, by its name", "broadcast"]),
+        (lambda node, host: host.send(["n"], Ping()), ["the name of one node", "broadcast"]),
         (lambda node, host: host.send("n", Ping), ["host.send", "Ping class", "instance"]),
         (lambda node, host: host.send("n", "hi"), ["host.send", "str", "@message"]),
         (lambda node, host: host.send("n", Mutable()), ["host.send", "Mutable", "@message"]),

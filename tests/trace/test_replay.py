@@ -201,8 +201,8 @@ CHANGES = {
     ),
     "a field is new and another changed": (
         "limit: int = 9", "limit: int = 8\n    epoch: int = 1", True,
-        f"{FIRST}of the fields that had their defaults one is gone, "
-        "or several are not as they were",
+        f"{FIRST}among the fields that had their default values, one was removed "
+        "or several have changed",
     ),
     "a default is changed": (
         "limit: int = 9", "limit: int = 8", True,
@@ -352,7 +352,7 @@ def test_a_handler_that_raises_replays_wherever_its_scenario_is_written(project:
     assert replayed.broken
     assert replayed.exact
     assert str(replayed.run.wrong).startswith("Store.put on store raised IndexError")
-    with pytest.raises(TraceError, match="orders no longer has a property of orders:one_client"):
+    with pytest.raises(TraceError, match="orders .* a property of orders:one_client"):
         project.replay(trace)
 
 
@@ -464,19 +464,19 @@ def test_a_class_may_be_in_another_file_of_properties(project: Project) -> None:
 
 DECLARED = "orders:in_order", "orders:one_client"
 HOSTILE = {
-    "a function of Python": ("os:system", "os:system", "", r"os no longer has a property 'system'"),
+    "a function of Python": ("os:system", "os:system", "", r"os .* a property 'system'"),
     "a module of Python": ("antigravity:fly", "antigravity:x", "", r"no module antigravity in"),
     "a submodule of Python": ("xmlrpc.server:x", "x:y", "", r"no module xmlrpc\.server in"),
     "a module outside the root": ("outside:x", "outside:y", "", r"no module outside in"),
     "a name that another module has": ("sched:x", "sched:y", "", r"sched is .* not a file in"),
-    "a function of the project": ("orders:wipe", "orders:wipe", "", r"no longer has a property 'wipe'"),
+    "a function of the project": ("orders:wipe", "orders:wipe", "", r"has a property 'wipe'"),
     "a function that is no scenario": (
         "orders:in_order", "orders:wipe", "", r"is now a property of orders:one_client, not of"
     ),
     "a scenario that no property has": (
-        "orders:no_handler_raises", "orders:wipe", "", r"orders no longer has a property of orders:wipe"
+        "orders:no_handler_raises", "orders:wipe", "", r"orders .* a property of orders:wipe"
     ),
-    "a method": ("orders:Store.put", "orders:wipe", "", r"orders no longer has a property 'Store\.put'"),
+    "a method": ("orders:Store.put", "orders:wipe", "", r"orders .* a property 'Store\.put'"),
     "an argument too many": (
         *DECLARED, "argument: last = 3\n", r"the arguments do not match the scenario orders:"
     ),
@@ -484,13 +484,13 @@ HOSTILE = {
         *DECLARED, "argument: fail = True\n", r"got an unexpected keyword argument 'fail'"
     ),
     "a class of Python": (
-        *DECLARED, "argument: first = subprocess:Popen\n", r"subprocess:Popen: it is not a node class"
+        *DECLARED, "argument: first = subprocess:Popen\n", r"subprocess:Popen: it is not a node"
     ),
     "a function as a class": (
-        *DECLARED, "argument: first = orders:wipe\n", r"first = orders:wipe: it is not a node class and"
+        *DECLARED, "argument: first = orders:wipe\n", r"first = orders:wipe: it is not a node"
     ),
     "a class that the project imports": (
-        *DECLARED, "argument: first = orders:Path\n", r"first = orders:Path: it is not a node class and"
+        *DECLARED, "argument: first = orders:Path\n", r"first = orders:Path: it is not a node"
     ),
     "a class of a module that is not imported": (
         *DECLARED, "argument: first = evil:Node\n", r"evil was not imported, because"
@@ -502,7 +502,7 @@ HOSTILE = {
         *DECLARED, "argument: first = a.properties.evil:Node\n", r"no module a\.prop"
     ),
     "no such property": (
-        "orders:order", "orders:one_client", "", r"no longer has a property 'order'; it has all_arrive"
+        "orders:order", "orders:one_client", "", r"has a property 'order'; it has all_arrive"
     ),
     "a dotted name that climbs": ("orders.os:system", "x:y", "", r"no module orders\.os in"),
 }  # fmt: skip

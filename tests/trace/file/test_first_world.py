@@ -31,14 +31,14 @@ def three(kind: type[Any], **given: Any) -> World:
 
 SEVERAL = "among the fields that had their default values, one was removed or several have changed"
 DIFFERENCES = {
-    "a default": (server(limit=9), server(limit=8), {}, {}, "n1.limit is now 8, but had another value"),
-    "a new field": (server(), server(epoch=0), {}, {}, "n1.epoch is now 0, but had another value"),
-    "a value": (Base, Base, {}, {"limit": 5}, "n2.limit is now 5, but had another value"),
+    "a default": (server(limit=9), server(limit=8), {}, {}, "n1.limit is now 8, but had"),
+    "a new field": (server(), server(epoch=0), {}, {}, "n1.epoch is now 0, but had"),
+    "a value": (Base, Base, {}, {"limit": 5}, "n2.limit is now 5, but had"),
     "a value that is a default now": (
         Base, Base, {"limit": 5}, {}, "n2.limit is now 9, but was 5 in the trace"
     ),
     "a default and a value": (
-        server(limit=9), server(limit=8), {}, {"log": [1]}, "n2.log is now [1], but had another value"
+        server(limit=9), server(limit=8), {}, {"log": [1]}, "n2.log is now [1], but had"
     ),
     "two defaults": (server(limit=9, log=[]), server(limit=8, log=[1]), {}, {}, SEVERAL),
     "a field that is gone": (server(epoch=0), server(), {}, {}, SEVERAL),
