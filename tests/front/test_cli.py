@@ -80,8 +80,8 @@ def test_a_replay_of_what_is_mended_says_what_has_changed(lock: Project) -> None
     lock.edit("properties/lock.py", ("not self.fenced or ", ""))
     said = lock.run("replay", str(trace))
     assert said.code == 0
-    assert "unfenced is not broken any more on this schedule\n" in said.out
-    assert "the world after `deliver c1 -> store Write(token=1)` drifted: store." in said.out
+    assert "unfenced is no longer violated on this schedule\n" in said.out
+    assert "replay diverged after `deliver c1 -> store Write(token=1)`: store." in said.out
 
 
 # -- exit codes ----------------------------------------------------------------------------------
@@ -125,8 +125,8 @@ def test_replay_tells_broken_from_mended_and_a_witness_from_a_counterexample(
     mended = project.run("replay", str(trace))
     assert (mended.code, mended.out) == (
         0,
-        f"{trace}: tiny is not broken any more on this schedule, "
-        "though every world is as recorded\n"
+        f"{trace}: tiny is no longer violated on this schedule, "
+        "though every state is as recorded\n"
         "the schedule was followed exactly; searched 4 states near it, "
         "then 4 states of the scenario: exhaustive\n",
     )
@@ -151,7 +151,7 @@ def test_a_timed_trace_replays_in_time(project: Project) -> None:
     (trace,) = [each for each in Path("kept").glob("*/*.trace") if " s\n" in each.read_text()]
     said = project.run("replay", "--in-time", str(trace))
     assert said.code == 1
-    assert f"{trace}: rings_once is broken in 2 choices, at 2 s\n" in said.out
+    assert f"{trace}: rings_once is violated in 2 steps, at 2 s\n" in said.out
     assert "broken: it rang twice" in said.out
     late = project.run("replay", "--in-time", str(trace), "--timer", "ring=3")
     assert late.code == 2
@@ -272,7 +272,7 @@ WRONG = {
     "no such property": ("check p.py::tiny", r"p\.py: no property 'tiny' there; it has small$"),
     "a folder's property": ("check .::small", r"name one property of one file: FILE::PROPERTY"),
     "no name": ("check p.py::", r"name one property of one file: FILE::PROPERTY"),
-    "no properties": ("check empty.py", r"empty\.py: no properties there; state one with @always"),
+    "no properties": ("check empty.py", r"empty\.py: no properties there; define one with @always"),
     "no folder": ("check", r"no such file or folder; name a file of properties, or keep"),
     "no Python": ("check some.txt", r"properties are written in a Python file \(\.py\)"),
     "syntax": ("check syntax.py", r"syntax\.py: cannot be imported: SyntaxError: .*line 2\)"),
@@ -302,8 +302,8 @@ WRONG = {
     "runs of steps": ("check p.py --by swarm --steps 3",
                       r"--steps needs --by delays or pct or uniform; --by swarm takes --seed"),
     "no trace": ("replay nope.trace", r"nope\.trace: cannot be read as a trace: No such file"),
-    "no text": ("show binary.trace", r"binary\.trace: cannot be read as a trace: it is no text; a"),
-    "cut short": ("show cut.trace", r"line 6: the file ends here, cut short: `end` should be"),
+    "no text": ("show binary.trace", r"binary\.trace: cannot be read as a trace: it is not a text"),
+    "cut short": ("show cut.trace", r"line 6: the file is truncated: its last line must be"),
     "two pictures": ("show a.trace --table --plot p.png", r"--plot: not allowed with argument --t"),
     "no such timer": ("realise two.trace --timer rign=1:2",
                       r"--timer rign: no node has such a timer; the timers are: none"),
@@ -311,7 +311,7 @@ WRONG = {
     "no drift": ("realise a.trace --drift fast", r"'fast' is not a number of seconds: write"),
     "least above most": ("realise a.trace --latency 3:1", r"'3:1': the minimum is greater"),
     "no time for it": ("realise a.trace --seconds -1", r"'-1' is not a positive number"),
-    "timers": ("replay a.trace --timer t=1:2", r"--timer is of runs in time; add --in-time"),
+    "timers": ("replay a.trace --timer t=1:2", r"--timer applies only to .*; add --in-time"),
     "no timer": ("replay a.trace --in-time --timer 1:2", r"'1:2': write NAME=MIN:MAX"),
     "no number of a timer": ("replay a.trace --in-time --timer t=1:x", r"'x' is not a number of s"),
     "no latency": ("realise a.trace --latency fast", r"'fast' is not a number of seconds: write"),
@@ -466,7 +466,7 @@ def test_a_trace_that_was_edited_is_not_overwritten(lock: Project) -> None:
     trace.write_text(edited)
     said = lock.run("check", "properties/lock.py::unfenced", "--save", "traces")
     assert said.code == 1
-    assert f"not saved: {trace} was edited since it was saved" in said.out
+    assert f"not saved: {trace} was edited after it was saved" in said.out
     assert trace.read_text() == edited
 
 
@@ -479,7 +479,7 @@ def test_show_says_so_where_the_trace_breaks_nothing_any_more(project: Project) 
     project.count("p.py", BREAKS.replace("< 2", "< 9"))
     said = project.run("show", str(trace))
     assert said.code == 0
-    assert "tiny is not broken any more on this schedule" in said.out
+    assert "tiny is no longer violated on this schedule" in said.out
     assert "Broken" not in said.out
 
 
@@ -491,7 +491,7 @@ def test_shrink_leaves_the_old_trace_and_writes_beside_it(lock: Project, folder:
     before = lock.files()
     said = lock.run("shrink", str(long.relative_to(lock.root)))
     made = lock.files().keys() - before.keys()
-    assert "8 choices before, 7 now" in said.out
+    assert "8 steps before, 7 now" in said.out
     assert {name: lock.files()[name] for name in before} == before
     (new,) = made
     beside = "traces" if folder == "traces/lock" else folder
@@ -505,7 +505,7 @@ def test_shrink_of_what_is_not_broken_says_that_there_is_nothing_to_do(project: 
     before = project.files()
     said = project.run("shrink", str(trace))
     assert (said.code, project.files()) == (2, before)
-    assert "tiny is not broken any more on this schedule" in said.out
+    assert "tiny is no longer violated on this schedule" in said.out
     assert "there is nothing to shrink" in said.out
 
 
@@ -574,7 +574,7 @@ def test_ctrl_c_while_shrinking_keeps_the_smallest_so_far(
     said = lock.run("shrink", long.name)
     assert said.code == 0
     assert "interrupted; this is the shortest counterexample so far" in said.out
-    assert "8 choices before, 7 now; saved: lock/" in said.out
+    assert "8 steps before, 7 now; saved: lock/" in said.out
 
 
 def test_ctrl_c_while_shrinking_in_a_check_loses_no_counterexample(

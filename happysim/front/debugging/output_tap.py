@@ -74,9 +74,7 @@ class OutputTap:
         """Record output under `step`. Breakpoints are skipped unless `stops`."""
         self._step, self._stops, self._echoes = step, stops, False
         try:
-            # A skipped breakpoint must not replace the trace function of the debugger.
-            with _replaced(sys, "breakpointhook", sys.breakpointhook if stops else _skip):
-                yield
+            yield
         finally:
             self._step, self._stops = None, False
 
@@ -169,10 +167,6 @@ class _Stream:
 
     def __getattr__(self, name: str) -> Any:
         return getattr(object.__getattribute__(self, "_real"), name)
-
-
-def _skip(*args: object, **named: object) -> None:
-    """Replace `breakpoint()`."""
 
 
 def _lines(text: str) -> list[str]:

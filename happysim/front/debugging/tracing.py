@@ -73,7 +73,7 @@ class _Tracer:
 
         sys.setprofile(attach)
 
-    def _beside(self, other: _Trace | None) -> _Trace:
+    def _beside(self, other: Any) -> _Trace:
         def trace(frame: FrameType, event: str, argument: Any) -> _Trace | None:
             inner = other and other(frame, event, argument)
             if not self.is_own(frame):

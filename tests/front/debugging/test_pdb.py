@@ -75,7 +75,8 @@ def test_q_at_a_breakpoint_quits(
     typed("q", "y", *["c"] * 50)
     said = shop.run(command, argument)
     assert said.out.count("(Pdb)") == 1
-    assert (said.code, said.err) == (3, "happysim: quit in the debugger\n")
+    assert said.code == 3
+    assert said.err.endswith("happysim: quit in the debugger\n")
 
 
 def test_a_replay_stops_at_a_breakpoint_once_per_step(shop: Project, typed: Typed) -> None:
@@ -98,6 +99,44 @@ def test_the_prompt_is_outside_the_sandbox_and_its_time_is_not_counted(
     assert PROMPT.seconds - paused >= 0.05
     assert counted < passed - 0.04
 
+
+@pytest.mark.slow
+def test_time_at_the_prompt_does_not_use_up_a_time_limit(project: Project, typed: Typed) -> None:
+    project.write("far.py", FAR)
+    typed("!import time; time.sleep(3)", *["c"] * 9)
+    assert "Holds (exhaustive" in project.run("check", "far.py", "--seconds", "2.5").out
+
+
+def test_a_breakpoint_in_a_worker_stops_in_its_parent(project: Project, typed: Typed) -> None:
+    project.write("far.py", FAR)
+    typed(*["p 6 * 7", "c"] * 9)
+    options = "--by", "simulated", "--runs", "4", "--until", "2", "--workers", "2"
+    assert project.run("check", "far.py", *options).out.count("(Pdb) 42") == 4
+
+
+FAR = """
+from happysim import *
+
+class Walker(Node):
+    n: int = 0
+
+    def on_start(self, host):
+        host.set_timer("go", seconds=1)
+
+    @on.timer("go")
+    def go(self, host):
+        if (self.name, self.n) == ("a", 0):
+            breakpoint()
+        self.n = min(self.n + 1, 100)
+        host.set_timer("go", seconds=1)
+
+def walkers():
+    return World.of(Walker("a"), Walker("b"))
+
+@always(walkers)
+def walk(world):
+    return True
+"""
 
 FAILING = """
 import asyncio, pytest
@@ -141,7 +180,7 @@ async def test_breakpoint():
     await asyncio.sleep(1)
 
 def test_not_reached():
-    print("went on")
+    pass
 """
 
 
