@@ -7,8 +7,8 @@ really taken is the candidate's schedule, so each candidate that breaks the prop
 counterexample as it stands.
 
 Why it ends, and always in the same place: candidates are tried in a fixed order, and one is kept
-only if its measure (faults, choices, switches between nodes) is smaller in that order. The measure
-is a tuple of whole numbers, so it cannot fall for ever. The best so far is never given up.
+only if its measure (faults, choices, delayed messages, switches between nodes) is smaller in that
+order. The measure is a tuple of whole numbers, so it cannot fall for ever.
 
 The result is 1-minimal: leaving out any single choice, and whatever that disables, breaks nothing.
 """
@@ -18,26 +18,23 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from itertools import accumulate, chain, pairwise
+from itertools import accumulate, chain, takewhile
 from typing import Any
 
-from happysim.errors import NoClock, NotReproduced
-from happysim.model.choice import BUDGETS, Choice, Kind
-from happysim.model.disk import LIES_KEPT
+from happysim.errors import NotReproduced, ProtocolError
+from happysim.model.choice import Choice, Kind
 from happysim.model.raised import site_of
-from happysim.search.bfs import Bfs
-from happysim.search.check import explore
+from happysim.search.deadline import Deadline
+from happysim.search.delayed import count_delayed, less_delayed
 from happysim.search.liveness.lassos import shrink_lasso
 from happysim.search.run_judge import ResumableMonitor
 from happysim.search.schedule import Run, first_world, follow
+from happysim.search.shortest import measure, shortest
 from happysim.spec.policy import Policy
-from happysim.spec.property import Property, Sort
-from happysim.spec.scenario import Scenario
-from happysim.spec.verdict import Broken
-from happysim.worlds.renumber import renumber, with_faults
+from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.verdict import Broken, Verdict
 from happysim.worlds.world import World
 
-Measure = tuple[int, int, int]
 # Schedules no longer than this are short enough for the passes that leave out what is gone.
 _LONG = 40
 # Those that are longer lose whole processes first.
@@ -46,17 +43,34 @@ _PARTS = 32
 _COARSE = 8
 # How many choices are replayed for no more than another order.
 _REORDERING_MAX = 40_000
+_EFFORT_MAX = 2_000_000
+# How many steps are taken for fewer delayed messages: in other orders, and in other runs.
+_DELAYS_BY_ORDER, _DELAYS_BY_SEARCH = 4_000, 1_000
 
 
 class _SpentError(Exception):
     """As many choices have been replayed as there may be."""
 
 
-def measure(schedule: tuple[Choice, ...]) -> Measure:
-    """Faults, choices, and switches between nodes: what shrinking makes smaller, in that order."""
-    nodes = [choice.node for choice in schedule if choice.node]
-    switches = sum(here != there for here, there in pairwise(nodes))
-    return sum(choice.is_fault for choice in schedule), len(schedule), switches
+def _delayed(run: Run) -> int:
+    return count_delayed(run) if len(run.schedule) <= _LONG else 0
+
+
+def _is_better(run: Run, best: Run) -> bool:
+    new, old = measure(run.schedule), measure(best.schedule)
+    if new[:2] != old[:2]:
+        return new < old
+    return (_delayed(run), new) < (_delayed(best), old)
+
+
+def _moves(schedule: Sequence[Choice]) -> Iterator[tuple[int, list[Choice]]]:
+    """Yield `schedule` with a delivery moved earlier or a timer later, and the common prefix."""
+    for here, choice in enumerate(schedule):
+        later = range(len(schedule) - 1, here, -1) if choice.kind is Kind.FIRE else ()
+        for there in range(here) if choice.kind is Kind.DELIVER else later:
+            moved = list(schedule)
+            moved.insert(there, moved.pop(here))
+            yield min(here, there), moved
 
 
 def _last(known: str, name: str) -> str:
@@ -64,52 +78,66 @@ def _last(known: str, name: str) -> str:
 
 
 def shrink(
-    broken: Broken,
+    broken: Verdict,
     *,
     progress: Callable[[tuple[Choice, ...]], None] | None = None,
     prove_worlds: int = 20_000,
     prove_by: Policy | None = None,
-    effort_max: int = 2_000_000,
+    effort_max: int = _EFFORT_MAX,
+    seconds: float | None = None,
 ) -> Broken:
-    """The same verdict with a 1-minimal schedule, deterministically.
+    """Shrink a counterexample until no single step can be removed (1-minimal), deterministically.
 
-    At most `effort_max` choices are replayed; where that is not enough, the best schedule found by
-    then is returned, and the verdict's `minimal` is False.
+    The result has the fewest faults that were found, then the fewest steps. Among runs of equal
+    length, up to 40 steps, it prefers the one with the fewest delayed messages. A message is
+    delayed if, while it is in flight, a timer fires or its receiver gets a message sent later.
+    The result is untimed, even if `broken` comes from a simulation.
 
-    Then up to `prove_worlds` worlds are searched breadth first for a shorter one with no more
-    faults; the verdict's `shortest` says whether that search was exhaustive. Where it was not,
-    `prove_by` is asked instead, for instance `smt()`. `progress` is called with each better
-    schedule. Raises `ValueError` for any other verdict, for one without a schedule, and where the
-    schedule does not break the property (any more).
-
-    A lasso loses choices of its stem and of its cycle, and stays fair. No shorter one is searched
+    A lasso loses steps of its stem and of its cycle, and stays fair. No shorter lasso is searched
     for, and `progress` is not called.
+
+    Args:
+        broken: The verdict to shrink.
+        progress: Called with each better schedule.
+        prove_worlds: After shrinking, a breadth-first search of at most this many states looks for
+            a shorter counterexample with no more faults. The verdict's `shortest` says whether
+            that search was exhaustive.
+        prove_by: A search strategy, such as `smt()`, to try if that search was not exhaustive.
+        effort_max: The most steps to replay. If that is not enough, the result is the best
+            schedule so far, and its `minimal` is false.
+        seconds: A wall-clock limit. If it is reached, the result is the best schedule so far, and
+            its `notes` say so.
+
+    Raises:
+        ValueError: If the verdict is not `Broken` or has no schedule, or if the schedule no longer
+            violates the property.
     """
     if not isinstance(broken, Broken):
         raise ValueError(f"{broken!r} is not broken, so there is nothing to shrink")
     if broken.schedule is None:
-        raise ValueError(f"{broken.of.name} is broken for want of a world; there is no schedule")
+        raise ValueError(
+            f"{broken.of.name} failed because no reachable state satisfies it, so there is no "
+            "schedule to shrink"
+        )
+    deadline = Deadline(seconds)
     if broken.cycle is not None:
-        return shrink_lasso(broken, effort_max)
+        return deadline.noted(shrink_lasso(broken, effort_max, deadline))
     if broken.of.sort is Sort.EVENTUALLY:
         raise ValueError(
-            f"{broken.of.name} demands that something happens in time; a shorter run would show "
-            "nothing, so there is nothing to shrink"
+            f"{broken.of.name} is a liveness property that missed its deadline; a shorter untimed "
+            "run would not show that, so there is nothing to shrink"
         )
-    search = _Shrinker(broken, progress, effort_max)
-    with suppress(_SpentError):
-        search.run()
-    best = replace(
-        broken,
-        schedule=search.best.schedule,
-        reason=search.best.wrong or "",
-        minimal=search.effort < effort_max,
-    )
-    if not best.minimal:
-        return best
-    if best.shortest and len(search.best.schedule) == len(broken.schedule):
-        return best
-    return _prove(best, search, prove_worlds, prove_by)
+    search = _Shrinker(broken, progress, effort_max, deadline)
+    best = search.shrunk()
+    is_proved = best.shortest and len(search.best.schedule) == len(broken.schedule)
+    if best.minimal and not is_proved:
+        best = shortest(best, search.within, prove_worlds, prove_by, deadline)
+        if best.schedule != search.best.schedule:
+            if progress is not None:
+                progress(best.schedule or ())
+            best = _Shrinker(best, progress, _EFFORT_MAX, deadline).shrunk()
+            best = replace(best, shortest=best.shortest or len(best.schedule or ()) <= 1)
+    return deadline.noted(best)
 
 
 class _Shrinker:
@@ -118,7 +146,9 @@ class _Shrinker:
         broken: Broken,
         progress: Callable[[tuple[Choice, ...]], None] | None,
         effort_max: int,
+        deadline: Deadline,
     ) -> None:
+        self.broken, self.deadline = broken, deadline
         self.prop: Property = broken.of
         self.world: World = first_world(broken.of.scenario, broken.start)
         self.progress = progress
@@ -126,6 +156,8 @@ class _Shrinker:
         # Choices replayed, so far and at the most.
         self.effort, self.effort_max = 0, effort_max
         self.reordering = 0  # so many of them for no more than another order
+        self.hastening_left = _DELAYS_BY_ORDER
+        self.hastened: set[tuple[Choice, ...]] = set()
         # Whether choices that are gone have others of their sort take their place.
         self.similar = False
         # One that leads to an error of ours must go on to, and any other must not.
@@ -178,14 +210,22 @@ class _Shrinker:
             return False
         return site_of(run.wrong) == self.site
 
+    def shrunk(self) -> Broken:
+        """Return the verdict with the best schedule that the effort and the time allow."""
+        try:
+            self.run()
+            is_minimal = self.effort < self.effort_max
+        except _SpentError:
+            is_minimal = False
+        schedule, reason = self.best.schedule, self.best.wrong or ""
+        return replace(self.broken, schedule=schedule, reason=reason, minimal=is_minimal)
+
     def run(self) -> None:
         """Apply every pass until none finds anything."""
         self.shorten()
-        improved = True
-        while improved:
-            improved = (
-                self.delete_faults() or self.simplify_crashes() or self.delete() or self.reorder()
-            )
+        passes = self.delete_faults, self.simplify_crashes, self.delete, self.hasten, self.reorder
+        while any(each() for each in passes):
+            pass
 
     def shorten(self) -> None:
         """Get a schedule down fast that is long although runs of choices have been left out.
@@ -268,6 +308,27 @@ class _Shrinker:
             size //= 2
         return improved
 
+    def hasten(self) -> bool:
+        """Delay fewer messages: by moving one choice, or else in another run that is as short."""
+        best, stop = self.best, self.effort + self.hastening_left
+        if best.schedule in self.hastened or not _delayed(best):
+            return False
+        self.hastened.add(best.schedule)
+        candidates = _moves(best.schedule)
+        # A monitor cannot check a step alone, and the steps of a program are slow.
+        if self.prop.sort is not Sort.MONITOR and not self.world.tables.has_programs:
+            others = less_delayed(best, lambda w, c: self.follow(w, [c], None), _DELAYS_BY_SEARCH)
+        else:
+            others = iter(())
+        # Other runs may meet other bugs in the user's code, which are not the one to show.
+        with suppress(ProtocolError, PropertyError):
+            for same, schedule in takewhile(lambda _: self.effort < stop, candidates):
+                if self.attempt(same, schedule):
+                    break
+            self.hastening_left = stop - self.effort
+            return self.best is not best or any(self.attempt(0, each) for each in others)
+        return False
+
     def reorder(self) -> bool:
         """Move choices next to others of the same node, so that the run is easier to read.
 
@@ -322,7 +383,7 @@ class _Shrinker:
         """Replay a candidate that shares `same` first choices with the best; keep it if better."""
         if tuple(schedule) in self.tried:
             return False
-        if self.effort >= self.effort_max:
+        if self.effort >= self.effort_max or self.deadline.has_passed():
             raise _SpentError
         self.tried.add(tuple(schedule))
         # The prefix breaks nothing, or the best would be shorter; start behind it.
@@ -334,7 +395,7 @@ class _Shrinker:
             (*self.best.worlds[:same], *tail.worlds),
             tail.wrong,
         )
-        if not self.breaks(run) or measure(run.schedule) >= measure(self.best.schedule):
+        if not self.breaks(run) or not _is_better(run, self.best):
             return False
         self.best = run
         if judge is not None:
@@ -342,63 +403,3 @@ class _Shrinker:
         if self.progress is not None:
             self.progress(run.schedule)
         return True
-
-
-def _is_of_one_run(prop: Property, world: World) -> bool:
-    """True where an exhaustive search could not tell."""
-    # The assertions of a program are its properties.
-    is_asserted = world.tables.has_programs and not prop.scenario.loose
-    return prop.sort is Sort.MONITOR or (prop.sort is Sort.NO_RAISE and not is_asserted)
-
-
-def _within_its_faults(scenario: Scenario, schedule: tuple[Choice, ...]) -> Scenario:
-    """A scenario in which faults cost nothing, held to as many of each kind as a schedule has."""
-    if not scenario.loose:
-        return scenario
-    first = next(iter(scenario.worlds.values())).tables
-    used: dict[str, Any] = dict.fromkeys(BUDGETS, 0)
-    for choice in schedule:
-        for name in choice.budgets:
-            used[name] += 1
-    # How much one lie may take depends on how many may be told.
-    used["lies"] *= LIES_KEPT
-    tables = with_faults(first, replace(first.faults, **used))
-    worlds = {name: renumber(world, tables, True) for name, world in scenario.worlds.items()}
-    return Scenario(lambda: worlds, errors=scenario.errors)
-
-
-def _prove(best: Broken, search: _Shrinker, worlds: int, by: Policy | None) -> Broken:
-    """Look for a shorter schedule exhaustively; say so where there is none."""
-    schedule = search.best.schedule
-    if len(schedule) <= 1 or worlds <= 0 or _is_of_one_run(best.of, search.world):
-        return replace(best, shortest=len(schedule) <= 1)
-    # A schedule of n choices ends at depth n + 1; look for one of n - 1 at the most.
-    scenario, depth = _within_its_faults(best.of.scenario, schedule), len(schedule)
-    try:
-        bounds: dict[str, Any] = {"max_depth": depth, "within": search.within, "samples": 0}
-        report = explore(scenario, best.of, by=Bfs(), max_worlds=worlds, **bounds)
-    except NoClock:
-        # A handler reads its clock: only a run in time says what it finds there.
-        return best
-    found = report[best.of]
-    exhausted = report.stopped is None and not search.world.tables.gap
-    raised = [each for each in report.verdicts.values() if isinstance(each, Broken)]
-    if best.of.sort is Sort.NO_RAISE and raised and (nearest := raised[0].schedule):
-        # A step that raises leads to no world, so the search also meets those of as many choices.
-        is_same_failure = site_of(raised[0].reason) == search.site
-        if measure(nearest)[:2] < measure(schedule)[:2] and is_same_failure:
-            shorter = replace(best, schedule=nearest, reason=raised[0].reason, shortest=True)
-            return shrink(shorter, progress=search.progress, prove_worlds=0)
-        return replace(best, shortest=len(nearest) == len(schedule))
-    if by is not None and not exhausted and not found.broken:
-        found = explore(scenario, best.of, by=by, **bounds)[best.of]
-        exhausted = found.holds
-    if isinstance(found, Broken) and found.schedule is not None:
-        if measure(found.schedule) >= measure(schedule):
-            return best
-        if search.progress is not None:
-            search.progress(found.schedule)
-        # A breadth-first search finds a shortest one; another way says whether it did.
-        found = replace(found, shortest=found.shortest or report[best.of].broken)
-        return shrink(found, progress=search.progress, prove_worlds=0)
-    return replace(best, shortest=exhausted)

@@ -331,8 +331,10 @@ def test_progress_is_told_and_never_gets_worse(prop: Property) -> None:
     told: list[tuple[Choice, ...]] = []
     (broken,) = long_ones(prop)
     small = shrink(broken, progress=told.append)
-    measures = [measure(each) for each in (schedule_of(broken), *told)]
-    assert measures == sorted(set(measures), reverse=True)
+    schedules = schedule_of(broken), *told
+    measures = [measure(each)[:2] for each in schedules]
+    assert measures == sorted(measures, reverse=True)
+    assert len(set(schedules)) == len(schedules)
     assert told[-1] == small.schedule
     assert all(breaks(small.of, each) for each in told)
 
@@ -466,7 +468,7 @@ def test_what_is_broken_without_a_schedule_is_refused() -> None:
 
     verdict = check(nine)
     assert isinstance(verdict, Broken)
-    with pytest.raises(ValueError, match=r"nine is broken for want of a world; there is no sched"):
+    with pytest.raises(ValueError, match=r"nine failed because no reachable state satisfies it"):
         shrink(verdict)
 
 

@@ -9,6 +9,7 @@ from typing import TypeVar
 
 from happysim.errors import NoClock, NotReproduced
 from happysim.model.choice import Choice
+from happysim.search.deadline import Deadline
 from happysim.search.liveness.space import Space
 from happysim.search.liveness.walk import HOT_STEPS, Lasso, Walk
 from happysim.search.schedule import Run, first_world, follow
@@ -72,13 +73,13 @@ def lasso_of(run: Run, prop: Property) -> Run | None:
         return None  # It takes a clock to say what else could happen.
 
 
-def shrink_lasso(broken: Broken, effort_max: int) -> Broken:
+def shrink_lasso(broken: Broken, effort_max: int, deadline: Deadline) -> Broken:
     """The verdict with fewer faults, or fewer choices, or a shorter cycle; see `shrink`."""
     world = first_world(broken.of.scenario, broken.start)
 
     def shrunk(space: Space) -> Broken:
         shrinker = _Shrinker(space, world, broken)
-        is_minimal = shrinker.run(effort_max // _EFFORT_A_STEP)
+        is_minimal = shrinker.run(effort_max // _EFFORT_A_STEP, deadline)
         return replace(broken, **shrinker.best._asdict(), minimal=is_minimal)
 
     return _in_space(broken.of, world, broken.within or broken.of.scenario.bounds.within, shrunk)
@@ -96,11 +97,11 @@ class _Shrinker:
             raise NotReproduced.of(broken.of.name)
         self.best = found
 
-    def run(self, steps_max: int) -> bool:
+    def run(self, steps_max: int, deadline: Deadline) -> bool:
         """Shrink until nothing can be left out; False where the steps ran out before."""
         while True:
             for gone in self.candidates():
-                if self.steps >= steps_max:
+                if self.steps >= steps_max or deadline.has_passed():
                     return False
                 if self.attempt(gone):
                     break

@@ -1,0 +1,99 @@
+"""Searches exhaustively for a counterexample that is shorter than a shrunk one."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from itertools import pairwise
+from typing import Any
+
+from happysim.errors import NoClock
+from happysim.model.choice import BUDGETS, Choice
+from happysim.model.disk import LIES_KEPT
+from happysim.model.raised import site_of
+from happysim.search.bfs import Bfs
+from happysim.search.check import explore
+from happysim.search.deadline import Deadline
+from happysim.search.schedule import first_world
+from happysim.spec.policy import Policy
+from happysim.spec.property import Property, Sort
+from happysim.spec.scenario import Scenario
+from happysim.spec.verdict import Broken
+from happysim.worlds.renumber import renumber, with_faults
+from happysim.worlds.world import World
+
+Measure = tuple[int, int, int]
+
+
+def measure(schedule: tuple[Choice, ...]) -> Measure:
+    """Faults, choices, and switches between nodes: what shrinking makes smaller, in that order."""
+    nodes = [choice.node for choice in schedule if choice.node]
+    switches = sum(here != there for here, there in pairwise(nodes))
+    return sum(choice.is_fault for choice in schedule), len(schedule), switches
+
+
+def _is_of_one_run(prop: Property, world: World) -> bool:
+    """True where an exhaustive search could not tell."""
+    # The assertions of a program are its properties.
+    is_asserted = world.tables.has_programs and not prop.scenario.loose
+    return prop.sort is Sort.MONITOR or (prop.sort is Sort.NO_RAISE and not is_asserted)
+
+
+def _within_its_faults(scenario: Scenario, schedule: tuple[Choice, ...]) -> Scenario:
+    """A scenario in which faults cost nothing, held to as many of each kind as a schedule has."""
+    if not scenario.loose:
+        return scenario
+    first = next(iter(scenario.worlds.values())).tables
+    used: dict[str, Any] = dict.fromkeys(BUDGETS, 0)
+    for choice in schedule:
+        for name in choice.budgets:
+            used[name] += 1
+    # How much one lie may take depends on how many may be told.
+    used["lies"] *= LIES_KEPT
+    tables = with_faults(first, replace(first.faults, **used))
+    worlds = {name: renumber(world, tables, True) for name, world in scenario.worlds.items()}
+    return Scenario(lambda: worlds, errors=scenario.errors)
+
+
+def shortest(
+    best: Broken,
+    within: Callable[[World], bool] | None,
+    worlds: int,
+    by: Policy | None,
+    deadline: Deadline,
+) -> Broken:
+    """Return a verdict with a shorter schedule, or `best`, marked `shortest` if there is none."""
+    schedule, world = best.schedule or (), first_world(best.of.scenario, best.start)
+    is_skipped = len(schedule) <= 1 or worlds <= 0 or _is_of_one_run(best.of, world)
+    if is_skipped or deadline.has_passed():
+        return replace(best, shortest=len(schedule) <= 1)
+    # A schedule of n choices ends at depth n + 1; look for one of n - 1 at the most.
+    scenario, depth = _within_its_faults(best.of.scenario, schedule), len(schedule)
+    bounds: dict[str, Any] = {"max_depth": depth, "within": within, "samples": 0}
+    try:
+        left = deadline.seconds_left
+        report = explore(scenario, best.of, by=Bfs(), max_worlds=worlds, seconds=left, **bounds)
+    except NoClock:
+        # A handler reads its clock: only a run in time says what it finds there.
+        return best
+    found = report[best.of]
+    exhausted = report.stopped is None and not world.tables.gap
+    raised = [each for each in report.verdicts.values() if isinstance(each, Broken)]
+    if best.of.sort is Sort.NO_RAISE and raised and (nearest := raised[0].schedule):
+        # A step that raises leads to no world, so the search also meets those of as many choices.
+        is_same_failure = site_of(raised[0].reason) == site_of(best.reason)
+        if measure(nearest)[:2] < measure(schedule)[:2] and is_same_failure:
+            return replace(best, schedule=nearest, reason=raised[0].reason, shortest=True)
+        return replace(best, shortest=len(nearest) == len(schedule))
+    if not (exhausted or found.broken or deadline.has_passed() or by is None):
+        # A limit given here replaces the strategy's own, and must not extend it.
+        left = deadline.seconds_left
+        left = left and min(left, getattr(by, "seconds", None) or left)
+        found = explore(scenario, best.of, by=by, seconds=left, **bounds)[best.of]
+        exhausted = found.holds
+    if isinstance(found, Broken) and found.schedule is not None:
+        if measure(found.schedule) >= measure(schedule):
+            return best
+        # A breadth-first search finds a shortest one; another way says whether it did.
+        return replace(found, shortest=found.shortest or report[best.of].broken)
+    return replace(best, shortest=exhausted)
