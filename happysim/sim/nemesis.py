@@ -106,6 +106,11 @@ def plans_of(faults: object, until: float = float("inf")) -> tuple[At | Randomly
     return plans
 
 
+def is_built_in(fault: Fault) -> bool:
+    """Return whether `fault` is one of ours. A user-defined one may depend on the time."""
+    return type(fault).__module__.startswith("happysim.")
+
+
 def _may_interrupt(plan: Randomly, live: LiveNode) -> bool:
     """Return whether `plan` may crash a node inside a handler, with a new outcome."""
     fault: Any = plan.fault

@@ -316,7 +316,7 @@ class _Runs:
         if prop.sort is Sort.QUIESCENT or is_deadlock(reason):
             lost = losses(of.scenario.worlds[start], schedule, simulation.now)
             schedule = (*schedule, *lost)
-        course = course_of(simulation, prop, world, knobs)
+        course = course_of(simulation, prop, world, knobs, self.policy.faults)
         return Broken(of, reason=reason, schedule=schedule, start=start, notes=notes, course=course)
 
     def witness(self, prop: Property, number: int) -> Holds:

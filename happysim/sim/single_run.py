@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from happysim.content.prng import Random
@@ -15,7 +15,7 @@ from happysim.model.link import Link
 from happysim.sandbox.watchdog import ended_by_the_watch
 from happysim.sim.ending_error import broken_by, noted_errors
 from happysim.sim.liveness import draw_core, heal_core, unmet_after
-from happysim.sim.nemesis import At, Randomly
+from happysim.sim.nemesis import At, Randomly, is_built_in
 from happysim.sim.replay.guide import ends_of, in_force
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.runtime.event_queue import NS, ns_of, seconds_text
@@ -87,11 +87,19 @@ def _simulation(
     )
 
 
-def course_of(simulation: FullyRecorded, prop: Property, world: World, knobs: Knobs) -> Course:
-    """How a run that broke a property would have gone on, for want of it."""
+def course_of(
+    simulation: FullyRecorded, prop: Property, world: World, knobs: Knobs, declared: Plans
+) -> Course:
+    """Return how a run that violated `prop` would have gone on.
+
+    `declared` are the faults that the user gave. The others were drawn by a swarm, which could as
+    well have drawn them without `at_work`.
+    """
+    drawn = (each for each in knobs.faults[len(declared) :] if isinstance(each, Randomly))
+    plans = (*declared, *(replace(each, at_work=False) for each in drawn))
     if prop.sort is Sort.EVENTUALLY:
         calm = ns_of(knobs.until)
-        return Course(max(calm + ns_of(knobs.calm or 0.0), simulation.now), calm=calm)
+        return Course(max(calm + ns_of(knobs.calm or 0.0), simulation.now), calm=calm, plans=plans)
     until, broken_at = ns_of(knobs.until), simulation.now
     begun = in_force(simulation.schedule)
     ends: tuple[Choice, ...] = ()
@@ -99,12 +107,14 @@ def course_of(simulation: FullyRecorded, prop: Property, world: World, knobs: Kn
         # Most end soon, and the run is not wanted for anything else.
         with suppress(HandlerRaised, *noted_errors(simulation)):
             further = _simulation(world, (), knobs, trace=True).run(broken_at / NS)
-            seen = len(simulation.schedule)
+            seen, seconds = len(simulation.schedule), 1.0
             while further.now < until and len(ends) < len(begun):
-                further.run(min(1.0, (until - further.now) / NS))
+                further.run(min(seconds, (until - further.now) / NS))
+                seconds *= 2  # Reading the schedule takes as long as the whole run so far.
                 ends = ends_of(begun, further.schedule[seen:])
-    is_free = all(isinstance(plan, Randomly) for plan in knobs.faults)
-    return Course(max(until, broken_at), (*ends, *simulation.coming()), is_free=is_free)
+    is_free = all(isinstance(e, Randomly) and is_built_in(e.fault) and not e.at_work for e in plans)
+    ends = (*ends, *simulation.coming())
+    return Course(max(until, broken_at), ends, is_free=is_free, plans=plans)
 
 
 def _place_of(simulation: Simulation) -> str:

@@ -52,13 +52,15 @@ class Guide:
     """What a schedule says. `later` is what befell the run after its last choice.
 
     `trips` are the messages that are known to have come, or to have been lost. `floating` is a
-    crash that is in neither `schedule` nor `later`.
+    crash that is in neither `schedule` nor `later`. `slow_syncs` gives, by node, the range of
+    seconds that a sync takes while its disk is slow; a schedule does not record that.
     """
 
     schedule: Sequence[Choice]
     trips: Iterable[Trip] = ()
     later: Sequence[Choice] = ()
     floating: FloatingCrash | None = None
+    slow_syncs: Mapping[str, tuple[float, float]] = field(default_factory=dict)
     _rings: dict[tuple[str, str], list[int]] = field(default_factory=dict)
     _picks: dict[tuple[str, int], list[str]] = field(default_factory=dict)
     _late: dict[tuple[str, str, str], list[Trip]] = field(default_factory=dict)

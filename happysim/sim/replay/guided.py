@@ -310,6 +310,12 @@ class GuidedSimulation(FullyRecorded):
     def _befall_node(self, choice: Choice) -> None:
         live = self.processes[choice.node]
         assert isinstance(live, LiveNode)
+        if choice.kind is Kind.DISK and choice.node in self._guide.slow_syncs:
+            disk = self.disk(choice.node)
+            if choice.what == "is quick":
+                disk.delays.clear()
+            elif choice.what == "is slow" and not disk.delays:
+                disk.slow(self._guide.slow_syncs[choice.node])
         # Where its disk cannot be so any more, it crashes or restarts all the same.
         for what in dict.fromkeys([choice.what, ""]):
             with suppress(Impossible):

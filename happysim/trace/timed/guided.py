@@ -47,13 +47,15 @@ def again(
     seed: int = 0,
     *,
     draws_timers: bool = False,
+    steps_max: int | None = None,
 ) -> Again:
     """Let a run happen again up to a violation, or to the end of its course.
 
     Where a handler raises, and that is not what the property is about, the run ends there. So does
-    one that gets far longer than what it follows. With `draws_timers`, timers ignore the guide.
+    one that exceeds `steps_max`, by default far more than it follows. With `draws_timers`, timers
+    ignore the guide.
     """
-    steps_max = _STEPS_MIN + _LONGER_MAX * len(guide.schedule)
+    steps_max = steps_max or steps_allowed(guide.schedule)
     kind = WithDrawnTimers if draws_timers else GuidedSimulation
     simulation = kind(world, guide, [prop], seed, steps_max)
     wrong, has_raised = None, False
@@ -76,12 +78,19 @@ def again(
     return Again(simulation.schedule, wrong, simulation.now, simulation.coming(), has_raised)
 
 
-def again_like(broken: Broken, world: World, guide: Guide, course: Course) -> Again:
+def steps_allowed(schedule: Sequence[Choice]) -> int:
+    """Return how many steps a run that follows `schedule` may take."""
+    return _STEPS_MIN + _LONGER_MAX * len(schedule)
+
+
+def again_like(
+    broken: Broken, world: World, guide: Guide, course: Course, steps_max: int | None = None
+) -> Again:
     """As `again`; where a counterexample leads to an error, nothing but an error is wrong.
 
     A live run checks some rules only now and then, so its steps are taken as a search takes them.
     """
-    made = again(world, broken.of, guide, course)
+    made = again(world, broken.of, guide, course, steps_max=steps_max)
     errors = broken.of.scenario.errors or {}
     if broken.reason not in errors:
         return made

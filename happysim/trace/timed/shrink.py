@@ -1,52 +1,67 @@
-"""Shrinks a simulated run by removing faults while the property still fails.
+"""Shrinks a simulated run: removes faults, and moves the others earlier or shortens them.
 
 The untimed shrinker may remove any choice, which can give runs that no clock allows. Here each
-candidate is a guided replay (`happysim.sim.replay.guided`) without some faults, losses or
-duplicates, so the result is a possible run with its times.
+candidate is a guided replay (`happysim.sim.replay.guided`) of an edited `Timeline`, so the result
+is a possible run with its times.
 
-Candidates are tried in a fixed order and kept only if they have fewer faults and losses, so
-shrinking terminates and is deterministic.
+Candidates are tried in a fixed order and kept only if they have fewer faults and losses, or fewer
+steps, and the effort is counted in steps. So shrinking terminates and is deterministic.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from typing import TypeVar
+from typing import NamedTuple
 
+from happysim.errors import ProtocolError
 from happysim.model.choice import Choice, Kind
 from happysim.model.raised import is_deadlock, site_of
+from happysim.search.deadline import Deadline
 from happysim.search.schedule import first_world, follow
 from happysim.sim.losses import losses
-from happysim.sim.replay.guide import (
-    BEFALLS,
-    STATES,
-    Guide,
-    Trip,
-    crashes_apart,
-    ends_of,
-    in_force,
-    is_end,
-)
-from happysim.spec.property import Sort
-from happysim.spec.verdict import Broken
-from happysim.trace.timed.guided import Again, again_like, course_of, trips_of
+from happysim.sim.replay.guide import Trip, crashes_apart, ends_of, in_force
+from happysim.sim.runtime.event_queue import ns_of
+from happysim.spec.property import PropertyError, Sort
+from happysim.spec.verdict import Broken, Course, Verdict
+from happysim.trace.timed.cuts import cuts_of
+from happysim.trace.timed.declared import Declared
+from happysim.trace.timed.episodes import SLOW_DISK, Episode, episodes_of
+from happysim.trace.timed.guided import Again, again_like, course_of, steps_allowed, trips_of
+from happysim.trace.timed.timeline import Timeline
 
-_T = TypeVar("_T")
-# So many choices are made again at the most, in all candidates together.
-_EFFORT_MAX = 50_000
-# A fault: the choices that begin it, change it and end it.
-Fault = tuple[Choice, ...]
+# The steps that all candidates together may take: for removing faults, and for cutting out time.
+_REMOVAL_STEPS, _CUT_STEPS = 50_000, 10_000
+# Setting up a run costs about as much as this many steps.
+_SETUP_STEPS = 20
+# The parts of a failure message that vary with the run: values, and anything with a digit.
+_VALUES = re.compile(r"'[^']*'|\"[^\"]*\"|\(.*\)|\[.*\]|\{.*\}|\S*\d\S*")
+
+Progress = Callable[[tuple[Choice, ...]], None]
 
 
 def shrink_in_time(
-    broken: Broken, *, progress: Callable[[tuple[Choice, ...]], None] | None = None
+    broken: Verdict, *, progress: Progress | None = None, seconds: float | None = None
 ) -> Broken:
-    """The same verdict with a run in time that has no fault that it can do without.
+    """Shrink the counterexample of a simulation to a shorter run that is possible in virtual time.
 
-    `progress` is called with each better schedule. The verdict is returned as it is where its run
-    cannot be made again: a slow disk, for one, leaves no trace of how long each sync took.
+    Faults, losses and duplicates that the violation does not need are removed. Faults of
+    `randomly` are then moved earlier and shortened. Faults of `at` and user-defined faults keep
+    their times. If the run cannot be repeated, `broken` is returned unchanged.
+
+    Args:
+        broken: The verdict to shrink.
+        progress: Called with each better schedule.
+        seconds: A wall-clock limit. If it is reached, the result is the best run so far, and its
+            `notes` say so.
+
+    Raises:
+        ValueError: If the verdict is not `Broken`.
     """
+    if not isinstance(broken, Broken):
+        raise ValueError(f"{broken!r} is not broken, so there is nothing to shrink")
+    deadline = Deadline(seconds)
     errors = broken.of.scenario.errors or {}
     if broken.reason in errors:
         # The live run may have noticed it some steps later.
@@ -55,121 +70,210 @@ def shrink_in_time(
         )
         if run.wrong is not None and run.wrong in errors:
             broken = replace(broken, schedule=run.schedule, reason=run.wrong)
-    schedule = broken.schedule or ()
-    has_slow_disk = any(each.kind is Kind.DISK and each.what == "is slow" for each in schedule)
-    if not schedule or has_slow_disk:
+    if not broken.schedule:
         return broken
-    return _Shrinker(broken, schedule, progress).run()
+    return deadline.noted(_Shrinker(broken, progress, deadline).run())
+
+
+class _Best(NamedTuple):
+    """A failing run, and the timeline that guided it."""
+
+    made: Again
+    timeline: Timeline
 
 
 class _Shrinker:
-    def __init__(
-        self,
-        broken: Broken,
-        schedule: tuple[Choice, ...],
-        progress: Callable[[tuple[Choice, ...]], None] | None,
-    ) -> None:
-        self.broken, self.schedule, self.progress = broken, crashes_apart(schedule), progress
+    def __init__(self, broken: Broken, progress: Progress | None, deadline: Deadline) -> None:
+        self.broken, self.progress, self.deadline = broken, progress, deadline
+        self.schedule = broken.schedule or ()
         self.world = first_world(broken.of.scenario, broken.start)
-        self.course = broken.course or course_of(schedule)
+        self.course = broken.course or course_of(self.schedule)
+        self.declared = Declared(broken)
+        self.off_step = self.declared.off_step(crashes_apart(self.schedule))
         # Nothing is looked for that comes later than what was found.
-        last = schedule[-1].at or 0
-        self.end = self.course if self.course.calm is not None else replace(self.course, until=last)
-        trips = trips_of(follow(self.world, schedule, broken.of), self.course.ends)
-        self.trips = [each for each in trips if each.came is not None]
-        self.losses = [each for each in trips if each.came is None]
+        self.last = self.schedule[-1].at or 0
+        disks = (each for each in self.schedule if each.kind is Kind.DISK)
+        self.slow_disks = {each.node for each in disks if each.what == SLOW_DISK}
+        known = {name: self.declared.sync_seconds(name) for name in self.slow_disks}
+        self.slow_syncs = {name: each for name, each in known.items() if each is not None}
         self.site = site_of(broken.reason)
         self.effort = 0
 
     def run(self) -> Broken:
-        faults: Sequence[Fault] = faults_of([*self.schedule, *self.course.ends])
-        best = self.attempt(faults, self.losses)
+        if len(self.slow_syncs) < len(self.slow_disks) or self.deadline.has_passed():
+            return self.broken
+        best = self.attempt(self.timeline_of(self.schedule, self.course), self.last)
         if best is None:
             return self.broken
-        faults, best = self.fewest(faults, best, lambda some: self.attempt(some, self.losses))
-        _, best = self.fewest(self.losses, best, lambda some: self.attempt(faults, some))
-        schedule = best.schedule
-        ends = ends_of(in_force(schedule), self.course.ends)
+        self.report(best)
+        best = self.fewer_faults(best, self.last, self.report)
         if self.course.calm is None:
-            ends = (*ends, *best.coming)
-        if self.broken.of.sort is Sort.QUIESCENT or is_deadlock(best.wrong):
-            schedule = (*schedule, *losses(self.world, schedule, best.now))
-        return replace(
-            self.broken,
-            schedule=schedule,
-            reason=best.wrong or "",
-            course=replace(self.course, ends=ends),
-        )
+            return self.verdict(self.shortened(best, self.report))
+        if not self.needs_its_faults(best.timeline):
+            return self.verdict(best)
+        # With less time a correct protocol may fail too, so only a confirmed run is reported.
+        shorter = self.shortened(best, lambda _: None)
+        if shorter is not best and self.fails_in_full(shorter):
+            best = shorter
+            self.report(best)
+        return self.verdict(best)
 
-    def fewest(
-        self, items: Sequence[_T], best: Again, attempt: Callable[[Sequence[_T]], Again | None]
-    ) -> tuple[Sequence[_T], Again]:
-        """As few items as the run needs to break: all are left out, then ever fewer at a time."""
-        size = len(items)
-        while size:
-            at = 0
-            while at < len(items) and self.effort < _EFFORT_MAX:
-                some = [*items[:at], *items[at + size :]]
-                made = attempt(some)
-                if made is None:
-                    at += size
-                else:
-                    items, best = some, made
-            size //= 2
-        return items, best
+    def report(self, best: _Best) -> None:
+        if self.progress is not None:
+            self.progress(best.made.schedule)
 
-    def attempt(self, faults: Sequence[Fault], losses: Sequence[Trip]) -> Again | None:
-        """The run with these faults and losses alone; None where it breaks nothing."""
-        kept = {id(choice) for fault in faults for choice in fault}
-        choices = (*self.schedule, *self.course.ends)
-        gone = {id(each) for each in choices if _is_fault(each) and id(each) not in kept}
-        well = {_link_of(each) for each in choices if each.kind is Kind.LINK and id(each) in gone}
-        # What a bad link copied, or delayed beyond the end, it does not any more.
-        gone |= {id(each) for each in choices if _is_copied(each) and _link_of(each) in well}
-        late = (each for each in self.course.ends if each.kind is Kind.DELIVER)
-        gone |= {id(each) for each in late if _link_of(each) in well}
-        guide = Guide(
-            [each for each in self.schedule if id(each) not in gone],
-            # How long messages took, or whether they came, says nothing once their link is well.
-            [each for each in (*self.trips, *losses) if (each.source, each.target) not in well],
-            [each for each in self.course.ends if id(each) not in gone],
-        )
-        made = again_like(self.broken, self.world, guide, self.end)
-        self.effort += len(made.schedule)
+    def verdict(self, best: _Best) -> Broken:
+        schedule, course = best.made.schedule, self.course_after(best)
+        if self.broken.of.sort is Sort.QUIESCENT or is_deadlock(best.made.wrong):
+            schedule = (*schedule, *losses(self.world, schedule, best.made.now))
+        if course.calm is not None:
+            # A replay must give fixed code all the time that the scenario does.
+            course = replace(course, until=self.course.until, calm=self.course.calm)
+        if _size(schedule) > _size(self.schedule):
+            return self.broken
+        return replace(self.broken, schedule=schedule, reason=best.made.wrong or "", course=course)
+
+    def course_after(self, best: _Best) -> Course:
+        """Return how the run of `best` would have gone on."""
+        made, course = best.made, best.timeline.course
+        planned = (*best.timeline.schedule, *course.ends)
+        later = [each for each in planned if (each.at or 0) > made.now]
+        ends = ends_of(in_force(made.schedule), later or course.ends)
+        coming = made.coming if course.calm is None else ()
+        return replace(course, until=max(course.until, made.now), ends=(*ends, *coming))
+
+    def timeline_of(self, schedule: Sequence[Choice], course: Course) -> Timeline:
+        trips = trips_of(follow(self.world, schedule, self.broken.of), course.ends)
+        timeline = Timeline(crashes_apart(schedule), course, tuple(trips))
+        unknown: list[Choice | Trip] = []
+        for episode in timeline.episodes:
+            node = episode.first.node
+            if episode.first.kind is Kind.DISK and node in self.slow_syncs:
+                # Overlapping faults look alike in a schedule, so they become one.
+                unknown += [each for each in episode.choices if each.what == SLOW_DISK][1:]
+                # The recorded delay of these messages includes a wait for the disk.
+                end = episode.end + ns_of(self.slow_syncs[node][1])
+                near = (each for each in trips if node in (each.source, each.target))
+                unknown += (e for e in near if episode.start <= (e.came or -1) and e.sent <= end)
+        return timeline.without(unknown) if unknown else timeline
+
+    # -- removing faults -------------------------------------------------------------------------
+
+    def fewer_faults(self, best: _Best, last: int, report: Callable[[_Best], None]) -> _Best:
+        """Remove the faults and duplicates that the failure does not need, and then the losses."""
+        whole, effort_max = best.timeline, self.effort + _REMOVAL_STEPS
+        copies = [each for each in whole.schedule if each.kind is Kind.DUPLICATE]
+        lost = [each for each in whole.trips if each.came is None]
+        gone: list[Episode | Choice | Trip] = []
+        groups: list[Sequence[Episode | Choice | Trip]] = [[*whole.episodes, *copies], lost]
+        for items in groups:
+            left, size = list(items), len(items)
+            while size:
+                at = 0
+                while at < len(left) and self.may_go_on(effort_max):
+                    found = self.attempt(whole.without([*gone, *left[at : at + size]]), last)
+                    if found is None:
+                        at += size
+                        continue
+                    gone += left[at : at + size]
+                    del left[at : at + size]
+                    best = found
+                    report(best)
+                size //= 2
+        return best
+
+    # -- cutting out time ------------------------------------------------------------------------
+
+    def shortened(self, best: _Best, report: Callable[[_Best], None]) -> _Best:
+        """Cut spans of time out of the run for as long as that shortens it."""
+        uncut, effort_max = best, self.effort + _CUT_STEPS + 2 * len(self.schedule)
+        while best.made.schedule and self.may_go_on(effort_max):
+            found = self.first_cut(best, effort_max)
+            if found is None:
+                break
+            best = found
+            report(best)
+        if best is uncut:
+            return best
+        # A fault that was needed may not be any more, and trying is cheap now.
+        timeline = self.timeline_of(best.made.schedule, self.course_after(best))
+        fewer = self.fewer_faults(_Best(best.made, timeline), best.made.now, lambda _: None)
+        if fewer.made is not best.made and len(fewer.made.schedule) <= len(best.made.schedule):
+            report(fewer)
+            return fewer
+        return best
+
+    def first_cut(self, best: _Best, effort_max: int) -> _Best | None:
+        """Return the first run with a span cut out that is shorter and fails in the same way."""
+        schedule = best.made.schedule
+        whole, last = self.timeline_of(schedule, self.course_after(best)), schedule[-1].at or 0
+        # The arrival of a message that nobody saw arrive is a guess, and may be too early.
+        whole = whole.without([each for each in whole.trips if each.came == last + 1])
+        self.effort += len(schedule)
+        for timeline in cuts_of(whole, self.declared):
+            if not self.may_go_on(effort_max):
+                break
+            span = whole.course.until - timeline.course.until
+            # Timers may be out of phase after a cut, so the failure may come a little later.
+            found = self.attempt(
+                timeline, last - span + min(span, (last - span) // 2), len(schedule)
+            )
+            is_shorter = found is not None and len(found.made.schedule) < len(schedule)
+            if found and is_shorter and self.is_same_failure(found, best):
+                return found
+        return None
+
+    def is_same_failure(self, found: _Best, best: _Best) -> bool:
+        if _gist(found.made.wrong) != _gist(best.made.wrong):
+            return False
+        return self.course.calm is None or self.needs_its_faults(found.timeline)
+
+    def needs_its_faults(self, timeline: Timeline) -> bool:
+        """Return whether a liveness property is met in the same time without faults and losses."""
+        lost = [each for each in timeline.trips if each.came is None]
+        copies = [each for each in timeline.schedule if each.kind is Kind.DUPLICATE]
+        return self.attempt(timeline.without([*timeline.episodes, *lost, *copies]), 0) is None
+
+    def fails_in_full(self, best: _Best) -> bool:
+        """Return whether a shortened liveness failure persists to the end of the original run."""
+        course = replace(best.timeline.course, until=self.course.until)
+        timeline = replace(best.timeline, course=course)
+        return self.attempt(timeline, 0, steps_allowed(self.schedule)) is not None
+
+    # -- one candidate ---------------------------------------------------------------------------
+
+    def may_go_on(self, effort_max: int) -> bool:
+        return self.effort < effort_max and not self.deadline.has_passed()
+
+    def attempt(self, timeline: Timeline, last: int, steps_max: int | None = None) -> _Best | None:
+        """Run `timeline` up to the time `last`, or for liveness to its end; None if it passes."""
+        course = timeline.course
+        end = course if course.calm is not None else replace(course, until=last)
+        guide = timeline.guide(self.slow_syncs)
+        try:
+            made = again_like(self.broken, self.world, guide, end, steps_max)
+        except (ProtocolError, PropertyError):
+            # With other timing the user's code has another bug, which is not the one to show.
+            self.effort += len(timeline.schedule) + _SETUP_STEPS
+            return None
+        self.effort += len(made.schedule) + _SETUP_STEPS
         if made.wrong is None:
             return None
         # A reason that was read from a file has no site; then the first run that fails gives it.
         self.site = self.site or site_of(made.wrong)
         if site_of(made.wrong) != self.site:
             return None
-        if self.progress is not None:
-            self.progress(made.schedule)
-        return made
+        if not self.declared.off_step(crashes_apart(made.schedule)) <= self.off_step:
+            return None
+        return _Best(made, timeline)
 
 
-def _is_fault(choice: Choice) -> bool:
-    return choice.kind in BEFALLS or _is_copied(choice)
+def _size(schedule: Sequence[Choice]) -> tuple[int, int]:
+    """Return the number of faults, losses and duplicates, and the number of steps."""
+    by_chance = sum(each.kind in (Kind.DROP, Kind.DUPLICATE) for each in schedule)
+    return len(episodes_of(crashes_apart(schedule))) + by_chance, len(schedule)
 
 
-def _is_copied(choice: Choice) -> bool:
-    return choice.kind is Kind.DUPLICATE
-
-
-def _link_of(choice: Choice) -> tuple[str, str]:
-    if choice.source:
-        return choice.source, choice.node
-    source, _, rest = choice.what.partition(" -> ")
-    return source, rest.split(" ")[0]
-
-
-def faults_of(choices: Sequence[Choice]) -> tuple[Fault, ...]:
-    """What befell a run, fault by fault: each with its end, and each clock with all its changes."""
-    found: list[list[Choice]] = []
-    for choice in filter(_is_fault, choices):
-        begun = (each for each in found if is_end(each[-1], choice))
-        of = next(begun, None)
-        if of is None or (len(of) > 1 and choice.kind not in STATES):
-            found.append([choice])
-        else:
-            of.append(choice)
-    return tuple(map(tuple, found))
+def _gist(said: str | None) -> set[str]:
+    """Return the words of a failure message's first line, without the values in it."""
+    return set(_VALUES.sub("", (said or "").partition("\n")[0]).split())

@@ -20,7 +20,8 @@ def found(prop: Property) -> Broken:
 
 
 def test_a_mistake_that_needs_little_time_is_shown_in_little_time() -> None:
-    long = found(a_restart_forgets_the_tokens)
+    long = check(a_restart_forgets_the_tokens)
+    assert isinstance(long, Broken)
     short = shortened(long)
     assert len(long.schedule or ()) > 60
     assert len(short.schedule or ()) < 15

@@ -91,8 +91,10 @@ def test_progress_hears_of_each_better_run() -> None:
     assert shrink_in_time(broken, progress=heard.append).schedule == heard[-1]
 
 
-def test_known_limit_a_run_with_a_slow_disk_stays_as_it_is() -> None:
+def test_known_limit_a_run_with_a_slow_disk_of_unknown_speed_stays_as_it_is() -> None:
     """No schedule says how long each sync took."""
     broken = found(who_waits_for_a_disk_falls_behind)
+    assert broken.course is not None
+    broken = replace(broken, course=replace(broken.course, plans=()))
     assert shrink_in_time(broken) is broken
     assert shrink_in_time(replace(broken, schedule=None)).schedule is None

@@ -1,0 +1,80 @@
+"""Clock faults as changes, so that they can be removed or moved in time.
+
+A schedule records the state of a clock after each fault: `by 0.3 s drifting 1/100`. That state
+depends on the earlier faults, and on how long each drift lasted.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+from fractions import Fraction
+from typing import NamedTuple
+
+from happysim.model.choice import Choice, Kind
+from happysim.sim.runtime.clock import Clock
+from happysim.sim.runtime.event_queue import NS, seconds_text
+from happysim.sim.timed_text import read_clock, read_wall, wall_text
+
+
+class ClockChange(NamedTuple):
+    """A jump in nanoseconds, a change of drift, and 1 if the clock stops or -1 if it goes on."""
+
+    node: str
+    is_wall: bool
+    jump: int
+    drift: Fraction = Fraction(0)
+    stops: int = 0
+
+    @property
+    def inverse(self) -> ClockChange:
+        """The change that ends this one."""
+        return self._replace(jump=-self.jump, drift=-self.drift, stops=-self.stops)
+
+    def apply(self, clocks: dict[tuple[str, bool], Clock], at: int) -> str:
+        """Change this node's clock in `clocks` at the time `at`, and return the text of that."""
+        clock = clocks.setdefault((self.node, self.is_wall), Clock())
+        is_stopped = self.stops > 0 if self.stops else None
+        clock.set(at, jump_ns=self.jump, drift=clock.drift + self.drift, frozen=is_stopped)
+        if self.is_wall:
+            return wall_text(clock.read(at) - at)
+        drifting = f" drifting {clock.drift}" if clock.drift else ""
+        return f"by {seconds_text(clock.read(at) - at)} s{drifting}{' stopped' * clock.frozen}"
+
+
+def clock_changes(choices: Iterable[Choice]) -> dict[int, ClockChange]:
+    """Return what each clock fault in `choices` changed, by the `id` of its choice."""
+    clocks: dict[tuple[str, bool], Clock] = {}
+    found = {}
+    for choice in choices:
+        if choice.kind is not Kind.CLOCK:
+            continue
+        at, wall, state = choice.at or 0, read_wall(choice.what), read_clock(choice.what)
+        clock = clocks.get((choice.node, wall is not None), Clock())
+        ahead = clock.read(at) - at
+        if wall is not None:
+            change = ClockChange(choice.node, True, wall - ahead)
+        elif state is not None:
+            jump, drift = round(state.ahead * NS) - ahead, state.drift - clock.drift
+            change = ClockChange(choice.node, False, jump, drift, state.stopped - clock.frozen)
+        else:
+            continue
+        change.apply(clocks, at)
+        found[id(choice)] = change
+    return found
+
+
+def retimed(choices: Sequence[Choice], times: Mapping[int, int]) -> list[Choice]:
+    """Return the `choices` whose `id` is in `times`, at those times and in order of time."""
+    changes = clock_changes(choices)
+    clocks: dict[tuple[str, bool], Clock] = {}
+    found = []
+    for choice in sorted((e for e in choices if id(e) in times), key=lambda e: times[id(e)]):
+        at, what = times[id(choice)], choice.what
+        if id(choice) in changes:
+            text = changes[id(choice)].apply(clocks, at)
+            state = read_clock(what)
+            what = what if state is not None and state.starts else text
+        is_same = (at, what) == (choice.at, choice.what)
+        found.append(choice if is_same else replace(choice, at=at, what=what))
+    return found

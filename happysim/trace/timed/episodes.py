@@ -1,0 +1,92 @@
+"""Groups the fault events of a simulated run into episodes, from a fault's start to its end."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from math import inf
+from typing import NamedTuple
+
+from happysim.model.choice import Choice, Kind
+from happysim.sim.faults.disk import FillDisk, LoseUnsynced, LyingSync, TearWrites
+from happysim.sim.replay.guide import BEFALLS, is_end
+from happysim.trace.timed.clock_changes import ClockChange, clock_changes
+
+SLOW_DISK = "is slow"
+# By the text that starts a disk fault: the text that ends it.
+_DISK_ENDS = dict(each.notes for each in (LoseUnsynced, TearWrites, LyingSync, FillDisk))
+_DISK_ENDS[SLOW_DISK] = "is quick"
+
+
+class Episode(NamedTuple):
+    """The choices that start, change and end one fault. `is_over` is false if it has no end.
+
+    Overlapping faults of one disk, link or slow node are one episode, because a schedule records
+    only their combined effect.
+    """
+
+    choices: tuple[Choice, ...]
+    is_over: bool
+
+    @property
+    def first(self) -> Choice:
+        """The choice that starts the fault."""
+        return self.choices[0]
+
+    @property
+    def start(self) -> int:
+        """The nanosecond at which it starts."""
+        return self.first.at or 0
+
+    @property
+    def end(self) -> float:
+        """The nanosecond at which it ends; infinite if it does not."""
+        return self.choices[-1].at or 0 if self.is_over else inf
+
+
+def episodes_of(choices: Sequence[Choice]) -> list[Episode]:
+    """Return the faults in `choices`, in the order in which they start."""
+    changes = clock_changes(choices)
+    found: list[Episode] = []
+    active: list[int] = []
+    for choice in choices:
+        if choice.kind not in BEFALLS:
+            continue
+        at = next((at for at in active if _continues(found[at].first, choice, changes)), None)
+        if at is None:
+            at = len(found)
+            found.append(Episode((), False))
+            active.append(at)
+        so_far = (*found[at].choices, choice)
+        found[at] = Episode(so_far, _is_over(so_far))
+        if found[at].is_over:
+            active.remove(at)
+    return found
+
+
+def link_of(choice: Choice) -> tuple[str, str]:
+    """Return the sender and the receiver that a message or a link fault is about."""
+    if choice.source:
+        return choice.source, choice.node
+    source, _, rest = choice.what.partition(" -> ")
+    return source, rest.split(" ")[0]
+
+
+def _continues(first: Choice, choice: Choice, changes: Mapping[int, ClockChange]) -> bool:
+    if id(first) in changes:
+        return changes[id(first)].inverse == changes.get(id(choice))
+    return is_end(first, choice)
+
+
+def _is_over(choices: Sequence[Choice]) -> bool:
+    kind, texts = choices[0].kind, [each.what for each in choices]
+    if kind is Kind.SLOW:
+        return texts[-1] == "0 s"
+    if kind is Kind.DISK:
+        last = {text: at for at, text in enumerate(texts)}
+        return all(last.get(_DISK_ENDS.get(text, text), -1) >= at for text, at in last.items())
+    if kind is Kind.LINK:
+        states = [text.split(" ", 3)[-1] for text in texts]
+        links = [each for each in states if each not in ("is recorded", "comes again")]
+        is_echoing = states.count("is recorded") > states.count("comes again")
+        return not is_echoing and links[-1:] in ([], ["restored"])
+    return len(choices) > 1
