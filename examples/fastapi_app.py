@@ -18,8 +18,3 @@ async def book(seat: str) -> str:
     await asyncio.sleep(0.01)  # the call to the payment provider
     sold.append(seat)
     return "booked"
-
-
-@app.get("/seats")
-async def list_sold() -> list[str]:
-    return sold

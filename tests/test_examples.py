@@ -219,8 +219,11 @@ def test_a_script_runs_from_another_folder_and_under_the_alias(tmp_path: Path) -
     assert_in_order(python(tmp_path, script.name), DISTRIBUTED[source.name].prints)
 
 
-def test_the_asyncio_race_is_found_and_the_lock_fixes_it() -> None:
-    output = python(EXAMPLES, *arguments_of("asyncio_race.py"))
+def test_the_asyncio_race_is_found_and_the_lock_fixes_it(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    runpy.run_path(str(EXAMPLES / "asyncio_race.py"), run_name="__main__")
+    output = capsys.readouterr().out
     assert_in_order(output, ["Broken", "the balance is -60", "With the lock: Holds (exhaustive"])
 
 
