@@ -329,5 +329,5 @@ def in_time(world):
 def test_a_property_that_reads_the_time_says_the_same_of_the_evidence(project: Project) -> None:
     project.write("properties/deadline.py", DEADLINE)
     said = project.run("replay", str(project.trace("properties/deadline.py")))
-    assert "broken in 3 choices, as recorded" in said.out
+    assert "violated in 3 steps, as recorded" in said.out
     assert "('a',) at 3000000000" in said.out

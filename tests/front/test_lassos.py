@@ -130,7 +130,7 @@ def test_stem_and_cycle_shrink(seed: int) -> None:
 
 def test_a_cycle_that_is_not_fair_is_no_counterexample() -> None:
     found = check(broken.token_lost)
-    with pytest.raises(ValueError, match="does not break"):
+    with pytest.raises(ValueError, match="does not violate"):
         shrink(replace(found, cycle=1))
     world = found.of.scenario.worlds[""]
     assert lasso_of(follow(world, found.schedule), found.of).cycle == 3

@@ -235,5 +235,5 @@ def test_a_property_that_explores_from_its_world_is_not_judged_in_time() -> None
 
 def test_a_trace_that_breaks_nothing_any_more_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Property, "judge", lambda self, *worlds: None)
-    with pytest.raises(TraceError, match="is not broken any more: nothing is wrong on this sched"):
+    with pytest.raises(TraceError, match="is no longer violated: this schedule does not violate"):
         realise_trace(saved("lock/tokens_are_repeated_after_a_restart"), ROOT, NEAR)

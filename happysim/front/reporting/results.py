@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import enum
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from happysim.errors import HappysimError
 from happysim.model.raised import is_deadlock
@@ -11,7 +11,6 @@ from happysim.model.unexplored import Unexplored
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Unknown, Verdict
-from happysim.trace.render.causes import with_deadlock_named
 
 
 class ResultStatus(enum.Enum):
@@ -45,10 +44,6 @@ def raised_in(report: Report) -> Broken | None:
     return found if isinstance(found, Broken) else None
 
 
-def _text_of(verdict: Broken) -> str:
-    return str(replace(verdict, reason=with_deadlock_named(verdict.reason)))
-
-
 def result_of(prop: Property, report: Report, *, strict: bool = False) -> PropertyResult:
     """What a report means for one of its properties.
 
@@ -61,17 +56,17 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
         if isinstance(verdict, Broken):
             caught = error_behind(verdict) is None
             status = ResultStatus.PASSED if caught else ResultStatus.FAILED
-            return PropertyResult(prop, verdict, status, "caught: " * caught + _text_of(verdict))
+            return PropertyResult(prop, verdict, status, "caught: " * caught + str(verdict))
         if raised is not None:
-            what = "there is a deadlock" if is_deadlock(raised.reason) else "a handler raises"
-            text = f"should be broken, but {what}: {raised.reason}"
+            what = "" if is_deadlock(raised.reason) else " a handler raises"
+            text = f"should be broken, but{what}: {raised.reason}"
             return PropertyResult(prop, raised, ResultStatus.FAILED, text)
         status = ResultStatus.UNDECIDED if isinstance(verdict, Unknown) else ResultStatus.FAILED
         return PropertyResult(prop, verdict, status, f"should be broken, but: {verdict}")
     if raised is not None and not isinstance(verdict, Broken):
-        return PropertyResult(prop, raised, ResultStatus.FAILED, _text_of(raised))
+        return PropertyResult(prop, raised, ResultStatus.FAILED, str(raised))
     if isinstance(verdict, Broken):
-        return PropertyResult(prop, verdict, ResultStatus.FAILED, _text_of(verdict))
+        return PropertyResult(prop, verdict, ResultStatus.FAILED, str(verdict))
     if isinstance(verdict, Unknown):
         passes = prop.scenario.bounds.unknown_passes and prop.sort is not Sort.REACHABLE
         # A scenario can allow a partial search, but not one that has checked nothing.

@@ -8,7 +8,6 @@ from collections.abc import Iterable, Iterator
 from happysim.content.plain_text import plain
 from happysim.spec.property import Sort
 from happysim.trace.export.state_graph import Edge, State, StateGraph
-from happysim.trace.render.causes import with_deadlock_named
 from happysim.trace.render.program_captions import program_step
 
 _RED, _GREEN = "#ffc9c9", "#b2f2bb"
@@ -65,7 +64,7 @@ def _state(state: State, facts: list[str], is_goal: bool) -> str:
     if state.found is not None:
         heads.append(_reason("reached" if is_goal else "violated", state.found))
     if state.deadlock is not None and (is_goal or state.found is None):
-        heads.append(with_deadlock_named(state.deadlock))
+        heads.append(state.deadlock)
     if state.found is not None or state.deadlock is not None:
         styles.append("filled")
         attributes.append(f'fillcolor="{_GREEN if is_goal and state.deadlock is None else _RED}"')
@@ -91,7 +90,7 @@ def _edge(number: int, edge: Edge, source: State) -> Iterator[str]:
 
 
 def _reason(word: str, reason: str) -> str:
-    return f"{word}: {with_deadlock_named(reason)}" if reason else word
+    return f"{word}: {reason}" if reason else word
 
 
 def _label(texts: Iterable[str]) -> str:

@@ -12,7 +12,6 @@ from happysim.model.choice import Choice
 from happysim.search.run_judge import judge_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
-from happysim.trace.render.causes import with_deadlock_named
 from happysim.worlds.program_forms import stuck_in
 from happysim.worlds.rows import Move
 from happysim.worlds.world import World
@@ -92,8 +91,7 @@ class _Builder:
         prop = self.graph.marks
         for choice, slot, move in list(state.world.enabled()):
             if isinstance(move, Move) and move.raised is not None:
-                reason = with_deadlock_named(move.raised.reason)
-                self.graph.edges.append(Edge(number, choice, None, reason))
+                self.graph.edges.append(Edge(number, choice, None, move.raised.reason))
                 continue
             after = state.world.take(choice, slot, move)
             if not self._is_within(after, state.depth + 1):

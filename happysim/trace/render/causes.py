@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby
 from pathlib import Path
 
-from happysim.model.raised import Line, Stack, raised_in, stacks_of
+from happysim.model.raised import Line, Stack, stacks_of
 from happysim.search.schedule import Run
 from happysim.trace.changes import raised
 from happysim.trace.render.program_captions import logged_in
@@ -25,25 +25,12 @@ _SITE_FOLDERS = ("site-packages", "dist-packages")
 def outcome_of(run: Run, ending: str = "broken") -> tuple[str, str] | None:
     """Return a word for how `run` ends, and the reason; None if nothing is wrong or reached.
 
-    The word is `ending` for what the property found, unless a program is blocked forever.
+    The word is `ending` for what the property found, and "raised" for an exception.
     """
     reason = raised(run) if run.wrong is None else run.wrong
     if reason is None:
         return None
-    if _is_bare_deadlock(reason):
-        return "deadlock", reason
     return "raised" if run.wrong is None else ending, reason
-
-
-def with_deadlock_named(reason: str) -> str:
-    """Return `reason`, beginning with the word deadlock if a program is blocked forever."""
-    return f"deadlock: {reason}" if _is_bare_deadlock(reason) else reason
-
-
-def _is_bare_deadlock(reason: str) -> bool:
-    """Return whether `reason` is only the exception of a blocked program, as saved in traces."""
-    cause = raised_in(reason)
-    return cause is not None and cause.is_deadlock and reason == str(cause)
 
 
 def cause_lines(run: Run, reason: str) -> list[str]:

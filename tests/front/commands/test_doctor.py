@@ -33,7 +33,7 @@ def test_a_kernel_that_was_asked_for_is_named(
     assert lines(capsys)["kernel"].startswith("reference, because HAPPYSIM_KERNEL=reference")
     monkeypatch.setenv(switch.VARIABLE, "fast")
     assert main(["doctor"]) == 2
-    assert "fast is no kernel" in lines(capsys)["kernel"]
+    assert "fast is not a kernel" in lines(capsys)["kernel"]
 
 
 def test_what_is_missing_comes_with_the_way_to_get_it(

@@ -94,7 +94,7 @@ MEANS = {
     "is broken": (below_two, {}, ResultStatus.FAILED, "Broken (in 2 steps, shortest): n is 2"),
     "is never reached": (nine, {}, ResultStatus.FAILED, "Broken (no world of 4 satisfies it)"),
     "ran out": (below_four, {"max_worlds": 2}, ResultStatus.UNDECIDED,
-                "Unknown (the budget of worlds ran out after 2 worlds)"),
+                "Unknown (the state budget ran out after 2 worlds)"),
     "not reached so far": (nine, {"max_depth": 2}, ResultStatus.UNDECIDED,
                            "Unknown (not reached within depth 2)"),
     "looked at random": (below_four, {"by": uniform(1, runs=2)}, ResultStatus.UNDECIDED,
@@ -114,7 +114,7 @@ MEANS = {
                                 "should be broken, but: Holds (exhaustive)"),
     "a mistake is not caught in time": (
         must_break(below_two.over(counting)), {"max_worlds": 1}, ResultStatus.UNDECIDED,
-        "should be broken, but: Unknown (the budget of worlds ran out after 1 worlds)",
+        "should be broken, but: Unknown (the state budget ran out after 1 worlds)",
     ),
 }  # fmt: skip
 

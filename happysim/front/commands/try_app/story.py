@@ -11,7 +11,7 @@ from happysim.model.raised import raised_in, stacks_of
 from happysim.programs.http_clients import APP, Request
 from happysim.search.schedule import first_world, follow
 from happysim.spec.verdict import Broken
-from happysim.trace.render.causes import stack_lines, with_deadlock_named
+from happysim.trace.render.causes import stack_lines
 from happysim.trace.render.program_captions import program_step
 
 Step = tuple[str, tuple[str, ...]]
@@ -61,7 +61,7 @@ def story(scene: Sequence[Request], steps: Sequence[Step], reason: str, focus: i
     ]
     # The clients are ours, so their name and place would tell the user nothing.
     is_ours = raised is not None and raised.handler != f"program {APP}"
-    why = with_deadlock_named(reason)
+    why = reason
     if raised and is_ours:
         why = f"deadlock: {raised.message}" if raised.is_deadlock else raised.message
     head, *more = why.splitlines()
