@@ -66,10 +66,14 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if not (is_json or getattr(options, "exports", False)):
         return _run(options, document)
     # A command whose output another program reads writes it to `options.stdout`.
-    with reserved_stdout(restore=arguments is not None) as options.stdout:
-        code = _run(options, document)
-        if is_json:
-            print(document.text(code, version_of("happysim")), file=options.stdout)
+    try:
+        with reserved_stdout(restore=arguments is not None) as options.stdout:
+            code = _run(options, document)
+            if is_json:
+                print(document.text(code, version_of("happysim")), file=options.stdout)
+    except OSError as error:
+        print(f"happysim: cannot write to stdout: {error.strerror}", file=sys.stderr)
+        return BAD_INPUT
     return code
 
 

@@ -211,7 +211,7 @@ def test_a_saved_trace_is_realised_within_bounds_or_ruled_out(project: Project) 
     project.write("ring.py", ring.replace("< 2", "< 3"))
     mended = project.run("realise", str(trace))
     assert mended.code == 2
-    assert "rings_once is not broken any more: this schedule does not violate it" in mended.err
+    assert "rings_once is no longer violated: this schedule does not violate it" in mended.err
 
 
 def test_a_run_in_time_of_a_scenario_with_a_list_is_saved(project: Project) -> None:
@@ -234,7 +234,7 @@ def test_what_bounds_rule_out_exits_with_0(project: Project) -> None:
     (trace,) = Path("kept").glob("*/*.trace")
     ruled_out = project.run("realise", str(trace), "--drift", "0.1")
     assert ruled_out.code == 0
-    assert "cannot happen; these clash:" in ruled_out.out
+    assert "cannot happen; these constraints conflict:" in ruled_out.out
     assert project.run("realise", str(trace), "--drift", "0.6").code == 1
 
 
@@ -285,7 +285,7 @@ WRONG = {
     "scenario raises": ("check zero.py", r"Error: .*\n  at zero\.py:\d+, in s\n +return 1 / 0"),
     "not a message": ("check send.py", r"B\.go on a, host\.send: .*\n  at send\.py:\d+, in go\n"),
     "wrong command": ("chekc p.py", r"invalid choice: 'chekc' \(choose from .*check"),
-    "no command": ("", r"usage: happysim .*\n(.*\n)+ +check +judge properties\n"),
+    "no command": ("", r"usage: happysim .*\n(.*\n)+ +check +check properties\n"),
     "no count": ("check p.py --max-worlds 0", r"'0' is not a whole number of at least 1"),
     "negative": ("check p.py --max-depth -3", r"'-3' is not a whole number of at least 1"),
     "no number": ("check p.py --runs many", r"'many' is not a whole number of at least 1"),

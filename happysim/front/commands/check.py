@@ -14,7 +14,7 @@ from typing import Any
 from rich.console import Console
 
 from happysim.content.plain_text import plain
-from happysim.front.commands.check_json import add_result, add_unchecked
+from happysim.front.commands.check_json import Unchecked, add_result, add_unchecked
 from happysim.front.commands.doctor import slower_kernel
 from happysim.front.commands.scenario_search import ScenarioSearch
 from happysim.front.discovery.marks import Expectation
@@ -340,9 +340,9 @@ class _Check:
         """Add the properties of `search` to the JSON document, with their runs as printed."""
         document, report = self.options.document, search.report
         if report is None:
-            status = "error" if search.number in self.failed else "interrupted"
+            why: Unchecked = "error" if search.number in self.failed else "interrupted"
             for prop in search.properties:
-                add_unchecked(document, prop, homes[id(prop)], status, self.expected.get(prop))
+                add_unchecked(document, prop, homes[id(prop)], why, self.expected.get(prop))
             return
         printed = {prop: self.printed.get(search.key_of(prop)) for prop in report.verdicts}
         shrunk = {prop: each.verdict for prop, each in printed.items() if each}

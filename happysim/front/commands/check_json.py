@@ -12,6 +12,8 @@ from happysim.front.reporting.terminal import Printed
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 
+Unchecked = Literal["skipped", "error", "interrupted"]
+
 
 def add_result(
     document: Document,
@@ -48,7 +50,7 @@ def add_unchecked(
     document: Document,
     prop: Property,
     file: Path,
-    why: Literal["skipped", "error", "interrupted"],
+    why: Unchecked,
     mark: Expectation | None,
 ) -> None:
     """Add a property that has no verdict."""

@@ -40,7 +40,7 @@ def text_of(project: Project, name: str, body: str) -> str:
 
 def test_of_an_error_of_ours_the_innermost_own_line_is_told(project: Project) -> None:
     assert text_of(project, "p", "return {}[7]") == (
-        "property p raised KeyError: 7; a property returns True, False or a text that says what "
+        "property p raised KeyError: 7; a property returns True, False or a message that says what "
         "is wrong\n  at p.py:19, in inner\n      return {}[7]"
     )
 
