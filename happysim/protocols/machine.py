@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from reprlib import repr as short
-from typing import Any, Protocol, TypeAlias, TypeGuard
+from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, TypeGuard
 
 from happysim.content.freeze import freeze, thaw
 from happysim.errors import ProtocolError, ScenarioError
@@ -34,9 +34,15 @@ class Machine(Protocol):
     snapshots.
     """
 
-    @property
-    def initial(self) -> Any:
-        """The state before the first command."""
+    # Read-only for type checkers, so that frozen classes match. A subclass may still assign it.
+    if TYPE_CHECKING:
+
+        @property
+        def initial(self) -> Any:
+            """The state before the first command."""
+
+    else:
+        initial: Any
 
     def apply(self, state: Any, command: Any, /) -> tuple[Any, Any]:
         """The next state and the result of `command` in `state`, and a function of these alone.
@@ -59,7 +65,9 @@ def apply_command(machine: Machine, state: Any, command: Any) -> tuple[Any, Any]
 
 def _applied(machine: Machine, state: Any, command: Any) -> tuple[Any, Any]:
     after, result = machine.apply(state, command)
+    # Sending a result that fails these checks would raise as well.
     check_immutable(result, "the result")
+    freeze(result, "the result")
     return after, result
 
 
@@ -141,11 +149,19 @@ class Service(Machine, Protocol):
     So time passes by way of the log: at the same place for every server.
     """
 
-    @property
-    def round_seconds(self) -> float:
-        """The length of a round."""
+    if TYPE_CHECKING:
 
-    def round_over(self, state: Any, /) -> Any:
+        @property
+        def round_seconds(self) -> float:
+            """The length of a round."""
+
+    else:
+        round_seconds: float
+
+    def apply(self, state: Any, command: Any) -> tuple[Any, Any]:
+        """Return the next state and the answers that are due now."""
+
+    def round_over(self, state: Any) -> Any:
         """The command for the end of a round; None where nothing here depends on time.
 
         One of an earlier leader may be applied late, behind others: it should say which round.

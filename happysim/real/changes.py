@@ -9,6 +9,8 @@ from __future__ import annotations
 
 import dataclasses
 import enum
+import sys
+from bisect import bisect_left
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Iterable, Sequence
 from functools import cache
@@ -118,17 +120,22 @@ class Changes:
         values, seen = self._values, self._seen
         self._is_durable = is_durable
         for name in names:
-            value = values[name]
-            if value is not seen[name]:
-                self._name = name
-                try:
-                    seen[name] = self._update(seen[name], value, (name,))
-                except Exception:
-                    # A handler may catch this, with the shadow updated in part.
-                    seen[name] = _Opaque(None)
-                    # The message of this one says where in the field the value is.
-                    freeze(value, f"{where}: {name}")
-                    raise
+            value, old = values[name], seen[name]
+            kind = type(value)
+            if value is old or (kind is StableSet and not is_durable):
+                continue
+            is_flat = (kind is list or kind is dict) and type(old) is _Shadow
+            if is_flat and not value and not old.items and old.head[0] is kind:
+                continue
+            self._name = name
+            try:
+                seen[name] = self._update(old, value, (name,))
+            except Exception:
+                # A handler may catch this, with the shadow updated in part.
+                seen[name] = _Opaque(None)
+                # The message of this one says where in the field the value is.
+                freeze(value, f"{where}: {name}")
+                raise
 
     def _update(self, old: Any, value: Any, path: Path) -> Any:
         """Record the edits from `old`, a shadow or an immutable value, and return the new one."""
@@ -196,7 +203,8 @@ class Changes:
             for start, stop, items in reversed(found):
                 now[start:stop] = items
         shadow.items, shadow.inner = now, inner
-        self._visit(shadow, kept, path)
+        if inner:
+            self._visit(shadow, kept, path)
 
     def _visit(self, shadow: _Shadow, indexes: Iterable[int], path: Path) -> None:
         """Look for changes inside the mutable items at `indexes`."""
@@ -260,13 +268,12 @@ def _replaced(old: Items, new: Items) -> list[Splice]:
 
 def _moved(inner: dict[int, Any], found: list[Splice]) -> dict[int, Any]:
     """Return the shadows of the items that `found` leaves, by their new indexes."""
-    kept, shift, pending = {}, 0, found[::-1]
-    for index in sorted(inner):
-        while pending and pending[-1].stop <= index:
-            start, stop, items = pending.pop()
-            shift += len(items) - (stop - start)
-        if not pending or index < pending[-1].start:
-            kept[index + shift] = inner[index]
+    kept: dict[int, Any] = {}
+    indexes, shift, low = sorted(inner), 0, 0
+    for start, stop, items in [*found, Splice(sys.maxsize, sys.maxsize, ())] if inner else ():
+        run = indexes[low : bisect_left(indexes, start)]
+        kept.update(zip(map(shift.__add__, run), map(inner.__getitem__, run), strict=True))
+        shift, low = shift + len(items) - (stop - start), bisect_left(indexes, stop)
     return kept
 
 

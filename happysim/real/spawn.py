@@ -111,11 +111,13 @@ def _address(name: str, given: Any) -> tuple[str, int]:
 
 
 def _file(process: NodeProcess, folder: str | os.PathLike[str] | None) -> Path | None:
+    path = None if folder is None else Path(folder, f"{quote(process.name, safe='')}.sqlite")
     if not process.disk.names:
-        return None
-    if folder is None:
+        # A file from when the class had durable fields is not ignored silently.
+        return path if path is not None and path.exists() else None
+    if path is None:
         raise SpawnError(
             f"spawn: {process.name} has durable fields ({', '.join(process.disk.names)}); say "
             'where they are kept: spawn(..., folder="data")'
         )
-    return Path(folder, f"{quote(process.name, safe='')}.sqlite")
+    return path

@@ -106,6 +106,16 @@ def test_the_same_goes_for_the_durable_fields_of_a_node(tmp_path: Any) -> None:
     assert (node.count, node.items) == (7, [1])
 
 
+def test_a_node_that_has_lost_its_last_durable_field_says_so(tmp_path: Any) -> None:
+    run(tmp_path, 1)
+
+    class Box(Node):
+        values: list[Any] = []
+
+    with pytest.raises(SpawnError, match=r"holds Box\.values"):
+        run(tmp_path, node=Box("box"))
+
+
 def test_a_message_of_an_older_process_is_read_by_name() -> None:
     def wiring() -> Wiring:
         return Wiring({}, Encoding(), (None, None))
