@@ -97,14 +97,14 @@ class Bfs:
         plan, warnings = search.plan(), list[str]()
         if search.tables.joint and (self.disk or self.checkpoint or self.executor):
             raise ScenarioError(
-                "programs beside nodes are searched in the memory of one process; leave disk=, "
+                "a scenario with both programs and nodes is searched in one process; leave disk=, "
                 "checkpoint= and executor= out"
             )
         if self.disk is not None:
             plan = _with_disk(plan, self.disk, self.spill_mib)
             if kernel().name != "native":
                 warnings.append(
-                    "bfs(disk=...): the reference kernel keeps all worlds in memory; "
+                    "bfs(disk=...): the reference kernel keeps all states in memory; "
                     "`happysim doctor` says why the native one is not in use"
                 )
         checkpointer = (
@@ -117,7 +117,7 @@ class Bfs:
         try:
             exploration = search.visit(replace(plan, checkpointer=checkpointer, resume=resume))
         except BadCheckpoint:
-            raise CheckpointError(f"{self.resume}: its parts do not fit together") from None
+            raise CheckpointError(f"{self.resume}: the checkpoint is inconsistent") from None
         if checkpointer is not None and checkpointer.trouble:
             warnings.append(f"no checkpoint could be written: {checkpointer.trouble}")
         verdicts = search.verdicts(exploration, plan, nearest=search.settled)
@@ -127,7 +127,7 @@ class Bfs:
         """Who writes checkpoints of a search. Raises `ScenarioError` where there are none of it."""
         if search.symmetry is not None:
             raise ScenarioError(
-                "bfs(checkpoint=...): a search up to symmetry writes no checkpoints; write "
+                "bfs(checkpoint=...): symmetry reduction does not support checkpoints; write "
                 "symmetry=False, or leave symmetric=... out of World.of"
             )
         if kernel().name != "native":
@@ -155,7 +155,7 @@ def _with_disk(plan: Plan, disk: str, spill_mib: float | None) -> Plan:
     except OSError as error:
         raise ScenarioError(
             f"bfs(disk={disk!r}): no file can be made there ({error.strerror}); "
-            "name a folder on a disk with room"
+            "name a folder on a disk with free space"
         ) from None
     if spill_mib is None:
         assert plan.memory_mib is not None
@@ -175,42 +175,49 @@ def bfs(  # noqa: PLR0913 - each is a keyword that a user sets alone
     reduce: bool = False,
     executor: Any = None,
 ) -> Bfs:
-    """Search exhaustively, breadth first: a counterexample is as short as any.
+    """Return the exhaustive breadth-first search strategy, which finds shortest counterexamples.
 
-    `memory` says what is kept of each world. "exact": all of it, so that nothing is left out.
-    "fingerprint": 64 bits of hash and how it was met, at most 24 bytes a world. A world that
-    shares its fingerprint with another is taken for that one, and a verdict names the probability
-    that this happened: n^2 / 2^65 among n worlds. "fingerprint without traces": some 12 bytes a
-    world; to show a counterexample the search runs a second time, up to it. The reference kernel
-    is always exact. Raises `ScenarioError` for another word.
+    For liveness properties and monitors, the state graph is built in memory, without symmetry
+    reduction, `reduce`, fingerprints or checkpoints.
 
-    With a folder `disk`, made where it is not there, worlds go to files in it once all that is kept
-    of them takes more than `spill_mib` MiB: by default half of the memory budget. What is found is
-    the same; it takes about twice as long, plus a pass over the files for each depth, or more, so
-    this is for searches that are wide, not deep. The files have no names, so that nothing is left
-    of them. A full disk ends the search as a memory budget does. The reference kernel keeps all in
-    memory, and a warning says so. Source: Korf, "Best-first frontier search with delayed duplicate
-    detection", AAAI 2004.
+    Args:
+        memory: What is stored per state. `"exact"` stores all of it. `"fingerprint"` stores a
+            64-bit hash and the predecessor, at most 24 bytes. A hash collision skips a state, and
+            the verdict gives the probability of that: n^2 / 2^65 for n states. `"fingerprint
+            without traces"` stores about 12 bytes, and searches a second time to show a
+            counterexample. The reference (Python) kernel is always exact.
+        disk: A folder, created if necessary, for the states that do not fit in memory. The results
+            are the same. The search takes about twice as long, plus at least one pass over the
+            files per depth, so this suits wide state spaces (delayed duplicate detection; Korf,
+            AAAI 2004). The files are unnamed, so none is left behind. A full disk ends the search
+            as a memory limit does. The reference kernel stays in memory and warns.
+        spill_mib: The MiB of states above which they go to `disk`; by default half the memory
+            limit.
+        checkpoint: A file to which the search saves its progress periodically, and when Ctrl-C or a
+            limit on time, memory or disk stops it. This needs the native kernel and no symmetry
+            reduction.
+        every: The seconds between checkpoints.
+        resume: A checkpoint to continue from, with the same verdicts, counts and schedules as an
+            uninterrupted search. It is kept up to date unless `checkpoint` names another file. The
+            properties, the bounds and the code's behaviour must be unchanged; limits, `disk` and
+            threads may differ.
+        reduce: Whether to drop dead messages, which can never again affect their receiver, from
+            states. Verdicts and counterexample lengths stay the same, often with a fifth of the
+            states or fewer. It may take several searches. Properties may read fields, timers and
+            the history. It cannot be combined with checkpoints.
+        executor: A Dask `Client`, `"dask:ADDRESS"` or a `concurrent.futures.Executor` whose workers
+            hold the states. `disk` must then be a folder that all of them see. The results are the
+            same even if workers die. Fingerprints have 96 bits. This needs the native kernel and no
+            symmetry reduction.
 
-    With a file `checkpoint` the search writes its state there `every` so many seconds, and where
-    Ctrl-C or a budget of time, memory or disk ends it; `bfs(resume=FILE)` goes on from there, with
-    the same verdicts, counts and schedules as a search that was never interrupted. It keeps that
-    file up to date, unless `checkpoint` names another. Where no file can be written there,
-    `CheckpointError` says so before the search begins. Properties and bounds must be the same, and
-    the code must do what it did; budgets, `disk` and threads need not be. Only the native kernel
-    writes checkpoints.
-
-    With `reduce`, messages that can never again do anything where they are going are left out of
-    worlds, so that worlds which differ in nothing else are one. Verdicts and the lengths of
-    counterexamples stay what they are, worlds and steps become fewer: often a fifth or less. It may
-    take several searches, each of which learns from the one before. Properties may read local
-    states, timers and the history; one that reads what is in flight or the faults left is refused
-    with `PropertyError`, and so is a `step_always` where messages may be dropped or duplicated. An
-    ordered network is refused with `ScenarioError`. See `happysim/search/dead_messages.py`.
-
-    With an `executor` (a Client of Dask, "dask:ADDRESS", or a `concurrent.futures.Executor`) its
-    workers hold the worlds, and `disk` is a folder that all of them see. What is found is the same,
-    also where workers die; fingerprints have 96 bits. See `happysim/cluster/search.py`.
+    Raises:
+        ScenarioError: If an argument or a combination is invalid. The search raises it if `reduce`
+            is used with an ordered network.
+        CheckpointError: From the search, before it starts, if the checkpoint cannot be written or
+            does not match.
+        PropertyError: From the search with `reduce`, if a property reads messages in flight or the
+            remaining fault budget, or is a `step_always` while messages may be dropped or
+            duplicated.
     """
     if checkpoint is None:
         checkpoint = resume
@@ -222,12 +229,14 @@ def bfs(  # noqa: PLR0913 - each is a keyword that a user sets alone
     _check_positive(every=every)
     if spill_mib is not None:
         if disk is None:
-            raise ScenarioError("bfs(spill_mib=...) is of searches with a disk; add disk='FOLDER'")
+            raise ScenarioError(
+                "bfs(spill_mib=...) applies only to a search on disk; add disk='FOLDER'"
+            )
         _check_positive(spill_mib=spill_mib)
     if reduce and checkpoint is not None:
         raise ScenarioError(
-            "bfs(reduce=True) learns from one search for the next, which no checkpoint keeps; "
-            "write one of reduce=True and checkpoint='FILE'"
+            "bfs(reduce=True) repeats its search, which a checkpoint cannot record; "
+            "use either reduce=True or checkpoint='FILE'"
         )
     folder, to, since = (None if each is None else str(each) for each in (disk, checkpoint, resume))
     check_memory("bfs", memory)

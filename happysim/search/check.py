@@ -39,12 +39,20 @@ from happysim.worlds.world import World
 from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
 
 
-def check(prop: Property, **options: Any) -> Verdict:
-    """Judge one property; options as for `explore`. Raises what a wrong protocol or property does.
+def check(prop: Property | type, **options: Any) -> Verdict:
+    """Check one property, and return its verdict: `Holds`, `Broken` or `Unknown`.
 
-    A handler that raises breaks every property: the verdict then says so.
+    If a handler raises an exception, the verdict is `Broken` and says so.
+
+    Args:
+        prop: The property, or a class that is decorated with `@monitor`.
+        options: The search strategy `by=` and the limits, as for `explore`.
+
+    Raises:
+        ProtocolError: If a node uses happysim incorrectly.
+        PropertyError: If the property raises or returns an invalid value.
     """
-    check_property(prop)
+    prop = check_property(prop)
     report = explore(prop.scenario, prop, **options)
     verdict = report[prop]
     if not verdict.broken:
@@ -95,21 +103,47 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     coverage: bool = False,
     samples: int | None = None,
 ) -> Report:
-    """Search a scenario once and judge properties of it; without any, only count its worlds.
+    """Explore the state space of a scenario once, check properties, and return a `Report`.
 
-    Options not given are those of `@bounded`; `by` is `portfolio()` by default. `history` says
-    whether the clients' history is part of a world: by default only where some property reads it.
-    An exhaustive search visits one world of those that differ only by which of some `symmetric`
-    nodes is which, unless `symmetry` is False. Ctrl-C ends it with what is known so far; so does
-    using most of the machine's memory, where `memory_mib` sets no other budget. With `coverage`,
-    `Report.coverage` says which messages, timers, actions, faults and branches never happened.
+    The search ends when all properties are decided. Without properties it visits and counts every
+    state. Options that are omitted come from the scenario's `@bounded`. Ctrl-C ends the search with
+    the results so far.
 
-    A program's draw with too many outcomes is sampled until `seconds` or `max_worlds` are used up,
-    at most `samples` times; with none of the three, up to 100 times.
+    The report's `worlds`, `generated` and `depth` are what other model checkers call distinct
+    states, states generated and diameter. To compare them:
 
-    `progress` is called now and then with how far the search is. Where it has a method `found`, a
-    search of worlds calls that with a property once it is broken or reached, and with what returns
-    the verdict.
+    - A state consists of the nodes' fields and timers, the messages in flight, the crashed nodes,
+      the partition and the remaining fault budgets. Use `unlimited` budgets if the other tool does
+      not count faults. The insertion order of a dict is part of its value.
+    - A step counts even if it leads to a visited state or changes nothing. A step that leaves
+      `within` does not count, whereas TLC counts it.
+    - A delivery that changes nothing counts only on an ordered network, with a `quiescent`
+      property, or on an unordered network if a property reads `in_flight`.
+    - An ordered network can lose only the next message of a link. A duplicating network does not
+      remember its last delivery, whereas Stateright's does.
+    - A crash resets fields at once, and on an ordered network empties the node's links.
+    - The initial state has depth 1. `dfs()` without `deepening` reports its longest path.
+
+    Args:
+        scenario: A `World`, or a function that returns one or a dict of several initial states.
+        properties: The properties to check.
+        by: The search strategy; by default `portfolio()`.
+        max_depth: The depth bound.
+        max_worlds: The most states to visit.
+        seconds: A wall-clock limit.
+        memory_mib: A memory limit in MiB; by default most of the machine's memory.
+        within: A state constraint: states for which it returns False are not explored.
+        history: Whether the clients' history is part of the state; by default only if a property
+            reads it.
+        symmetry: Whether an exhaustive search applies symmetry reduction to `symmetric` nodes.
+        progress: Called periodically with the counts so far. If it has a method `found`, a state
+            search calls that as soon as a property is violated or reached, with the property and a
+            function that returns its verdict.
+        coverage: Whether to fill `Report.coverage`, which lists the messages, timers, actions,
+            faults and branches that never occurred.
+        samples: The most samples of a program's random draw that has too many outcomes to
+            enumerate. Sampling also stops at `seconds` or `max_worlds`. If none of the three is
+            set, it takes up to 100 samples.
     """
     for prop in properties:
         check_property(prop)
@@ -118,7 +152,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     policy = by if by is not None else declared.by or Portfolio()
     if not callable(getattr(policy, "explore", None)) or isinstance(policy, type):
         raise ScenarioError(
-            f"by={policy!r} is no policy; write by=bfs(); `happysim check --help` names the others"
+            f"by={policy!r} is not a search strategy such as bfs(); see `happysim check --help`"
         )
     bounds = Bounds(
         max_depth if max_depth is not None else declared.max_depth,
@@ -138,7 +172,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     for prop in properties:
         if _is_refused(prop, policy):
             raise PropertyError(
-                f"{prop.name} is judged along one run, with time passing; {_how_in_time(prop)}"
+                f"{prop.name} can only be checked in a simulation; {_how_in_time(prop)}"
             )
     for each in (subject, *(prop.scenario for prop in properties)):
         each.renew()
@@ -272,10 +306,10 @@ def _apart(prop: Property, by: Policy | None) -> Property | None:
 
 def _how_in_time(prop: Property) -> str:
     if not _is_refused(prop, None):
-        return f"name no other policy than that of its scenario, {prop.scenario}"
+        return f"use the search strategy of its scenario, {prop.scenario}"
     return (
-        "write by=simulated() or by=swarm(seed), or state it over a scenario of its own, which "
-        "says so: @bounded(by=swarm(seed=1), unknown_passes=True)"
+        "write by=simulated() or by=swarm(seed), or declare it over a separate scenario "
+        "with @bounded(by=swarm(seed=1), unknown_passes=True)"
     )
 
 
@@ -290,5 +324,5 @@ def _check_bounds(bounds: Bounds) -> None:
             raise ScenarioError(f"{name}={value!r}: give a whole number of at least 1")
         if isinstance(value, bool) or not value > 0:
             raise ScenarioError(
-                f"{name}={value!r} allows nothing; give more than 0, or leave it out"
+                f"{name}={value!r} is not a valid limit; give more than 0, or leave it out"
             )

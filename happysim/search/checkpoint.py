@@ -140,7 +140,7 @@ class Checkpoint:
             self._compare(to)
             self._restore(to)
         except (AttributeError, LookupError, TypeError, ValueError) as error:
-            raise CheckpointError(f"{self.path}: its head does not fit together: {error}") from None
+            raise CheckpointError(f"{self.path}: its header is inconsistent: {error}") from None
         except CheckpointError as error:
             if isinstance(error, HasCrashPoints) and "crash_points" not in self.head:
                 raise LacksCrashPoints from None
@@ -153,12 +153,12 @@ class Checkpoint:
             _compare_files(theirs.pop("files"), to.modules)
             del ours["network"]
         if theirs.keys() != ours.keys():
-            raise CheckpointError("its head does not say what it is of")
+            raise CheckpointError("its header does not identify the search")
         for what, value in ours.items():
             # As text, since the order of the first worlds counts too.
             if json.dumps(theirs[what]) != json.dumps(value):
                 raise CheckpointError(
-                    f"this is of another search; {what}: {_short(theirs[what])}, "
+                    f"it belongs to another search; {what}: {_short(theirs[what])}, "
                     f"and here {_short(value)}"
                 )
 
@@ -185,7 +185,7 @@ def _compare_files(theirs: dict[str, str], ours: dict[str, str]) -> None:
     for name, digest in theirs.items():
         if digest not in own and digest != ours.get(name):
             raise CheckpointError(
-                f"{name} has changed since the checkpoint was written; begin anew"
+                f"{name} has changed since the checkpoint was written; start a new search"
             )
 
 

@@ -33,11 +33,11 @@ def check_writable(path: str) -> None:
         # The kernel writes this file, and gives it the other name when it is whole.
         part = place.with_name(f"{place.name}.part")
         if place.exists() and not place.is_file():
-            why = "a folder has that name" if place.is_dir() else "that is no ordinary file"
+            why = "a folder has that name" if place.is_dir() else "that is not a regular file"
         elif not place.parent.is_dir():
             why = f"there is no folder {place.parent}"
         elif part.exists() and not part.is_file():
-            why = f"Is a directory: {part}" if part.is_dir() else f"{part} is no ordinary file"
+            why = f"Is a directory: {part}" if part.is_dir() else f"{part} is not a regular file"
         else:
             _try_to_write(part)
     except OSError as error:
@@ -47,7 +47,7 @@ def check_writable(path: str) -> None:
     if why:
         raise CheckpointError(
             f"{path}: no checkpoint can be written there: {why}; "
-            "name a file in a folder that is there, on a disk with room"
+            "name a file in an existing folder, on a disk with free space"
         )
 
 
@@ -78,7 +78,7 @@ def read_head(path: str) -> tuple[dict[str, Any], int]:
 def _read(path: str, file: BinaryIO) -> tuple[dict[str, Any], int]:
     first = file.read(_FIRST_BYTES)
     if not first.startswith(_KIND[: max(1, len(first))]):
-        raise CheckpointError(f"{path}: this is no checkpoint of happysim")
+        raise CheckpointError(f"{path}: this is not a happysim checkpoint")
     if first not in FIRST_LINES:
         version = first[len(_KIND) :].decode("ascii", "replace").strip()
         raise CheckpointError(
@@ -92,13 +92,13 @@ def _read(path: str, file: BinaryIO) -> tuple[dict[str, Any], int]:
     length = int.from_bytes(file.read(_LENGTH_BYTES), "little")
     start = _FIRST_BYTES + _LENGTH_BYTES + length
     if start > left:
-        raise CheckpointError(f"{path}: its head is longer than the file")
+        raise CheckpointError(f"{path}: its header is longer than the file")
     try:
         head = json.loads(file.read(length))
     except (ValueError, RecursionError):
         head = None
     if not isinstance(head, dict) or not isinstance(head.get("search"), dict):
-        raise CheckpointError(f"{path}: its head cannot be read")
+        raise CheckpointError(f"{path}: its header cannot be read")
     return head, start
 
 

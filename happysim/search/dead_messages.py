@@ -5,9 +5,22 @@ local state that the receiver can come to from there. On a network without order
 for ever, and every world exists once with it and once without. `ReducedModel` shows a kernel the
 tables of a world without such messages. Two worlds with the same live messages take the same steps
 to worlds with the same live messages, so nothing that depends on local states and the history alone
-can tell them apart (docs/design.md has the argument). Source of the idea: Bozga, Fernandez and
+can tell them apart. Source of the idea: Bozga, Fernandez and
 Ghirvu, "State space reduction based on live variables analysis", Science of Computer Programming
 47, 2003, who drop dead values of queues that a static analysis finds.
+
+Why it is sound. Let w be a state of the protocol, and q a state of the reduced search with the same
+local states, history, crashed nodes and partition, and at least w's remaining drops and duplicates.
+Every message that is in flight in w but not in q is dead, and delivering it is not a step. Any
+other step in w depends on a local state and a message that both have, so q has the same step: it
+leads to the same local state and sends the same messages, and dead messages stay dead. Dropping or
+duplicating a dead message leads to a state that still corresponds to q. Conversely, q is a state
+of the protocol in which the omitted messages are delayed forever. So both searches reach the same
+local states and histories in the same number of steps, and agree on which states are quiescent.
+
+This does not cover ordered networks, properties and constraints that read messages in flight or
+the remaining fault budget, or step properties if messages may be dropped or duplicated. These are
+rejected.
 
 Here nothing is analysed beforehand. A message that does nothing where it is counts as dead until
 something speaks against it. A search notes each local step that it sees; at its end `learn` looks

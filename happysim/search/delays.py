@@ -98,12 +98,21 @@ def _delivered(step: Enabled) -> _Message | None:
 
 @register_policy
 def delays(seed: int, runs: int = 1000, depth: int = 3, steps: int = 100) -> Delays:
-    """Search at random: the oldest message arrives next, but at most `depth` a run are held back.
+    """Return a randomized delay-bounded strategy: messages arrive oldest first, except for a few.
 
-    One that is held back waits for up to `steps` choices, while later ones overtake it. Timers,
-    actions, requests and faults come where no message is due, and now and then sooner. The same
-    seed gives the same runs on every machine. Raises `ScenarioError` for a count below 1, or a seed
-    that is no whole number.
+    A delayed message waits for up to `steps` steps while later ones overtake it. Timers, actions,
+    requests and faults happen when no message is due, and occasionally sooner. This is good at bugs
+    that need a stale reply after a long healthy run. The verdict is `Unknown` if no violation is
+    found.
+
+    Args:
+        seed: The same seed gives the same runs on every machine, Python version and hash seed.
+        runs: The number of runs.
+        depth: The most messages that are delayed per run.
+        steps: The most steps per run.
+
+    Raises:
+        ScenarioError: If a count is below 1, or the seed is not an integer.
     """
     check_seed("delays", seed)
     check_counts("delays", runs=runs, depth=depth, steps=steps)

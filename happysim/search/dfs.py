@@ -62,12 +62,17 @@ def _deepening(search: Exhaustive, plan: Plan) -> tuple[Exploration, dict[Proper
 
 @register_policy
 def dfs(memory: Memory = "exact", deepening: bool = False, reduce: bool = False) -> Dfs:
-    """Search exhaustively, depth first: the same verdicts, worlds and steps in less memory.
+    """Return the exhaustive depth-first search strategy.
 
-    `memory` and `reduce` as for `bfs`. With `deepening` the search is cut at depth 1, then at 2,
-    and so on, until a cut leaves nothing out (Korf, "Depth-first iterative-deepening", 1985). So a
-    counterexample is as short as any, and one near the start is found however deep the rest goes.
-    It costs every shallower search again. Counts are those of the last one.
+    It gives the same verdicts and counts as `bfs` with less memory, but its counterexamples may be
+    longer. Liveness properties are still searched breadth first.
+
+    Args:
+        memory: What is stored per state; see `bfs`.
+        deepening: Whether to use iterative deepening (Korf 1985): search to depth 1, then 2, and so
+            on until nothing is cut off. This finds shortest counterexamples, but repeats every
+            shallower search. The counts are those of the last one.
+        reduce: Whether to drop dead messages from states; see `bfs`.
     """
     check_memory("dfs", memory)
     check_reduce("dfs", reduce)

@@ -24,7 +24,7 @@ class Distributed(Exhaustive):
         """With these workers, and files below `disk`. Raises `ScenarioError` where it cannot."""
         if self.symmetry is not None:
             raise ScenarioError(
-                "bfs(executor=...): a search up to symmetry runs on one machine; write "
+                "bfs(executor=...): symmetry reduction works only on one machine; write "
                 "symmetry=False, or leave symmetric=... out of World.of"
             )
         if kernel().name != "native":

@@ -39,7 +39,7 @@ _OBJECTS_A_COLLECTION = 200_000
 # Where no budget is given, a search ends here rather than bring the machine down.
 SHARE_OF_MEMORY = 0.7
 
-NEEDS_END = "; a scenario without end needs @bounded(within=...) or max_depth"
+NEEDS_END = "; if the state space is infinite, bound it with @bounded(within=...) or max_depth"
 
 # Steps that a note shows of a run without end.
 _SHOWN = 4
@@ -111,15 +111,15 @@ class Exhaustive(JudgedSearch):
         """The tables for a search with `reduce`; raises where that would not be sound."""
         if self.tables.network.kind == "ordered":
             raise ScenarioError(
-                f"{self.scenario}: reduce=True leaves messages out that do nothing, but on an "
-                "ordered network such a message keeps others waiting; search without reduce, or "
+                f"{self.scenario}: reduce=True removes messages that have no effect, but on an "
+                "ordered network such a message blocks later ones; search without reduce, or "
                 "write network=unordered()"
             )
         lossy = self.tables.faults.drops or self.tables.faults.duplicates
         for prop in self.properties:
             if prop.sort is Sort.STEP_ALWAYS and lossy:
                 raise PropertyError(
-                    f"{prop.name} is of every step, and with reduce=True the steps that drop or "
+                    f"{prop.name} checks every step, and with reduce=True the steps that drop or "
                     "duplicate a dead message are left out; search without reduce, or declare "
                     "neither drops nor duplicates"
                 )
@@ -298,7 +298,7 @@ class Exhaustive(JudgedSearch):
     def verdict_not_found(self, prop: Property, exploration: Exploration) -> Verdict:
         """The verdict on a property that was neither broken nor reached."""
         if exploration.stopped is not None and exploration.stopped != "done":
-            after = f" after {exploration.worlds:,} worlds"
+            after = f" after {exploration.worlds:,} states"
             if exploration.trouble:
                 after += f": {exploration.trouble}"
             unasked = exploration.stopped == "memory" and self.bounds.memory_mib is None
@@ -310,15 +310,15 @@ class Exhaustive(JudgedSearch):
             return Unknown(prop, reason="the search ended when every other property was decided")
         raised = self.judge.raised_property
         if prop is not raised and raised in self.judge.findings:
-            return Unknown(prop, reason="a handler raised, so part of the worlds is missing")
+            return Unknown(prop, reason="a handler raised, so some states were not explored")
         if not exploration.worlds or self.tables.gap:
             return Unknown(
-                prop, reason=self.tables.gap or "no world lies within the bound `within`"
+                prop, reason=self.tables.gap or "no initial state satisfies the constraint `within`"
             )
         if prop.sort is Sort.REACHABLE:
             if exploration.depth_limited or exploration.outside:
                 return Unknown(prop, reason=f"not reached within {self.limits_text(exploration)}")
-            reason = f"no world of {exploration.worlds:,} satisfies it"
+            reason = f"none of the {exploration.worlds:,} states satisfies it"
             within = self.limits_text(exploration)
             return Broken(prop, reason=f"{reason}, within {within}" if within else reason)
         bounds, reduction = self.limits_text(exploration), self.reduction_text(exploration)
@@ -357,33 +357,33 @@ class Exhaustive(JudgedSearch):
         """
         judged, waiting = self.judge.quiescent_worlds, self.judge.waiting_worlds
         if not self.uses_up:
-            why = (
-                "the search was begun by a version that kept ignored messages in flight; begin anew"
-            )
+            why = "the checkpoint's version kept ignored messages in flight; start a new search"
             return Unknown(holds.of, reason=why)
         if holds.of.is_of_deadlock:
             stops = str(holds.of.__doc__) if judged or waiting else "no run ever stops"
             return replace(holds, notes=(stops,))
         if judged:
-            worlds = "1 world at rest was" if judged == 1 else f"{judged:,} worlds at rest were"
-            notes = [f"{worlds} judged"]
+            worlds = "1 quiescent state was" if judged == 1 else f"{judged:,} quiescent states were"
+            notes = [f"{worlds} checked"]
             if repeated:
                 steps = ", ".join(dict.fromkeys(map(str, repeated[:_SHOWN])))
                 more = ", ..." * (len(repeated) > _SHOWN)
-                notes.append(f"some runs never rest, for they can repeat: {steps}{more}")
+                notes.append(
+                    f"some runs never become quiescent, because they can repeat: {steps}{more}"
+                )
             return replace(holds, waiting=waiting, endless=tuple(repeated), notes=tuple(notes))
-        why = "no world is quiescent, so there was nothing to judge"
+        why = "no state is quiescent, so there was nothing to check"
         if waiting:
-            why += f"; in {waiting:,} worlds a client waits for ever"
+            why += f"; deadlock in {waiting:,} states: a client waits forever"
         return Unknown(holds.of, reason=why)
 
     def reduction_text(self, exploration: Exploration) -> str:
         if self.symmetry is not None:
             full = "" if exploration.in_full is None else f" of {exploration.in_full:,}"
-            return f"up to symmetry of {self.symmetry}: {exploration.worlds:,} worlds{full}"
+            return f"up to symmetry of {self.symmetry}: {exploration.worlds:,} states{full}"
         if self.reduced is None:
             return ""
-        text = f"without dead messages: {exploration.worlds:,} worlds"
+        text = f"without dead messages: {exploration.worlds:,} states"
         if self.reduced.searches == 1:
             return text
         return f"{text} ({self.worlds_in_all:,} in {self.reduced.searches} searches)"
@@ -394,7 +394,7 @@ class Exhaustive(JudgedSearch):
         if exploration.depth_limited:
             texts.append(f"depth {self.bounds.max_depth}")
         if exploration.outside:
-            texts.append("the bound `within`")
+            texts.append("the state constraint")
         if exploration.fingerprint_bits is not None:
             texts.append(_fingerprints(exploration.worlds, exploration.fingerprint_bits))
         return " and ".join(texts)
@@ -403,6 +403,4 @@ class Exhaustive(JudgedSearch):
 def _fingerprints(worlds: int, bits: int) -> str:
     """What it means that worlds were told apart by so many bits: the birthday bound."""
     omission = min(1.0, worlds**2 / 2 ** (bits + 1))
-    return (
-        f"{bits}-bit fingerprints (some world of {worlds:,} left out: probability {omission:.1e})"
-    )
+    return f"{bits}-bit fingerprints ({worlds:,} states, collision probability {omission:.1e})"

@@ -156,7 +156,7 @@ class PropertyJudge:
             outside, local, reads = self._within(world)
             if not local:
                 # It bounds what is visited, and so says itself what it counts.
-                self._check_reads("the bound `within`", ())
+                self._check_reads("the state constraint `within`", ())
             self._read.append(reads)
             if outside is not None:
                 return OUTSIDE | (self._local if local else 0)
@@ -325,9 +325,9 @@ class PropertyJudge:
         """Raise where this search does not show what was read beside local states."""
         if self._local_only:
             raise PropertyError(
-                f"{name} reads what is in flight or the faults left, and a search with reduce=True "
-                "leaves messages out of worlds; search without it, or let the property read "
-                "fields, timers and the history alone"
+                f"{name} reads messages in flight or the remaining fault budget, but reduce=True "
+                "removes messages from states; search without it, or let the property read "
+                "only fields, timers and the history"
             )
         # What is in flight on a duplicating network is what was ever sent, whatever came of it.
         leaves_out = not self.tables.uses_up and self.tables.network.kind == "unordered"
@@ -368,7 +368,7 @@ def bound(within: Callable[[World], bool]) -> Callable[[World], str | None]:
             raise PropertyError(f"within raised {type(error).__name__}: {error}") from error
         if not isinstance(inside, bool):
             raise PropertyError(
-                f"within returned {inside!r:.60}; return True for a world inside, False for others"
+                f"within returned {inside!r:.60}; return True to explore a state, or False"
             )
         return None if inside else "outside"
 

@@ -157,5 +157,5 @@ class JudgedSearch:
             if sort in sorts and sort.is_of_clients and unanswered:
                 found.append(f"no client was ever answered, so any history is {sort.value}")
         if not exploration.steps and sorts - {Sort.NO_RAISE}:
-            found.append("there is no step, so only the first world was judged")
+            found.append("there is no step, so only the initial state was checked")
         return tuple(found)

@@ -78,7 +78,7 @@ def _ask_again(
     now = prop(*[World(tables, world[:-2], world[-2], world[-1]) for world in worlds])
     if now.wrong != before.wrong or not set(now.reads) <= set(before.reads):
         raise CheckpointError(
-            f"{prop.name} does not judge as it did when the checkpoint was written; begin anew"
+            f"{prop.name} gives other results than at the checkpoint; start a new search"
         )
 
 

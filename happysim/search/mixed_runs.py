@@ -127,7 +127,7 @@ class MixedRuns:
             undecided = [prop for prop in asked if prop not in self.found and prop.liveness.in_time]
             suspects, schedule = self._swarms[start].run(number, events, undecided)
         except HappysimError as error:
-            self.notes = (f"runs in time were given up: {error}",)
+            self.notes = (f"simulated runs were abandoned: {error}",)
             return None
         for prop in [each for each in suspects if each not in self.found]:
             with search.tables.using_up(True):

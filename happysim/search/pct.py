@@ -76,17 +76,25 @@ class Priorities(Picker):
 
 @register_policy
 def pct(seed: int, runs: int = 1000, depth: int = 3, steps: int = 100) -> Pct:
-    """Search at random by priorities: probabilistic concurrency testing (Burckhardt et al. 2010).
+    """Return the strategy of probabilistic concurrency testing (PCT; Burckhardt et al. 2010).
 
-    Each link, each node's own steps, each kind of fault of a node and the network's faults are a
-    *strand* with a random priority. The strand of highest priority moves; after each of `depth - 1`
-    steps drawn among the first `steps`, the strand that has just moved falls behind all others. A
-    bug has depth d where d well-placed orderings of two steps make it happen whatever the rest.
+    Each link, each node's own steps, each kind of fault of a node, and the network's faults act as
+    a thread with a random priority. The enabled thread with the highest priority takes the next
+    step. At `depth - 1` random steps, the thread that has just run drops to the lowest priority.
+    This is good at bugs that need a stalled node or link.
 
-    The paper's theorem: with n strands, each of which has one choice at a time, and runs of at most
-    k = `steps` steps, a run finds a bug of depth d with a probability of at least 1 / (n k^(d-1)).
-    So `steps` should be no larger than the runs are long. The same seed gives the same runs on
-    every machine. Raises `ScenarioError` for a count below 1, or a seed that is no whole number.
+    With n threads that each have one choice at a time, and runs of at most k = `steps` steps, a run
+    finds a bug of depth d with probability at least 1 / (n k^(d-1)). The verdict is `Unknown` if no
+    violation is found.
+
+    Args:
+        seed: The same seed gives the same runs on every machine, Python version and hash seed.
+        runs: The number of runs.
+        depth: The bug depth to aim for: the number of ordering constraints that trigger the bug.
+        steps: The most steps per run. It should be no larger than the runs really are.
+
+    Raises:
+        ScenarioError: If a count is below 1, or the seed is not an integer.
     """
     check_seed("pct", seed)
     check_counts("pct", runs=runs, depth=depth, steps=steps)

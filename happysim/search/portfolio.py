@@ -197,40 +197,51 @@ def _with_what_was_covered(
     choices = report.depth - 2 - (verdict.of.sort is Sort.QUIESCENT)
     if mixed is None and (choices < 1 or report.stopped != "seconds"):
         return verdict
-    runs = f"run of up to {max(choices, 0):,} choice{'s' * (choices != 1)}"
-    runs += " within the bound" * (bounds.within is not None)
+    runs = f"run of up to {max(choices, 0):,} step{'s' * (choices != 1)}"
+    runs += " within the state constraint" * (bounds.within is not None)
     is_sought = verdict.of.sort is Sort.REACHABLE
-    covered = f"no {runs} reaches it" if is_sought else f"every {runs} holds"
+    covered = f"no {runs} reaches it" if is_sought else f"no violation in any {runs}"
     if mixed is not None:
         drawn = f"{mixed.runs:,} random run{'s' * (mixed.runs != 1)}"
-        covered += f", {'nor' if is_sought else 'and'} {drawn}"
+        covered += f", {'nor do' if is_sought else 'nor in'} {drawn}"
     notes = (*verdict.notes, *(() if mixed is None else mixed.notes))
     stop = stop_in(verdict.reason)
     if stop is None:
         return replace(verdict, reason=f"{verdict.reason}; {covered}", notes=notes)
     advice = stop.advice
     if report.stopped == "seconds":
-        advice = "; give it longer" + ", or bound it with within=" * (bounds.within is None)
+        advice = "; allow more time" + ", or bound it with within=" * (bounds.within is None)
     stop = replace(stop, after=f"{stop.after}; {covered}", advice=advice)
     return replace(verdict, reason=stop.reason, notes=notes)
 
 
 @register_policy
 def portfolio(seconds: float | None = None, seed: int = 1) -> Portfolio:
-    """Search breadth first, with random runs in between: the policy where none is named.
+    """Return the default strategy: breadth-first search, interleaved with random runs.
 
-    For its first 32,768 worlds it is `bfs()`. From then on runs by `delays`, `uniform` and
-    `pct(depth=5)` have turns, which grow with the search; where there are timers and no bound
-    `within`, runs in time too, with the faults that the scenario declares. Turns are counted in
-    work, so the same `seed` finds the same on every machine. What holds does so by the search, with
-    its counts. What a random run has found need not be shortest, and may lie beyond `max_depth`.
-    Where there are programs, runs and searches without overlaps have turns from 128 worlds on.
+    For the first 32,768 states it is exactly `bfs()`. After that, random runs get a turn whenever
+    the search has grown by half. `delays`, `uniform` and `pct(depth=5)` have equal shares, with
+    runs of 25 to 100 steps (up to 400 for `delays`). If the scenario has timers and no `within`,
+    simulations of 1,000 to 16,000 events get a share too. They use only the faults that the
+    scenario declares, and a violation counts only after an untimed replay. For asyncio programs,
+    random runs and searches without overlapping operations start after 128 states.
 
-    After `seconds` it ends with `Unknown`, which says what was covered. Raises `ScenarioError` for
-    a time that is not above 0, or a seed that is no whole number.
+    `Holds` always comes from the exhaustive search, with its counts. A counterexample from a random
+    run has a note that says so. It respects `within`, but need not be shortest and may be deeper
+    than `max_depth`; use `bfs()` if it must be shortest.
+
+    Turns are measured in work, not time, so the results are the same on every machine and kernel.
+
+    Args:
+        seconds: A wall-clock limit. When it is reached, the verdict is `Unknown` and says what was
+            covered.
+        seed: Seeds the random runs.
+
+    Raises:
+        ScenarioError: If `seconds` is not positive, or the seed is not an integer.
     """
     is_number = isinstance(seconds, int | float) and not isinstance(seconds, bool)
     if seconds is not None and not (is_number and seconds > 0):
-        raise ScenarioError(f"portfolio(seconds={seconds!r}): give a number above 0, or none")
+        raise ScenarioError(f"portfolio(seconds={seconds!r}): give a number above 0, or None")
     check_seed("portfolio", seed)
     return Portfolio(seconds=seconds, seed=seed)

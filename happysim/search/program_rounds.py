@@ -37,7 +37,7 @@ _NO_TIME = 1e-9
 _PATIENCE = 0.5
 _SAMPLE_STEPS = 200
 _DECIDED = "the search ended when every other property was decided"
-_NO_SHORTER = "found by the portfolio, as a shortest of the runs in which nothing overlaps"
+_NO_SHORTER = "found by the portfolio, and shortest among the runs in which nothing overlaps"
 
 
 class ProgramRounds:

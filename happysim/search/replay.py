@@ -53,7 +53,7 @@ class Replay:
             run = follow(world, self.schedule, prop)
             longest = max(longest, len(run.worlds))
             if run.wrong is None:
-                verdicts[prop] = Unknown(prop, reason="not broken on this schedule")
+                verdicts[prop] = Unknown(prop, reason="not violated on this schedule")
             else:
                 finding = Finding(0, run.wrong)
                 verdicts[prop] = search.verdict(prop, finding, run.schedule, start)
@@ -64,8 +64,10 @@ class Replay:
 
 
 def replay(schedule: Sequence[Choice | str], start: str | None = None) -> Replay:
-    """Follow one schedule: choices, or their texts.
+    """Return a strategy that follows one schedule: `check(prop, by=replay(schedule))`.
 
-    `start` names the world to start from, where the scenario has several; by default the first.
+    Args:
+        schedule: The steps, as `Choice` objects or their texts.
+        start: The name of the initial state, if the scenario has several; by default the first.
     """
     return Replay(tuple(map(str, schedule)), start)

@@ -25,11 +25,14 @@ _NUMBER = re.compile(r"\d+")
 
 @dataclass(frozen=True, repr=False)
 class Run:
-    """A schedule followed to its end or to the first violation of the property asked.
+    """A schedule that was followed to its end, or to the first violation of a property.
 
-    `worlds` holds the first world and the one after each choice; a choice that raised has none.
-    `wrong` is what the property said at the end; None where it was never broken.
-    `cycle` and `hot` are those of `Broken`.
+    Attributes:
+        schedule: The steps that were taken.
+        worlds: The initial state and the state after each step. A step that raised has none.
+        wrong: The property's message, or None if it was not violated.
+        cycle: As in `Broken`.
+        hot: As in `Broken`.
     """
 
     schedule: tuple[Choice, ...]
@@ -40,12 +43,12 @@ class Run:
 
     @property
     def world(self) -> World:
-        """The last world."""
+        """The last state."""
         return self.worlds[-1]
 
     def __repr__(self) -> str:
         count = len(self.schedule)
-        title = f"<Run of {count} choice{'s' * (count != 1)}>"
+        title = f"<Run of {count} step{'s' * (count != 1)}>"
         return "\n    ".join([title, *map(str, self.schedule)])
 
     def _repr_pretty_(self, printer: Any, cycle: bool) -> None:
@@ -58,7 +61,7 @@ def first_world(scenario: Scenario, start: str) -> World:
     worlds = scenario.worlds
     if start not in worlds:
         known = ", ".join(map(repr, worlds))
-        raise ScenarioError(f"{scenario} has no first world {start!r}; it has {known}")
+        raise ScenarioError(f"{scenario} has no initial state {start!r}; it has {known}")
     return worlds[start]
 
 
@@ -103,7 +106,7 @@ def follow(  # noqa: C901 - one choice after the other, with all that may become
         if found is None:
             if skip_missing:
                 continue
-            raise ScheduleError(f"choice {number}: {not_enabled(wanted, world)}")
+            raise ScheduleError(f"step {number}: {not_enabled(wanted, world)}")
         choice, slot, move = found
         if is_ignored(move) and number in left_in_flight:
             # What happened in time is kept in full: the message may have set a timer anew.
@@ -120,7 +123,7 @@ def follow(  # noqa: C901 - one choice after the other, with all that may become
         after = at_time(world.take(choice, slot, move), choice.at)
         if within is not None and not within(after):
             if not skip_missing:
-                raise ScheduleError(f"choice {number} leads outside the bound `within`: {choice}")
+                raise ScheduleError(f"step {number} leaves the state constraint `within`: {choice}")
             continue
         taken.append(choice)
         worlds.append(after)

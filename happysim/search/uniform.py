@@ -38,10 +38,22 @@ class _EquallyLikely(Picker):
 
 @register_policy
 def uniform(seed: int, runs: int = 1000, steps: int = 100) -> Uniform:
-    """Search at random: `runs` runs of at most `steps` choices, each choice equally likely.
+    """Return the random-walk strategy, in which each enabled step is equally likely.
 
-    The same seed gives the same runs on every machine, Python version and hash seed. Raises
-    `ScenarioError` for a count below 1, or a seed that is no whole number.
+    It is good at bugs that need many timers and faults close together. The verdict is `Unknown` if
+    no violation is found.
+
+    For a liveness property, each random strategy looks for a fair cycle along its runs. A run that
+    ends while the goal is unmet continues fairly for 1,000 steps, or `steps` if that is more. If
+    the goal is still unmet, it is reported as a violation, with a note that no cycle proves it.
+
+    Args:
+        seed: The same seed gives the same runs on every machine, Python version and hash seed.
+        runs: The number of runs.
+        steps: The most steps per run.
+
+    Raises:
+        ScenarioError: If a count is below 1, or the seed is not an integer.
     """
     check_seed("uniform", seed)
     check_counts("uniform", runs=runs, steps=steps)

@@ -22,7 +22,7 @@ from happysim.step.local_step import DOWN, FAILING
 
 
 class Controls:
-    """What can be done to the cluster of a run at any moment. A `recorder` keeps it."""
+    """Manual fault injection for a running simulation. A `recorder` records each fault."""
 
     def __init__(self, cluster: Cluster, recorder: Recorder | None) -> None:
         self.cluster, self.recorder = cluster, recorder
@@ -36,39 +36,37 @@ class Controls:
 
     @property
     def now(self) -> int:
-        """Nanoseconds since the run began."""
+        """The virtual time in nanoseconds."""
         return self.agenda.now
 
     @property
     def nodes(self) -> tuple[LiveNode, ...]:
-        """For the engine: the live nodes, in the order the world lists them."""
+        """Internal: the running nodes, in the order in which the world lists them."""
         return self.cluster.nodes
 
     def node(self, name: str, what: str) -> LiveNode:
-        """For the engine: the live node of a name. Raises `ScenarioError` where there is none."""
+        """Internal: return the running node `name`, or raise `ScenarioError` about `what`."""
         return self.cluster.node(name, what)
 
     def check_names(self, names: Iterable[str], what: str) -> None:
-        """Raise `ScenarioError` where a name is that of no process."""
+        """Raise `ScenarioError` about `what` if one of `names` is not a node or a client."""
         self.cluster.check_names(names, what)
 
     def routes(self) -> Iterator[Route]:
-        """For the engine: every route that was used so far, by sender."""
+        """Internal: yield every route that has been used, by sender."""
         return self.cluster.routes()
 
     def route(self, source: str, target: str) -> Route:
-        """For the engine: the route from one process to another.
-
-        Raises `ScenarioError` where there is no process of such a name.
-        """
+        """Internal: return the route from `source` to `target`, or raise `ScenarioError`."""
         return self.cluster.route(source, target)
 
     # -- nodes -----------------------------------------------------------------------------------
 
     def crash(self, name: str, disk: str | None = None) -> None:
-        """A node goes down now; one that is down already stays so.
+        """Crash the node `name` now. Do nothing if it is already down.
 
-        `disk` is what it loses of what it wrote (`losing 1`, or nothing: ""); else that is drawn.
+        `disk` says which unsynced writes are lost, such as `"losing 1"`, or `""` for none. By
+        default that is drawn at random.
         """
         live = self.node(name, "crash")
         if live.status == DOWN:
@@ -83,13 +81,13 @@ class Controls:
         self._observe_fault(Kind.CRASH, live, taken.text if taken is not None else "")
 
     def watch(self, live: LiveNode, interrupt: Interrupt | None) -> None:
-        """For the engine: let `interrupt` crash a node inside its handlers; None ends that."""
+        """Internal: let `interrupt` crash a node inside its handlers; None ends that."""
         live.watch(interrupt, self.cluster.delivery == "ordered")
 
     def crash_inside(
         self, live: LiveNode, step: CutShort, run: HandlerRun, point: CrashPoint
     ) -> None:
-        """For the engine: crash a watched node at `point` of the handler that it has just run."""
+        """Internal: crash a watched node at `point` of the handler that it has just run."""
         kind, source, what, operation = step
         name, held, disk = live.name, live.host.held, live.host.disk
         assert held is not None
@@ -113,7 +111,7 @@ class Controls:
             live.crashing = ""
 
     def crash_at(self, live: LiveNode, step: CutShort, crashing: str) -> bool:
-        """For the engine: as `crash_inside`, at the point of that text; False if there is none."""
+        """Internal: call `crash_inside` for the point `crashing`; return False if there is none."""
         assert live.host.held is not None
         point, run = CrashPoint.parse(crashing), live.host.held.run(self.disk(live.name), True)
         if point is None or not run.allows(point):
@@ -122,9 +120,10 @@ class Controls:
         return True
 
     def upgrade(self, name: str, to: type[Node]) -> None:
-        """A node that is down comes up as one of another class, with its durable fields.
+        """Restart the crashed node `name` as an instance of `to`, keeping its durable fields.
 
-        Raises `ScenarioError` where the world does not declare that it may.
+        Raises:
+            ScenarioError: If the world's `Faults(upgrades=...)` do not declare this upgrade.
         """
         live = self.node(name, "upgrade")
         number = self.upgrade_number(live, to)
@@ -134,20 +133,23 @@ class Controls:
             self._note_end()
 
     def upgrade_number(self, live: LiveNode, to: type[Node]) -> int:
-        """The number of an upgrade of a node, that still lies before it; else `ScenarioError`."""
+        """Internal: return the number of a pending upgrade, or raise `ScenarioError`."""
         for number, later in enumerate(live.upgrades_left, live.version + 1):
             if later.kind is to:
                 return number
         raise ScenarioError(
-            f"{live.name} cannot become a {to.__name__} now; say that it may, with World.of(..., "
+            f"{live.name} cannot become a {to.__name__} now; declare it with World.of(..., "
             f"faults=Faults(crashes=1, upgrades=(({live.name!r}, {to.__name__}),)))"
         )
 
     def restart(self, name: str, disk: DiskFault | str = "") -> None:
-        """A node that is down comes up again, and runs `on_start`.
+        """Restart the node `name` and run its `on_start`. Do nothing unless it is down.
 
-        `disk` is what has befallen its disk meanwhile: `wiped`, `stale`, `rotten log[1]`,
-        `misdirected log[2] to log[0]`. Raises `ScenarioError` where that cannot be.
+        `disk` is a disk fault to apply first: `"wiped"`, `"stale"`, `"rotten log[1]"` or
+        `"misdirected log[2] to log[0]"`.
+
+        Raises:
+            ScenarioError: If that disk fault is not possible now.
         """
         live = self.node(name, "restart")
         if live.status == FAILING:
@@ -167,39 +169,41 @@ class Controls:
         possible = {each.text: each for each in self.disk(name).restarts()}
         if text not in possible:
             known = "".join(f"\n    {each}" for each in possible) or " nothing"
-            raise ScenarioError(f"restart({name!r}, {text!r}): there may be{known}")
+            raise ScenarioError(
+                f"restart({name!r}, {text!r}): the possible disk faults are:{known}"
+            )
         return possible[text]
 
     def disk(self, name: str) -> LiveDisk:
-        """The disk of a node. Raises `ScenarioError` where the disks of this run cannot fail."""
+        """Return the disk of node `name`. Raise `ScenarioError` if this run simulates no disks."""
         live = self.node(name, "disk")
         disk = live.host.disk
         if disk is None or live.borrows_disk:
             raise ScenarioError(
-                "no disk of this run can fail; make it with Simulation(..., disks=Disk())"
+                "this run does not simulate disks; make it with Simulation(..., disks=Disk())"
             )
         return disk
 
     def tell_disk(self, name: str, told: str) -> None:
-        """Note that the disk of a node behaves otherwise now: `note(Kind.DISK, ...)`, as of 0.1."""
+        """Record that the disk of node `name` now behaves as the text `told` says."""
         self.note(Kind.DISK, told, name)
 
     def pause(self, name: str) -> None:
-        """A node stands still: it takes nothing, and its timers ring late."""
+        """Pause the node `name`: messages wait, and its timers fire late."""
         live = self.node(name, "pause")
         if live.is_up and not live.is_held:
             live.hold()
             self._observe_fault(Kind.PAUSE, live)
 
     def resume(self, name: str) -> None:
-        """A node that was paused goes on."""
+        """Resume the node `name` if it is paused."""
         live = self.node(name, "resume")
         if live.is_held:
             self._observe_fault(Kind.RESUME, live)
             live.go_on()
 
     def slow(self, name: str, lag_ns: int) -> None:
-        """Let every handler of a node take so much longer; a negative time takes that back."""
+        """Add `lag_ns` nanoseconds to each handler of node `name`; a negative value undoes that."""
         live = self.node(name, "slow")
         live.host.lag += lag_ns
         live.host.take_time(live.host.lag > 0 or live.host.disk is not None)
@@ -208,9 +212,16 @@ class Controls:
     def turn_clock(
         self, name: str, *, jump_ns: int = 0, drift_more: Fraction | int = 0, stops: int = 0
     ) -> None:
-        """Change the clock of a node: a jump, more drift, one more or one fewer that stops it.
+        """Change the clock of a node.
 
-        Raises `ScenarioError` where it would lose a second a second or more.
+        Args:
+            name: The node.
+            jump_ns: Nanoseconds by which the clock jumps; negative is backwards.
+            drift_more: Added to its drift, in seconds per second.
+            stops: 1 freezes the clock, and -1 undoes one freeze.
+
+        Raises:
+            ScenarioError: If the drift would be -1 or less.
         """
         live = self.node(name, "turn_clock")
         live.timers.turn_clock(jump_ns=jump_ns, drift_more=Fraction(drift_more), stops=stops)
@@ -221,18 +232,18 @@ class Controls:
         self.note(Kind.CLOCK, text + (" stopped" if clock.frozen else ""), name)
 
     def set_wall_clock(self, name: str, jump_ns: int) -> None:
-        """Let the wall clock of a node jump. The clock that its timers run by goes on."""
+        """Move the wall clock of node `name` by `jump_ns` nanoseconds. Timers are not affected."""
         timers = self.node(name, "set_wall_clock").timers
         timers.wall_ahead += jump_ns
         self.note(Kind.CLOCK, wall_text(timers.wall_ahead), name)
 
     def clog(self, source: str, target: str) -> None:
-        """Hold back what one process sends another from now on."""
+        """Hold back the messages that `source` sends to `target`, until `release`."""
         self.route(source, target).clog()
         self.note(Kind.CLOG, f"{source} -> {target}")
 
     def release(self, source: str, target: str) -> None:
-        """Let go of what was held back. Raises `ScenarioError` where nothing is."""
+        """End a `clog` and send its messages on. Raise `ScenarioError` if there is no such clog."""
         if not self.route(source, target).clogs:
             raise ScenarioError(f"release: {source} -> {target} is not clogged")
         self.note(Kind.RELEASE, f"{source} -> {target}")
@@ -241,26 +252,27 @@ class Controls:
             self.recorder.end_step()
 
     def echo(self, source: str, target: str) -> None:
-        """Keep a copy of what one process sends another from now on."""
+        """Start keeping a copy of each message that `source` sends to `target`, for `replay`."""
         self.route(source, target).echo()
         self.note(Kind.LINK, f"{source} -> {target} is recorded")
 
     def replay(self, source: str, target: str) -> None:
-        """Let the copies that were kept come again."""
+        """Send the copies that `echo` kept from `source` to `target` again."""
         self.note(Kind.LINK, f"{source} -> {target} comes again")
         self.route(source, target).replay()
 
     def cut(self, pairs: Sequence[tuple[str, str]], told: str) -> None:
-        """Nothing gets from the first to the second of each pair any more. `told` names the cut."""
+        """Drop all messages between each (sender, receiver) in `pairs`. `told` names the cut."""
         for source, target in pairs:
             self.route(source, target).cut()
         self.cluster.cuts.append(told)
         self.note(Kind.CUT, told)
 
     def mend(self, pairs: Sequence[tuple[str, str]], told: str) -> None:
-        """One cut across these pairs is over; others may still be there.
+        """Heal the cut named `told` across `pairs`. Other cuts stay in force.
 
-        Raises `ScenarioError` where there is none of the name `told`.
+        Raises:
+            ScenarioError: If there is no cut of that name.
         """
         cuts = self.cluster.cuts
         if told not in cuts:
@@ -271,14 +283,14 @@ class Controls:
         self.note(Kind.MEND, told)
 
     def degrade(self, source: str, target: str, link: Link) -> None:
-        """Let a link behave as another from now on."""
+        """Make the link from `source` to `target` behave like `link`, until `restore`."""
         route = self.route(source, target)
         self._degraded.setdefault((source, target), [route.link]).append(link)
         route.use(link)
         self.note(Kind.LINK, f"{source} -> {target} {link.name}")
 
     def restore(self, source: str, target: str, link: Link) -> None:
-        """Let a link no longer behave as that one: as the latest other, or as it did before all."""
+        """Undo `degrade` with `link`. The latest remaining one applies, or else the original."""
         links = self._degraded[source, target]
         del links[links.index(link, 1)]
         now = links[-1]
@@ -290,12 +302,12 @@ class Controls:
         self.note(Kind.LINK, f"{source} -> {target} {state}")
 
     def heal_node(self, name: str) -> None:
-        """Bring a node up, and let it go on, whatever has befallen it."""
+        """Restart the node `name` if it is down, and resume it if it is paused."""
         self.restart(name)
         self.resume(name)
 
     def heal_link(self, source: str, target: str) -> None:
-        """Let a link be as the world has it, but lose, copy, damage and hold back nothing."""
+        """Unclog and reset a link, without loss, duplication, corruption and reordering."""
         route = self.route(source, target)
         while route.clogs:
             self.release(source, target)
@@ -304,7 +316,7 @@ class Controls:
             route.use(link.with_(loss=0.0, duplicate=0.0, corrupt=0.0, reorder=0.0))
 
     def cuts_text(self) -> str:
-        """The cuts in force, as text."""
+        """Return the cuts in force, as text."""
         return ", ".join(self.cluster.cuts)
 
     def _ends_at(self, name: str) -> Iterator[Route]:
@@ -320,6 +332,6 @@ class Controls:
             live.observe(kind, live, "", what, None)
 
     def note(self, kind: Kind, told: str, name: str = "") -> None:
-        """Record that something has befallen a process or, without a `name`, the network."""
+        """Record a fault with the text `told` for the node `name`, or else for the network."""
         if self.recorder is not None:
             self.recorder.note(kind, name, told)

@@ -117,4 +117,4 @@ def _in_full(simulation: Simulation, seconds: float, said: str) -> str:
     parts = [f"{' '.join(down)} down" if down else "", f"{' '.join(still)} paused" if still else ""]
     left = ", ".join(each for each in parts if each)
     with_ = f", with {left}" if left else ""
-    return f"{said or 'not true'}; still so {seconds:g} s after the last fault{with_}"
+    return f"{said or 'liveness violated'}; still unmet {seconds:g} s after the last fault{with_}"

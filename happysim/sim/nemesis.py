@@ -20,10 +20,7 @@ from happysim.sim.runtime.random_streams import floats
 
 @dataclass(frozen=True)
 class At:
-    """A fault at a time, in seconds since the run began; it ends `lasting` seconds later, or never.
-
-    Write `at(5.0, Crash("n1"), lasting=2.0)`.
-    """
+    """A fault that is injected at a fixed time. See `at`."""
 
     seconds: float
     fault: Fault
@@ -38,14 +35,7 @@ class At:
 
 @dataclass(frozen=True)
 class Randomly:
-    """A fault again and again: exponential times between, with mean `every` seconds.
-
-    Each lasts an exponential time with mean `lasting` seconds, or for ever where that is None.
-    Where `at_work`, it waits for the next step of a node and befalls that node, right after it: its
-    messages have just left, and a node that does much is hit often. Where `in_turn`, `every` counts
-    from the end of the one before, so there is one at a time. Write
-    `randomly(Crash(down_max=2), every=10, lasting=3)`.
-    """
+    """A fault that is injected repeatedly at random times. See `randomly`."""
 
     fault: Fault
     every: float
@@ -63,8 +53,22 @@ class Randomly:
             raise ScenarioError("randomly(every=0): give a mean time between faults, in seconds")
 
 
-def at(seconds: float, fault: Fault, lasting: float | None = None) -> At:
-    """A fault at a time, ended `lasting` seconds later, or never."""
+def at(seconds: float, fault: Fault, lasting: float | None = None) -> At | Randomly:
+    """Schedule a fault at a fixed virtual time: `at(5.0, Crash("n1"), lasting=2.0)`.
+
+    Pass the result in `faults=` of a simulation. Faults end independently: a node that several
+    faults keep down or paused recovers when the last one ends. Shrinking may remove this fault, but
+    never moves it.
+
+    Args:
+        seconds: When the fault starts, in seconds since the start of the run. It must not be later
+            than `until`.
+        fault: The fault to inject.
+        lasting: Its duration in seconds. If None, it never ends.
+
+    Raises:
+        ScenarioError: If a time is negative or not finite, or `fault` is not a fault.
+    """
     return At(seconds, fault, lasting)
 
 
@@ -75,11 +79,25 @@ def randomly(
     lasting: float | None = None,
     at_work: bool = False,
     in_turn: bool = False,
-) -> Randomly:
-    """A fault again and again, at random: mean times between, and until repair, in seconds.
+) -> At | Randomly:
+    """Inject a fault repeatedly at random times, like a Jepsen nemesis.
 
-    With `at_work` it befalls a node that has just taken a step, right after it. With `in_turn`
-    there is one at a time, and `every` is the mean time from the end of one to the next.
+    Pass the result in `faults=` of a simulation: `randomly(Crash(down_max=2), every=10,
+    lasting=3)`. Names that the fault leaves out are drawn each time. Shrinking may move a built-in
+    fault earlier and shorten it.
+
+    Args:
+        fault: The fault to inject.
+        every: The mean seconds between two faults, exponentially distributed.
+        lasting: The mean duration in seconds, exponentially distributed. If None, the faults never
+            end.
+        at_work: If true, each fault waits for the next step of a node and hits that node right
+            after it. So its messages have just been sent, and busy nodes are hit more often.
+        in_turn: If true, only one is active at a time, and `every` counts from the end of the
+            previous one.
+
+    Raises:
+        ScenarioError: If a time is negative or not finite, `every` is 0, or `fault` is not a fault.
     """
     return Randomly(fault, every, lasting, at_work, in_turn)
 
@@ -126,7 +144,7 @@ def _check_fault(fault: object, what: str) -> None:
     if isinstance(fault, type):
         raise ScenarioError(f"{what}: {fault.__name__} is a class; write {fault.__name__}(...)")
     if not hasattr(fault, "begin"):
-        raise ScenarioError(f'{what}: {fault!r} is no fault; write one such as Crash("n1")')
+        raise ScenarioError(f'{what}: {fault!r} is not a fault; write one such as Crash("n1")')
     if not (hasattr(fault, "check") and hasattr(fault, "drawn")):
         raise ScenarioError(f"{what}: derive {type(fault).__name__} from happysim.Fault")
 
@@ -134,7 +152,9 @@ def _check_fault(fault: object, what: str) -> None:
 def _check_seconds(seconds: object, what: str) -> None:
     number = isinstance(seconds, int | float) and not isinstance(seconds, bool)
     if not number or not 0 <= seconds < float("inf"):  # type: ignore[operator]
-        raise ScenarioError(f"{what}: {seconds!r} is no time; give a finite number of seconds")
+        raise ScenarioError(
+            f"{what}: {seconds!r} is not a valid time; give a finite number of seconds"
+        )
 
 
 # A fault, what draws it, how long it lasts, and what plans the next one where they come in turn.
@@ -163,7 +183,7 @@ class Nemesis:
                 time = ns_of(plan.seconds)
                 if time < self._agenda.now:
                     raise ScenarioError(
-                        f"at({plan.seconds}): it is {seconds_text(self._agenda.now)} s already"
+                        f"at({plan.seconds}): it is already {seconds_text(self._agenda.now)} s"
                     )
                 self._agenda.at(time, self._begin, plan.fault, random, lasting)
             else:

@@ -30,7 +30,7 @@ from happysim.spec.stopped import after_runs
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.worlds.program_forms import in_form
 
-# The sorts of property that a report warns of where they had nothing to judge.
+# The sorts of property that a report warns of where they had nothing to check.
 _WARNED = (Sort.MONITOR, Sort.ALWAYS, Sort.QUIESCENT)
 # Seconds that a process which makes runs is given to end by itself and say why.
 _PATIENCE = 2.0
@@ -111,17 +111,30 @@ def simulated(  # noqa: PLR0913 - each is a keyword that a user sets alone
     workers: int | None = None,
     executor: Any = None,
 ) -> Simulated:
-    """Look at `runs` runs of `until` seconds of virtual time each: `check(prop, by=simulated())`.
+    """Return a search strategy that makes deterministic simulation runs with the given faults.
 
-    `faults` befall each run. With `calm`, a second phase follows in which a healthy core is left in
-    peace, and `eventually` properties must come true within `calm` seconds. The `core` is "quorum",
-    a majority of the nodes of each protocol, or "all". The first run that breaks a property is the
-    last, unless `keep_going`: then each property has the first run that breaks it.
+    Use it as `check(prop, by=simulated(...))`. It proves nothing, so the verdict is `Unknown` if it
+    finds no violation. To accept that, use `@bounded(by=simulated(), unknown_passes=True)`.
 
-    Run number `n` has the seed `seed + n`. `workers` processes share the runs (default: one a
-    processor), or those of an `executor`: a `concurrent.futures.Executor`, a Client of Dask or
-    "dask:ADDRESS". Neither changes any result. Raises `ScenarioError` for a count below 1, a time
-    that is none or an unknown core.
+    Args:
+        seed: The seed of the first run. Run number `n` has the seed `seed + n`.
+        runs: The number of runs.
+        until: The simulated duration of each run in seconds.
+        faults: The faults to inject in each run, each made by `at` or `randomly`.
+        calm: The seconds of a fault-free period after `until`, in which `eventually` properties
+            must become true.
+        core: The nodes that are healed for the fault-free period: `"quorum"`, a majority of the
+            nodes of each protocol, or `"all"`. Faults of the other nodes stay in force.
+        keep_going: If false, the first run that violates a property is the last. If true, all runs
+            are made, and each property reports the first run that violates it.
+        workers: The number of processes that share the runs; by default one per CPU. A process that
+            has other threads makes all runs itself. This never changes a result.
+        executor: Makes the runs instead of local processes: a `concurrent.futures.Executor`, a Dask
+            `Client` or `"dask:ADDRESS"`. This never changes a result. Give each worker one
+            thread, and shut the executor down yourself.
+
+    Raises:
+        ScenarioError: If a count is below 1, a duration is not positive, or `core` is unknown.
     """
     check_count("runs", runs)
     check_executor(executor, workers)
@@ -296,7 +309,11 @@ class _Runs:
         said = "not reached" if prop.sort is Sort.REACHABLE else "no violation"
         runs = f"{self.made:,} simulated run{'s' * (self.made != 1)}"
         others = ", ".join(self.properties[each].name for each in sorted(self.broken))
-        more = f"; {others} was broken then" if self.broken and not self.policy.keep_going else ""
+        more = (
+            f"; stopped because {others} was violated"
+            if self.broken and not self.policy.keep_going
+            else ""
+        )
         return Unknown(prop, reason=after_runs(f"{said} in {runs}", self.stopped, more))
 
     def failure(self, prop: Property, number: int, reason: str) -> Broken:
@@ -345,7 +362,7 @@ class _Runs:
             for name in self.aliasing
         ]
         if self.policy.faults and not self.faults:
-            found.append("no fault ever happened, though some were asked for")
+            found.append("no fault ever happened, although some were declared")
         return tuple(found)
 
 

@@ -56,23 +56,36 @@ def replay_in_time(
     timers: Mapping[str, tuple[Seconds, Seconds | None]] | None = None,
     complete: bool = True,
 ) -> Simulation:
-    """Let each choice of a schedule happen at its time, `Choice.at`; returns the run.
+    """Replay a timed schedule exactly, each step at its time `Choice.at`, and return the run.
 
-    Such schedules are those of `Simulation(trace=True)` and of `realise`, and a timed trace holds
-    one. A recorded run happens again: the same fields, timers, histories and schedule. The run ends
-    where a property is broken, which `broken` names, or with the schedule; `eventually` is judged
-    then. `Simulation.schedule` leaves out what was lost: for all it says, that may still arrive, so
-    a run that came to rest by a loss is not `quiescent` here. The schedule of a verdict has it.
+    Timed schedules come from `Simulation(trace=True)`, `realise`, verdicts and timed traces. A
+    recorded run is reproduced with the same fields, timers, histories and schedule. The replay ends
+    at the first violation (see `broken`) or at the end of the schedule, where `eventually` is
+    checked.
 
-    Of a scenario with several worlds the first is taken: give a World for another.
+    Each step must be possible: its message was sent and is not held back, its node is up and not
+    busy, its timer is due by the node's clock, and no other timer or client timeout is overdue.
+    Link latencies are ignored, so a message may take any time.
 
-    `rates` are the seconds that clocks of nodes gain a second, `offsets` what they show at the
-    beginning, in seconds; a schedule may say that, too. `timers` say by name how long timers run,
-    (least, most) in seconds, whatever their handlers say. A schedule that is not `complete`, as of
-    a trace, may lack deliveries that change nothing. They set timers anew, so none is overdue then.
+    `Simulation.schedule` omits lost messages, so a run that became quiescent through a loss is not
+    `quiescent` here. The schedule of a verdict includes them.
 
-    Raises `ScheduleError` for a choice without a time, or one that cannot happen then: which, why
-    not, and what could have. Raises `ScenarioError` for names and numbers that make no sense.
+    Args:
+        scenario: A `World`, or a function that returns one. Of several initial states, the first is
+            used.
+        schedule: The steps, in order of time.
+        properties: The properties to check.
+        rates: By node, the seconds that its clock advances per second.
+        offsets: By node, the seconds that its clock shows at the start. A schedule can set both
+            too: `clock h starts by 0.5 s drifting -1/100`.
+        timers: By timer name, a `(minimum, maximum)` delay in seconds that overrides the handler's.
+        complete: Pass False if the schedule may omit deliveries that change nothing, as a saved
+            trace may. These can reset timers, so no timer then counts as overdue.
+
+    Raises:
+        ScheduleError: If a step has no time or is not possible. The message says why, and lists the
+            possible steps.
+        ScenarioError: If a name or a number is invalid.
     """
     world = in_form(start_of(scenario_of(scenario), 0)[1])
     spans = {name: span_of(name, each) for name, each in (timers or {}).items()}
@@ -130,12 +143,12 @@ class ScriptedSimulation(Simulation):
     def _happen(self, number: int, wanted: Choice) -> None:
         if wanted.at is None:
             raise ScheduleError(
-                f"choice {number}, {wanted}, has no time: give it one, as replace(choice, at=...) "
+                f"step {number}, {wanted}, has no time: give it one, as replace(choice, at=...) "
                 "in nanoseconds, or let `realise` find times for the whole schedule"
             )
-        where = f"choice {number} at {seconds_text(wanted.at)} s, {wanted}"
+        where = f"step {number} at {seconds_text(wanted.at)} s, {wanted}"
         if wanted.at < self.now:
-            raise ScheduleError(f"{where}: it is {self.seconds} s already; time only goes on")
+            raise ScheduleError(f"{where}: the time is already {self.seconds} s")
         self.agenda.run_until(wanted.at)
         try:
             self._check_due(wanted.at)
@@ -150,7 +163,7 @@ class ScriptedSimulation(Simulation):
         if made is not None and made.reading and not wanted.reading:
             made = replace(made, reading="")
         if made != wanted:
-            raise ScheduleError(f"{where}, went otherwise: {made}")
+            raise ScheduleError(f"{where}, happened differently: {made}")
 
     def _check_due(self, now: int) -> None:
         for live in self.processes.values():
@@ -165,7 +178,7 @@ class ScriptedSimulation(Simulation):
         lines = [f"\n    {choice}" for choice in found[:_LISTED_MAX]] or ["\n    (nothing)"]
         more = len(found) - _LISTED_MAX
         lines += [f"\n    and {more} more"] if more > 0 else []
-        return "\n  possible were:" + "".join(lines)
+        return "\n  possible steps:" + "".join(lines)
 
     # -- one choice ------------------------------------------------------------------------------
 
@@ -220,9 +233,9 @@ class ScriptedSimulation(Simulation):
             # It did nothing when it came, and so without time it still is on its way.
             letter = route.arrived.get(wanted.what)
         if letter is None:
-            raise Impossible(f"no such message is on its way from {wanted.source} to {wanted.node}")
+            raise Impossible(f"no such message is in flight from {wanted.source} to {wanted.node}")
         if route.ordered and letter is not route.letters[0]:
-            raise Impossible(f"before it comes {route.letters[0].text}")
+            raise Impossible(f"{route.letters[0].text} must be delivered first")
         if wanted.kind is not Kind.DELIVER:
             change = route.drop if wanted.kind is Kind.DROP else route.copy
             change(letter)
@@ -255,7 +268,7 @@ class ScriptedSimulation(Simulation):
             nodes = [live.name for live in self.nodes]
             pairs = pairs_of(what, nodes, [name for name in self.processes if name not in nodes])
             if kind is Kind.MEND and what not in cluster.cuts:
-                raise Impossible(f"cut are {self.cuts_text() or 'no links'}")
+                raise Impossible(f"the cuts in force are: {self.cuts_text() or 'none'}")
             (self.cut if kind is Kind.CUT else self.mend)(pairs, what)
         elif kind is Kind.LINK:
             # How a link behaves shows in when messages arrive, and the schedule says that.

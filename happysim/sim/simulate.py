@@ -23,13 +23,25 @@ def simulate(
     calm: float | None = None,
     trace: bool = False,
 ) -> Simulation:
-    """Run a scenario for `until` seconds of virtual time; returns the run, to be looked at.
+    """Simulate one run of a scenario in virtual time, and return the finished `Simulation`.
 
-    Each step is judged by `properties`; the run ends where one is broken: see `broken`.
-    With `calm`, a phase without faults follows, in which `eventually` properties must come true
-    within so many seconds. With `trace`, `schedule` holds every step with its time.
+    Its `broken` is None, or the violated property and its message. The same seed gives the same run
+    on every machine.
 
-    Raises `ScenarioError` for times that are none and for faults that name nobody, before it runs.
+    Args:
+        scenario: A `World`, or a function that returns one. Of several initial states, the first is
+            used.
+        properties: The properties to check. The run stops at the first violation.
+        seed: Seeds all random draws.
+        until: The simulated duration in seconds.
+        faults: The faults to inject, each made by `at` or `randomly`.
+        calm: The seconds of a fault-free period after `until`, in which `eventually` properties
+            must become true. A majority of each protocol's nodes is healed for it.
+        trace: Whether to record every step, with its time, in `schedule`.
+
+    Raises:
+        ScenarioError: Before the run starts, if a duration is invalid or a fault names an unknown
+            node.
     """
     check_time("until", until)
     if calm is not None:

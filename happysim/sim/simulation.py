@@ -52,14 +52,43 @@ _COMING_MAX = 50
 
 
 class Simulation(Controls):
-    """A run of a world in virtual time, under the control of a test.
+    """A deterministic simulation of a world in virtual time, driven step by step by a test.
 
-    The same world, seed and calls give the same run on every machine. `properties` are judged after
-    every step; the run stops where one is broken. `faults` befall it. `link` remakes each link of
-    the world's network. `disks` says how disks behave, of all nodes or by name; faults of disks
-    need none of it. With `trace`, `schedule` holds every step.
+    The same world, seed and calls give the same run on every machine. Time is an integer number of
+    nanoseconds, and jumps from event to event. Advance it with `run`, `run_until` or `step`. In
+    between, inspect `world` and inject faults with `crash`, `restart`, `pause`, `resume`, `clog`
+    and `release`. Start any other fault with `end = fault.begin(simulation)`, and end it with
+    `end()`.
 
-    Raises `ScenarioError` for a world that cannot be run.
+    The steps are those of a search, with these differences:
+
+    - An action happens within a second of its guard becoming true.
+    - Node objects stay alive between handlers. Built-in sets in their fields are replaced by sets
+      that iterate in a fixed order.
+    - A field value that a search would reject is found after the node's 1st, 2nd, 4th, 8th...
+      handler call, not at once.
+    - A run that takes steps forever while no time passes ends with an error.
+
+    Args:
+        world: The initial state.
+        seed: Seeds all random draws. Each link, node and fault has its own stream.
+        properties: The properties to check; the run stops at the first violation. `always`,
+            `step_always`, `reachable` and monitors are checked after every step. `linearizable`,
+            the other consistency and isolation checks, `quiescent` and `no_deadlock` need a call of
+            `finish`. For `eventually`, use `simulate`.
+        faults: The faults to inject, each made by `at` or `randomly`.
+        disks: A `Disk` for all nodes, or a dict of them by node name. Disk faults in `faults` do
+            not need it.
+        link: A function that is given each `Link` of the network and returns the one to use.
+        trace: Whether to record every step in `schedule`.
+
+    Attributes:
+        world: The current state, read like a `World`. It also has `now_seconds`.
+        broken: None, or the violated property and its message.
+
+    Raises:
+        ScenarioError: If the world cannot be simulated, or a fault names a node that it does not
+            have.
     """
 
     _cluster_class: ClassVar[type[Cluster]] = Cluster
@@ -157,13 +186,13 @@ class Simulation(Controls):
                 live.host.disk.full = int(state.full)
 
     def check_declared(self, budget: str, what: str) -> None:
-        """Raise `ScenarioError` where a recorded run could not be replayed for want of a budget."""
+        """Raise `ScenarioError` if a recorded run needs a fault budget that its world lacks."""
         faults = self.first_world.tables.faults
         if self.recorder is not None and not getattr(faults, budget):
             wanted = "unsynced_loss=True" if budget == "unsynced_loss" else f"{budget}=1"
             raise ScenarioError(
-                f"{what}: a recorded run replays without time, and there a world remembers what "
-                f"may become of its disks only where it says so; make it with "
+                f"{what}: a recorded run must also replay untimed, which needs this disk fault to "
+                f"be declared; make the world with "
                 f"World.of(..., faults=Faults(crashes=1, {wanted}))"
             )
 
@@ -200,36 +229,45 @@ class Simulation(Controls):
 
     @property
     def seconds(self) -> str:
-        """Seconds since the run began, as exact text."""
+        """The virtual time in seconds, as exact text."""
         return seconds_text(self.agenda.now)
 
     @property
     def is_over(self) -> bool:
-        """True where a property is broken, or nothing is left to happen."""
+        """Whether a property is violated or no event is left."""
         return self.broken is not None or not self.agenda.queue
 
     def run(self, seconds: float) -> Simulation:
-        """Let so much time pass, or less where a property is broken; returns the simulation.
+        """Advance by `seconds` of virtual time, or to the first violation, and return `self`.
 
-        Raises `ScenarioError` for a time that is not a finite number of at least 0, and
-        `HandlerRaised` where a handler raises and no property is there to say so.
+        Histories and quiescence are not checked until `finish` is called.
+
+        Raises:
+            ScenarioError: If `seconds` is negative or not finite.
+            HandlerRaised: If a handler raises and no property reports that.
         """
         return self._run_to(self.now + _duration(seconds, "run"))
 
     def run_until(
         self, wanted: float | Callable[[LiveWorld], bool], *, within: float = 3600.0
     ) -> bool:
-        """Go on to a time, in seconds since the run began, or until `wanted(world)` holds.
+        """Advance to a time, or until a condition holds.
 
-        True where that was met; False where a property was broken first, nothing is left to
-        happen, or `within` seconds have passed. Raises `ScenarioError` for a time in the past.
+        Args:
+            wanted: A time in seconds since the start, or a predicate on the world.
+            within: The most virtual seconds to wait for a predicate.
+
+        Returns:
+            True if the time or the condition was reached. False if a property was violated first,
+                no event is left, or `within` ran out.
+
+        Raises:
+            ScenarioError: If the time is in the past.
         """
         if not callable(wanted):
             until = _duration(wanted, "run_until")
             if until < self.now:
-                raise ScenarioError(
-                    f"run_until({wanted!r}): it is {self.seconds} s already; time only goes on"
-                )
+                raise ScenarioError(f"run_until({wanted!r}): the time is already {self.seconds} s")
             self._run_to(until)
             return self.broken is None
         limit = self.now + _duration(within, "run_until(within=...)")
@@ -242,7 +280,7 @@ class Simulation(Controls):
         return True
 
     def step(self) -> bool:
-        """Let the next event happen; False where there is none, or a property is broken."""
+        """Process the next event. Return False if there is none, or a property is violated."""
         if self.broken is not None or not self._refusal.run(self.agenda.step):
             return False
         self._note_end()
@@ -256,7 +294,11 @@ class Simulation(Controls):
         return self
 
     def finish(self) -> Simulation:
-        """Judge what is judged at the end of a run, and everything else once more."""
+        """Run the end-of-run checks, set `broken` if one fails, and return `self`.
+
+        These are `linearizable`, the other consistency and isolation checks, `quiescent` and
+        deadlock detection. Invariants are checked once more too.
+        """
         if self.first_world.tables.has_programs and self.broken is None and self.cluster.rests:
             for live in self.nodes:
                 live.raised = live.node.happysim_stuck()
@@ -269,32 +311,33 @@ class Simulation(Controls):
     # -- what there is ---------------------------------------------------------------------------
 
     def on_their_way(self) -> Iterator[tuple[Route, Any]]:
-        """Every message that will arrive, with its route, in order of arrival."""
+        """Yield each message in flight with its route, in order of arrival."""
         return self.cluster.on_their_way()
 
     @property
     def is_quiescent(self) -> bool:
-        """True where nothing is left to happen, and no client script awaits an answer."""
+        """Whether no event is left and no client script is waiting for a response."""
         return self.cluster.is_quiescent
 
     @property
     def schedule(self) -> tuple[Choice, ...]:
-        """Every step so far, each with its time `at`.
+        """The steps so far, each with its time `at` in nanoseconds.
 
-        Raises `ScenarioError` without `trace=True`.
+        Raises:
+            ScenarioError: If the simulation was made without `trace=True`.
         """
         if self.recorder is None:
-            raise ScenarioError("this run keeps no schedule; make it with trace=True")
+            raise ScenarioError("this run records no schedule; make it with trace=True")
         return self.recorder.schedule
 
     @property
     def handled(self) -> int:
-        """How many handler calls there were."""
+        """The number of handler calls so far."""
         return sum(each.calls for each in self.nodes)
 
     @property
     def judged(self) -> dict[Property, int]:
-        """How often each property was asked."""
+        """How often each property was evaluated."""
         return {} if self._checker is None else self._checker.judged
 
     @property
@@ -303,7 +346,13 @@ class Simulation(Controls):
         return frozenset() if self._checker is None else frozenset(self._checker.reached)
 
     def summary(self) -> Summary:
-        """What happened so far, in numbers."""
+        """Return statistics of the run so far, by node and by link.
+
+        `summary().links[source, target]` counts the messages that were `sent`, `delivered`, `lost`,
+        `corrupted`, `duplicated`, `severed` by a partition or `missed` by a node that was down. It
+        also has their `bytes`, and the time `queued_ns` spent waiting for bandwidth.
+        `summary().nodes[name]` has `handled`, `sent`, `received` and `is_up`.
+        """
         return Summary.of(self.cluster)
 
 
@@ -347,5 +396,5 @@ def _duration(seconds: object, what: str) -> int:
     if not isinstance(seconds, int | float) or isinstance(seconds, bool):
         raise ScenarioError(f"{what}({seconds!r}): a time is a number of seconds")
     if not 0 <= seconds < float("inf"):
-        raise ScenarioError(f"{what}({seconds!r}): a time is finite, and not before the start")
+        raise ScenarioError(f"{what}({seconds!r}): a time must be finite and not negative")
     return ns_of(seconds)

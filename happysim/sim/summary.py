@@ -12,7 +12,7 @@ from happysim.sim.runtime.route import Traffic
 
 @dataclass(frozen=True)
 class NodeCounts:
-    """Of one node or client script: handler calls, messages sent and messages handled."""
+    """The handler calls, sent messages and received messages of one node or client script."""
 
     handled: int
     sent: int
@@ -22,7 +22,14 @@ class NodeCounts:
 
 @dataclass(frozen=True)
 class Summary:
-    """A run in numbers. `ns` is virtual time; `links` is the traffic matrix: (source, target)."""
+    """Statistics of a simulated run.
+
+    Attributes:
+        ns: The virtual time in nanoseconds.
+        nodes: The counts of each node and client script, by name.
+        links: The traffic of each link that was used, by `(source, target)`.
+        calls: The number of client operations.
+    """
 
     ns: int
     nodes: dict[str, NodeCounts]
@@ -31,7 +38,7 @@ class Summary:
 
     @classmethod
     def of(cls, cluster: Cluster) -> Summary:
-        """The numbers of a run, of which this is the cluster, as it stands."""
+        """Return the current statistics of `cluster`."""
         links = {
             (route.source, route.target.name): route.counts()
             for route in sorted(cluster.routes(), key=lambda r: (r.source, r.target.name))

@@ -45,7 +45,7 @@ SEEDS = 10**9
 
 
 def usual_faults() -> Menu:
-    """The faults that a swarm draws from, by name: what any protocol here has to live with."""
+    """Return the default `menu` of `swarm`, as `(name, fault)` pairs."""
     return (
         ("crashes", Crash(down_max=1)),
         ("pauses", Pause()),
@@ -144,8 +144,8 @@ class Swarm(Simulated):
                 )
                 words.append(
                     f"{name} every {every:g} s for {lasting:g} s"
-                    + " of who is at work" * at_work
-                    + " in turn" * in_turn
+                    + " right after a step" * at_work
+                    + " one at a time" * in_turn
                 )
         return found, words
 
@@ -175,10 +175,10 @@ class Swarm(Simulated):
 # The weather of a run: what else is drawn is drawn within it. Most mistakes need one thing to go
 # wrong at the right time, and a second one only gets in its way.
 ANYTHING, NO_FAULTS, STILL_NETWORK, ONE_FAULT, ONE_AT_A_TIME, CUT_OFF = WEATHERS = (
-    "anything goes",
-    "wild network",
-    "still network",
-    "one sort of fault",
+    "all faults",
+    "unreliable network only",
+    "reliable network",
+    "one kind of fault",
     "one fault at a time",
     "one node cut off at a time",
 )
@@ -249,23 +249,47 @@ def swarm(  # noqa: PLR0913 - each is a keyword that a user sets alone
     workers: int | None = None,
     executor: Any = None,
 ) -> Swarm:
-    """Look at `runs` runs, each with knobs drawn anew: `check(prop, by=swarm(seed=1, runs=200))`.
+    """Return a search strategy for swarm testing: simulations, each with a random configuration.
 
-    Drawn are: which faults of `menu` there are (see `usual_faults`), how often, for how long, and
-    whether they befall nodes at any time or right after a step; latency, loss (up to `loss_max`),
-    duplication and reordering of links; and for each of the scenario's `arguments` one of the
-    values given. Times are in proportion to the protocol's own timers. Where the world's `Faults`
-    say `unsynced_loss`, a third of the runs have disks that lose what was not synced. `faults`
-    befall every run.
+    Use it as `check(prop, by=swarm(seed=1, runs=200))`. Each run draws:
 
-    After `until` seconds of that, `eventually` properties must come true within `calm` seconds,
-    while a `core` of the nodes is healthy: "quorum" or "all". The first run that breaks a property
-    is the last, unless `keep_going`: then each property has the first run that breaks it.
+    - which faults of `menu` occur, how often, for how long, and whether right after a step;
+    - the loss, duplication and reordering of links, and their latency if the world has no `Network`
+      of its own;
+    - a value for each of `arguments`;
+    - if the world declares `Faults(unsynced_loss=True)`, whether disks lose unsynced writes (in a
+      third of the runs).
 
-    The same seed draws the same knobs on the same code. A failing run is shown with its knobs and
-    its own seed: `swarm(seed=THAT, runs=1)` makes it again. Its trace replays without either.
-    `workers` and `executor` are as for `simulated`.
-    Raises `ScenarioError` for counts, times or rates that are none.
+    Times are proportional to the protocol's longest timer. A failing run is reported with its
+    configuration and its own seed, and `swarm(seed=THAT, runs=1)` repeats it on the same code. Its
+    saved trace needs neither.
+
+    A swarm proves nothing, so the verdict is `Unknown` if it finds no violation. To accept that,
+    use `@bounded(by=swarm(seed=1), unknown_passes=True)`.
+
+    Args:
+        seed: Seeds the configurations and the runs.
+        runs: The number of runs.
+        until: The seconds of each run during which faults are injected.
+        calm: The seconds of a fault-free period after `until`, in which `eventually` properties
+            must become true.
+        faults: More faults to inject in every run, each made by `at` or `randomly`.
+        menu: The faults to draw from, as `(name, fault)` pairs. The default is `Crash(down_max=1)`,
+            `Pause()`, `Clog()`, `Echo()`, `Partition()` and `Partition(one_way=True)`.
+        arguments: The values to draw from, by the name of a parameter of the scenario.
+        loss_max: The highest message loss rate that is drawn.
+        core: The nodes that are healed for the fault-free period: `"quorum"`, a majority of the
+            nodes of each protocol, or `"all"`. Faults of the other nodes stay in force.
+        keep_going: If false, the first run that violates a property is the last. If true, all runs
+            are made, and each property reports the first run that violates it.
+        workers: The number of processes that share the runs; by default one per CPU. A process that
+            has other threads makes all runs itself. This never changes a result.
+        executor: Makes the runs instead of local processes: a `concurrent.futures.Executor`, a Dask
+            `Client` or `"dask:ADDRESS"`. This never changes a result. Give each worker one
+            thread, and shut the executor down yourself.
+
+    Raises:
+        ScenarioError: If a count, duration or rate is out of range, or `core` is unknown.
     """
     check_count("runs", runs)
     check_executor(executor, workers)

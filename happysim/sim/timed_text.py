@@ -80,7 +80,7 @@ def clocks_of(
     clocks = {name: right._replace(ahead=exactly(each)) for name, each in offsets.items()}
     for name, rate in rates.items():
         if exactly(rate) <= 0:
-            wrong = "a clock gains more than 0 seconds a second"
+            wrong = "a clock rate must be above 0"
             raise ScenarioError(f"rates={{{name!r}: {rate!r}}}: {wrong}")
         clocks[name] = clocks.get(name, right)._replace(drift=exactly(rate) - 1)
     for choice in schedule:
@@ -100,7 +100,7 @@ def span_of(name: str, given: tuple[Seconds, Seconds | None]) -> Span:
     least, most = given
     low, high = exactly(least), None if most is None else exactly(most)
     if low < 0 or (high is not None and high < low):
-        wrong = "the least is below 0, or above the most"
+        wrong = "the minimum is negative, or above the maximum"
         raise ScenarioError(f"timers={{{name!r}: {given!r}}}: {wrong}")
     return round(low * NS), None if high is None else round(high * NS)
 

@@ -121,7 +121,7 @@ def _in_order(job: Callable[[int], _T], count: int, pipes: list[Connection]) -> 
             said, made = pipes[number % len(pipes)].recv()
         except EOFError:
             raise HappysimError(
-                f"the process that makes run {number} was killed; for want of memory, perhaps: "
+                f"the process that makes run {number} was killed, possibly out of memory; "
                 "make shorter runs, or give workers=1"
             ) from None
         if said == _RAISED:

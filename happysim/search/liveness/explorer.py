@@ -1,4 +1,9 @@
-"""What fills a graph, breadth first: in the native library where a state is a world, else here."""
+"""What fills a graph, breadth first: in the native library where a state is a world, else here.
+
+A view is an assumption, so it is tested before the verdict is `Holds`: each state that was merged
+with another, and `_FURTHER` (2,000) states beyond those, must have the same steps as that other.
+Otherwise the verdict is `Unknown`.
+"""
 
 from __future__ import annotations
 

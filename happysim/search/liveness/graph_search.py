@@ -26,7 +26,7 @@ _STEPS_FOR_PILES = 2000
 # The native library numbers a world and one bit in 32.
 _WORLDS_MAX = 2**31 - 1
 
-_TOO_COARSE = "the view takes worlds for one that do not go on alike"
+_TOO_COARSE = "the view is not a sound abstraction: it merges states that behave differently"
 
 
 class GraphSearch:
@@ -53,7 +53,7 @@ class GraphSearch:
         if self.space.view and not (self.search.found or self.doubt or self.exploration.stopped):
             for count, step in enumerate(self.explorer.differences()):
                 if step:
-                    self.doubt = f"{_TOO_COARSE}: they differ in `{step}`"
+                    self.doubt = f"{_TOO_COARSE}; they differ in `{step}`"
                 if step or (count % _WORLDS_A_TICK == 0 and not self.search.goes_on()):
                     break
 
@@ -114,7 +114,7 @@ class GraphSearch:
         else:
             assert self.space.view, "a lasso of the graph is none of the protocol"
             self.doubt = (
-                f"{_TOO_COARSE}: a cycle of {len(cycle)} steps does not really repeat fairly"
+                f"{_TOO_COARSE}; a cycle of {len(cycle)} steps does not really repeat fairly"
             )
 
     def _walk_to(self, world: int) -> tuple[str, Walk] | None:
@@ -134,7 +134,7 @@ class GraphSearch:
             offer = space.offers(state)[place]
             after = space.take(state, offer)
             if after is None or not walk.take_like(offer, space.key(after)):
-                self.doubt = f"{_TOO_COARSE}: they differ in `{offer.choice}`"
+                self.doubt = f"{_TOO_COARSE}; they differ in `{offer.choice}`"
                 return None
         return name, walk
 
@@ -142,30 +142,32 @@ class GraphSearch:
         """The verdict where no counterexample was found."""
         prop, done = self.search.prop, self.exploration
         limits = [f"depth {self.search.bounds.max_depth}"] * done.depth_limited
-        bounds = " and ".join(limits + ["the bound `within`"] * done.outside)
+        bounds = " and ".join(limits + ["the state constraint"] * done.outside)
         if why := self._undecided(bounds):
             return Unknown(prop, reason=why)
         assumed = []
         if prop.is_of_liveness or prop.liveness.rules:
             assumed.append(f"under {prop.liveness.fairness}")
         if self.space.view:
-            assumed.append("if worlds with one view go on alike")
+            assumed.append("assuming the view is a sound abstraction")
         if bounds and prop.is_of_liveness:
-            assumed.append("no fair cycle lies inside, and runs that leave were not judged")
+            assumed.append(
+                "no fair cycle lies inside the bound; runs that leave it were not checked"
+            )
         return Holds(prop, bounds=bounds, assumed="; ".join(assumed))
 
     def _undecided(self, bounds: str) -> str:
         search, graph, stopped = self.search, self.graph, self.exploration.stopped
         if search.found:
-            return "a handler raised, so part of the worlds is missing"
+            return "a handler raised, so some states were not explored"
         if self.doubt:
             return self.doubt
         if stopped is not None:
             runs = f" and {search.runs:,} random runs" if search.runs else ""
             advice = "" if bounds or stopped == "worlds" else f"{NEEDS_END}, or view="
-            return Stop(stopped, "", f" after {graph.worlds:,} worlds{runs}", advice).reason
+            return Stop(stopped, "", f" after {graph.worlds:,} states{runs}", advice).reason
         is_never_met = graph.count(HOT) == graph.worlds and (self.space.anew or graph.count(ASKED))
-        return f"it never comes about within {bounds}, and every run leaves" if is_never_met else ""
+        return f"every run leaves {bounds} before it reaches the goal" if is_never_met else ""
 
     def vacuous(self) -> list[str]:
         """That nothing was ever waited for, if so."""
@@ -173,9 +175,11 @@ class GraphSearch:
         if self.search.found or self.exploration.stopped or not prop.is_of_liveness:
             return []
         if not space.anew:
-            return [] if graph.count(ASKED) else [f"{prop.name} never had anything to wait for"]
+            return (
+                []
+                if graph.count(ASKED)
+                else [f"{prop.name} is vacuous: it never had anything to wait for"]
+            )
         if all(space.lacks(state) is None for _, state in self.search.firsts):
-            return [
-                f"{prop.name} is true from the start; leads_to asks whether it comes true again"
-            ]
+            return [f"{prop.name} is true from the start; use leads_to to check that it recurs"]
         return []

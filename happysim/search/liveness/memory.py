@@ -41,7 +41,7 @@ class Memory:
         if isinstance(said, str) and said:
             return said
         raise PropertyError(
-            f"{self.prop.name}.is_hot returned {said!r:.60}; return False where nothing is "
+            f"{self.prop.name}.is_hot returned {said!r:.60}; return False if nothing is "
             "awaited, else True or a text that says what is"
         )
 

@@ -68,7 +68,7 @@ def _not_in_time(properties: Sequence[Property]) -> list[str]:
     for prop in properties:
         prop.check_in_time()
     hot = [prop for prop in properties if prop.sort is Sort.MONITOR and prop.is_of_liveness]
-    return [f"only a search judges whether {prop.name} stays hot" for prop in hot]
+    return [f"only a search can check whether {prop.name} stays hot" for prop in hot]
 
 
 def _together(properties: Sequence[Property], reports: list[Report]) -> Report:
@@ -105,7 +105,9 @@ class _OfRuns:
         (prop,) = properties
         search = RunSearch(scenario, prop, bounds, progress)
         if not search.firsts:
-            return search.conclude(Unknown(prop, reason="no world lies within the bound `within`"))
+            return search.conclude(
+                Unknown(prop, reason="no initial state satisfies the constraint `within`")
+            )
         if isinstance(self.by, RandomRuns):
             return _at_random(search, self.by)
         random = uniform(self.by.seed) if isinstance(self.by, Portfolio) else None

@@ -1,7 +1,10 @@
 """One run as a property of liveness sees it, and whether it can go on waiting for ever.
 
 Every counterexample passes through here, whoever found it: the graph, a random run, the shrinker,
-or a trace. So none rests on more than its own steps.
+or a trace. So none rests on more than its own steps. A replay checks again that the cycle closes,
+is fair and never reaches the goal. If it no longer closes, the run continues fairly, in case it
+closes elsewhere. A cycle that closes only modulo a view is reported after the protocol has gone
+round it `ROUNDS` (32) more times without starving a message.
 """
 
 from __future__ import annotations
@@ -135,12 +138,12 @@ class Walk:
             del owed_since[offer.label]
         if self.since is None:
             return None
-        why = f"still so after {steps:,} more fair steps, though no cycle proves that it stays so"
+        why = f"still violated after {steps:,} more fair steps, but no cycle proves it"
         return Lasso(stem, f"{lacks or self._unmet}; {why}", 0, steps)
 
     @property
     def _unmet(self) -> str:
-        return "hot" if self.space.is_monitor else "not true"
+        return "hot" if self.space.is_monitor else "liveness violated"
 
     def _arrive(self, state: State, is_asked: bool) -> None:
         marks, at, key = self.space.marks(state), len(self.states), None
@@ -189,7 +192,7 @@ class Walk:
     def _excuse(self, timer: int, step: int) -> str:
         label = self.space.labels.values[timer]
         return (
-            f"step {step} sets `{label.name}` of {label.node} anew, so it need not fire, "
+            f"step {step} resets the timer `{label.name}` of {label.node}, so it need not fire, "
             f"unless fair=strongly_fair({label.name!r})"
         )
 
@@ -205,16 +208,16 @@ class Walk:
         lacks = space.lacks(self.states[-1]) or self._unmet
         parts = [f"{lacks}, from step {self.since} on" if self.since else lacks]
         steps = f"steps {last - cycle + 1} to {last}" if cycle > 1 else f"step {last}"
-        parts.append(f"{steps} can repeat for ever" if cycle else "nothing more has to happen")
+        parts.append(f"{steps} can repeat for ever" if cycle else "the run can stop here")
         if space.identity(self.states[-1]) != space.identity(self.states[last - cycle]):
-            parts[-1] += ", by the view" if space.view else ", while messages pile up"
+            parts[-1] += ", modulo the view" if space.view else ", while messages pile up"
             if space.view or space.is_monitor:
-                parts[-1] += f" (tried {ROUNDS} times)"
+                parts[-1] += f" (checked for {ROUNDS} more rounds)"
         for offer in self.offers[-1]:
             if not self._stays(offer.label, offer.is_held, last - cycle):
                 continue
             if offer.is_held:
-                parts.append(f"`{offer.choice}` is patient, and messages never cease")
+                parts.append(f"`{offer.choice}` is patient, and messages never stop arriving")
             elif offer.choice.kind in _REPAIRS and not offer.choice.crashing:
                 word = offer.choice.kind.value
                 parts.append(f"no {word} has to happen, unless fair=weakly_fair({word!r})")

@@ -34,7 +34,7 @@ _FAR = 1e12
 
 
 class FaultTarget(Protocol):
-    """What a fault may see of a run, and do to it: `Simulation` says how each is meant."""
+    """The part of a `Simulation` that a fault may use. `Simulation` documents the methods."""
 
     agenda: Agenda
 
@@ -74,27 +74,34 @@ class FaultTarget(Protocol):
 
 
 class Fault(Protocol):
-    """A fault for simulations. A subclass needs only `begin`.
+    """The base class of faults for simulations. A subclass needs only `begin`.
 
-    A fault may have more: `aimed(simulation, random, name)` draws one that befalls this node, for
-    `randomly(..., at_work=True)`; `outlast(simulation, core)` lets one that was ended for the sake
-    of a healthy core go on for all others; `needs_disk` is true where nodes must have disks; and
-    `interrupts` is true for a crash of its `node` that may fall inside a handler.
+    Inject a fault with `at` or `randomly`, or by hand with `end = fault.begin(simulation)`. A
+    subclass may also define:
+
+    - `aimed(simulation, random, name)`: return a fault that hits the node `name`, for
+      `randomly(..., at_work=True)`.
+    - `outlast(simulation, core)`: continue the fault for the other nodes, after it was ended to
+      heal the nodes in `core` for a liveness check.
+    - `needs_disk`: true if the nodes need simulated disks.
+    - `interrupts`: true if it crashes its `node`, possibly inside a handler.
+
+    Shrinking does not move user-defined faults in time, because they may depend on it.
     """
 
     def check(self, simulation: FaultTarget) -> None:
-        """Raise `ScenarioError` where it names what is not there."""
+        """Raise `ScenarioError` if the fault names something that `simulation` does not have."""
 
     def drawn(self, simulation: FaultTarget, random: Random) -> Fault | None:
-        """The fault with every name left out filled in; None where it can befall nobody now."""
+        """Return the fault with its omitted names drawn from `random`, or None to skip it now."""
         return self
 
     def begin(self, simulation: FaultTarget) -> End:
-        """Let it happen now; returns what ends it."""
+        """Inject the fault into `simulation` now, and return a function that ends it."""
         raise NotImplementedError
 
     def spares(self, simulation: FaultTarget, names: Container[str]) -> bool:
-        """True where it leaves these processes, and what they send each other, alone."""
+        """Return whether the fault affects neither `names` nor the messages between them."""
         return False
 
 
@@ -123,7 +130,7 @@ def check_amount(amount: object, what: str, least: float | None = None) -> None:
     )
     if not numbers or len(ends) != 2 or not -_FAR < ends[0] <= ends[1] < _FAR:
         raise ScenarioError(
-            f"{what}: {amount!r} is no amount; give a number, or a range (low, high) to draw from"
+            f"{what}: {amount!r} is not an amount; give a number, or a range (low, high)"
         )
     if least is not None and ends[0] < least:
         raise ScenarioError(f"{what}: {amount!r} is less than {least}")
@@ -144,7 +151,7 @@ def drawn_amount(amount: Amount, random: Random) -> float | Fraction:
 
 
 class OfNode:
-    """What faults of one node share: a name, and perhaps an amount to draw from a range."""
+    """The base class of faults that have a node name, and possibly an amount to draw."""
 
     node: str
     amount: ClassVar[str] = ""  # the field that holds it
@@ -172,7 +179,7 @@ class OfNode:
         return made
 
     def fits(self, node: LiveNode) -> bool:
-        """True where it may befall this node now."""
+        """Return whether the fault can be injected into `node` now."""
         return True
 
     def spares(self, simulation: FaultTarget, names: Container[str]) -> bool:

@@ -26,7 +26,7 @@ class _OfDisk(OfNode):
 
     @property
     def told(self) -> tuple[str, str]:
-        """`notes`, by the name that it had in 0.1."""
+        """The texts that record the start and the end of the fault; an alias of `notes`."""
         return self.notes
 
     def begin(self, simulation: FaultTarget) -> End:
@@ -42,9 +42,14 @@ class _OfDisk(OfNode):
 
 @dataclass(frozen=True)
 class LoseUnsynced(_OfDisk):
-    """While it lasts, a crash of the node loses a suffix of the writes since its last sync.
+    """While active, a crash of the node loses a random suffix of the writes since its last sync.
 
-    How much is lost is drawn at the crash.
+    This fault does not crash the node itself. In a search this fault is `Faults(crashes=1,
+    unsynced_loss=True)`. A simulation that is recorded, or run by `check`, needs the same
+    declaration in its world.
+
+    Attributes:
+        node: The name of the node. If empty, one is drawn each time.
     """
 
     node: str = ""
@@ -55,7 +60,15 @@ class LoseUnsynced(_OfDisk):
 
 @dataclass(frozen=True)
 class TearWrites(_OfDisk):
-    """While it lasts, a crash of the node may cut an unsynced write short, and lose later ones."""
+    """Torn writes: while active, a crash may leave an unsynced write partial and lose later ones.
+
+    After the restart, `host.torn` names the torn records. This fault does not crash the node
+    itself. In a search this fault is `Faults(crashes=1, tears=1)`. A simulation that is recorded,
+    or run by `check`, needs the same declaration in its world.
+
+    Attributes:
+        node: The name of the node. If empty, one is drawn each time.
+    """
 
     node: str = ""
     declared: ClassVar[tuple[str, ...]] = ("tears",)
@@ -65,9 +78,14 @@ class TearWrites(_OfDisk):
 
 @dataclass(frozen=True)
 class LyingSync(_OfDisk):
-    """While it lasts, syncs of the node only pretend: a later crash loses what they confirmed.
+    """Lost fsyncs: while active, `host.sync()` returns without making the writes durable.
 
-    The first sync after its end writes everything. At most the last few syncs are lost.
+    A later crash loses at most the last few syncs. The first sync after the fault ends writes
+    everything. In a search this fault is `Faults(crashes=1, lies=1)`. A simulation that is
+    recorded, or run by `check`, needs the same declaration in its world.
+
+    Attributes:
+        node: The name of the node. If empty, one is drawn each time.
     """
 
     node: str = ""
@@ -78,9 +96,14 @@ class LyingSync(_OfDisk):
 
 @dataclass(frozen=True)
 class FillDisk(_OfDisk):
-    """While it lasts, the disk of the node is full: `host.sync()` raises `DiskFull`.
+    """Fill a node's disk, so that `host.sync()` raises `DiskFull` until the fault ends.
 
-    A node that lets that out goes down. The end makes room, and restarts it where it is down.
+    If a handler does not catch that, its work since its last sync is undone and the node crashes.
+    The end of the fault frees the disk and restarts the node if it is down. In a search this fault
+    is `Faults(fills=..., frees=...)`.
+
+    Attributes:
+        node: The name of the node. If empty, one is drawn each time.
     """
 
     node: str = ""
@@ -100,9 +123,11 @@ class FillDisk(_OfDisk):
 
 @dataclass(frozen=True)
 class SlowDisk(OfNode):
-    """While it lasts, each sync of the node takes `seconds` longer; the node is busy until then.
+    """Make each `host.sync()` of a node take longer. The node is busy while it syncs.
 
-    Of a range, each sync draws anew.
+    Attributes:
+        node: The name of the node. If empty, one is drawn each time.
+        seconds: The extra time per sync, or a `(low, high)` range from which each sync draws.
     """
 
     node: str = ""
@@ -167,7 +192,16 @@ def _durable_fields(live: LiveNode) -> Iterator[str]:
 
 @dataclass(frozen=True)
 class Wipe(_AtRestart):
-    """A node goes down; at its restart its disk holds what the node was made with."""
+    """Crash a node, and restart it with an empty disk when the fault ends.
+
+    Its durable fields return to their initial values. In a search this fault is `Faults(crashes=1,
+    wipes=1)`. A simulation that is recorded, or run by `check`, needs the same declaration in its
+    world.
+
+    Attributes:
+        node: The name of the node. If empty, one is drawn each time.
+        atlas: An `Atlas(quorum)` that keeps that many copies of each record intact.
+    """
 
     node: str = ""
     atlas: Atlas | None = None
@@ -176,7 +210,15 @@ class Wipe(_AtRestart):
 
 @dataclass(frozen=True)
 class RollBack(_AtRestart):
-    """A node goes down; at its restart its disk holds what it held before its last sync."""
+    """Disk rollback: crash a node, and restart it with the disk as it was before its last sync.
+
+    The restart comes when the fault ends. In a search this fault is `Faults(crashes=1, stales=1)`.
+    A simulation that is recorded, or run by `check`, needs the same declaration in its world.
+
+    Attributes:
+        node: The name of the node. If empty, one is drawn each time.
+        atlas: An `Atlas(quorum)` that keeps that many copies of each record intact.
+    """
 
     node: str = ""
     atlas: Atlas | None = None
@@ -185,7 +227,18 @@ class RollBack(_AtRestart):
 
 @dataclass(frozen=True)
 class Rot(_AtRestart):
-    """A node goes down; at its restart a record of its disk (`log[1]`, or drawn) is damaged."""
+    """Bit rot: crash a node, and restart it with one corrupted record when the fault ends.
+
+    Each element of a durable list is a record, and so is each other durable field. After the
+    restart, `host.damaged` names the corrupted ones. In a search this fault is `Faults(crashes=1,
+    rots=1)`. A simulation that is recorded, or run by `check`, needs the same declaration in its
+    world.
+
+    Attributes:
+        node: The name of the node. If empty, one is drawn each time.
+        address: The record, such as `"log[1]"`. If empty, one is drawn.
+        atlas: An `Atlas(quorum)` that keeps that many copies of each record intact.
+    """
 
     node: str = ""
     address: str = ""
@@ -195,7 +248,17 @@ class Rot(_AtRestart):
 
 @dataclass(frozen=True)
 class Misdirect(_AtRestart):
-    """A node goes down; at its restart a record that it synced last lies on another's place."""
+    """Misdirected write: crash a node, and restart it with one record written over another.
+
+    The misplaced record is one from its last sync, and the restart comes when the fault ends. In a
+    search this fault is `Faults(crashes=1, misdirects=1)`. A simulation that is recorded, or run by
+    `check`, needs the same declaration in its world.
+
+    Attributes:
+        node: The name of the node. If empty, one is drawn each time.
+        address: The record, such as `"log[1]"`. If empty, one is drawn.
+        atlas: An `Atlas(quorum)` that keeps that many copies of each record intact.
+    """
 
     node: str = ""
     address: str = ""

@@ -28,7 +28,7 @@ def _shuffled(simulation: FaultTarget, random: Random) -> list[str]:
 
 @dataclass(frozen=True)
 class OfRoute:
-    """What faults of what one process sends another share: the names of both."""
+    """The base class of faults that affect the messages from one process to another."""
 
     source: str = ""
     target: str = ""
@@ -62,9 +62,14 @@ class OfRoute:
 
 @dataclass(frozen=True)
 class Clog(OfRoute):
-    """What one process sends another is held back; the end releases it, in its order.
+    """Delay the messages on one link until the fault ends, and then release them in order.
 
-    A message that comes late is worse for many protocols than one that never comes.
+    For many protocols a late message is worse than a lost one. A search needs no budget for this,
+    because it can delay any message.
+
+    Attributes:
+        source: The sender. If both names are empty, two nodes are drawn each time.
+        target: The receiver.
     """
 
     def begin(self, simulation: FaultTarget) -> End:
@@ -74,10 +79,14 @@ class Clog(OfRoute):
 
 @dataclass(frozen=True)
 class Echo(OfRoute):
-    """What one process sends another is recorded; the end lets all of it come again, as copies.
+    """Record the messages on one link, and deliver duplicates of them all when the fault ends.
 
-    An old message that comes a second time finds a receiver that has long gone on. Links that keep
-    their order make no copies, so there it does nothing.
+    This tests how a receiver handles old messages. It does nothing on an ordered network. In a
+    search this fault is `Faults(duplicates=...)`.
+
+    Attributes:
+        source: The sender. If both names are empty, two nodes are drawn each time.
+        target: The receiver.
     """
 
     def begin(self, simulation: FaultTarget) -> End:
@@ -101,7 +110,7 @@ class Cut:
         return not any(one in names and two in names for one, two in self.pairs())
 
     def pairs(self) -> Pairs:
-        """Senders and receivers that it keeps apart."""
+        """Return the (sender, receiver) pairs whose messages are dropped."""
         raise NotImplementedError
 
     def __str__(self) -> str:
@@ -110,10 +119,20 @@ class Cut:
 
 @dataclass(frozen=True)
 class Partition(Cut):
-    """Messages do not cross between sides: `Partition(["n1"], ["n2", "n3"])`.
+    """Network partition: drop the messages between sides, as in `Partition(["n1"], ["n2", "n3"])`.
 
-    With `one_way`, only what the first side sends to the others is lost. Processes that no side
-    names reach everyone. With no sides, two are drawn: a random split of the nodes.
+    Messages in flight across it are lost too. Processes that no side names can reach everyone. If
+    several partitions cut a link, it works again when the last one heals. In a search this fault is
+    `Faults(partitions=..., heals=..., splits=...)`.
+
+    Args:
+        sides: Two or more lists of names. If omitted, the nodes are split in two at random each
+            time.
+        one_way: If true, the partition is asymmetric: only the messages from the first side to the
+            others are lost.
+
+    Raises:
+        ScenarioError: If there is only one side, a side is empty, or a name is on two sides.
     """
 
     sides: tuple[tuple[str, ...], ...] = ()
@@ -136,7 +155,7 @@ class Partition(Cut):
             )
         for name in named:
             if named.count(name) > 1:
-                raise ScenarioError(f"{given}: {name!r} stands on two sides")
+                raise ScenarioError(f"{given}: {name!r} is on two sides")
 
     def check(self, simulation: FaultTarget) -> None:
         simulation.check_names([name for side in self.sides for name in side], str(self))
@@ -152,7 +171,7 @@ class Partition(Cut):
         return Partition(sorted(names[:at]), sorted(names[at:]), one_way=self.one_way)
 
     def aimed(self, simulation: FaultTarget, random: Random, name: str) -> Fault | None:
-        """It cuts one node off from the others; one way, nobody hears it, or it hears nobody."""
+        """Return a partition that isolates node `name`; if one-way, in a random direction."""
         others = [each.name for each in simulation.nodes if each.name != name]
         if self.sides or not others:
             return self if self.sides else None
@@ -161,14 +180,14 @@ class Partition(Cut):
         return Partition(first, second, one_way=self.one_way)
 
     def outlast(self, simulation: FaultTarget, core: Sequence[str]) -> None:
-        """Go on for all but a core and the clients."""
+        """Continue the partition, except among the nodes in `core` and the clients."""
         nodes = {each.name for each in simulation.nodes}
         healthy = {*core, *(name for name in simulation.processes if name not in nodes)}
         others = [pair for pair in self.pairs() if not healthy.issuperset(pair)]
         simulation.cut(others, f"{self}, but for {' '.join(core)}")
 
     def pairs(self) -> Pairs:
-        """Senders and receivers that it keeps apart."""
+        """Return the (sender, receiver) pairs whose messages are dropped."""
         found: Pairs = []
         for at, side in enumerate(self.sides):
             for one, two in product(side, chain(*self.sides[at + 1 :])):
@@ -185,10 +204,14 @@ class Partition(Cut):
 
 @dataclass(frozen=True)
 class Bridge(Cut):
-    """Two sides that reach each other through one node alone: `Bridge("n3", ["n1"], ["n2"])`.
+    """Partial partition: two sides can reach one bridge node, but not each other.
 
-    Every node of a side still talks to the bridge, so both may see a majority. With no names, the
-    bridge and the sides are drawn.
+    For example, `Bridge("n3", ["n1"], ["n2"])`. Both sides may then see a majority.
+
+    Args:
+        bridge: The node that both sides reach. If no names are given, the bridge and the sides are
+            drawn each time, which needs three nodes.
+        sides: The lists of names that are cut off from each other.
     """
 
     bridge: str = ""
@@ -214,7 +237,7 @@ class Bridge(Cut):
         return Bridge(names[0], sorted(names[1:half]), sorted(names[half:]))
 
     def pairs(self) -> Pairs:
-        """Senders and receivers that it keeps apart."""
+        """Return the (sender, receiver) pairs whose messages are dropped."""
         return Partition(*self.sides).pairs()
 
     def __str__(self) -> str:
@@ -223,10 +246,13 @@ class Bridge(Cut):
 
 @dataclass(frozen=True)
 class Ring(Cut):
-    """Every node reaches a majority, and no two reach the same: the nodes stand in a ring.
+    """Jepsen's majorities-ring partition: every node reaches a majority, but a different one.
 
-    Each reaches its nearest neighbours on either side, and they reach it. The order is that of
-    `order`, or drawn. Source: the majorities-ring nemesis of Jepsen.
+    The nodes form a ring, and each reaches only its nearest neighbours on both sides. This needs at
+    least four nodes.
+
+    Attributes:
+        order: The names in ring order. If empty, an order of all nodes is drawn each time.
     """
 
     order: tuple[str, ...] = ()
@@ -235,9 +261,7 @@ class Ring(Cut):
         if isinstance(self.order, str) or len(set(self.order)) < len(self.order):
             raise ScenarioError(f"Ring(order={self.order!r}): give the names in a tuple, each once")
         if 0 < len(self.order) < 4:
-            raise ScenarioError(
-                f"Ring(order={self.order!r}): of fewer than four nodes, every two are neighbours"
-            )
+            raise ScenarioError(f"Ring(order={self.order!r}): a ring needs at least four nodes")
         simulation.check_names(self.order, str(self))
 
     def drawn(self, simulation: FaultTarget, random: Random) -> Fault | None:
@@ -246,7 +270,7 @@ class Ring(Cut):
         return Ring(order) if len(order) > 3 else None
 
     def pairs(self) -> Pairs:
-        """Senders and receivers that it keeps apart."""
+        """Return the (sender, receiver) pairs whose messages are dropped."""
         count = len(self.order)
         # A majority of n holds n // 2 others; half of them on either side, at the least.
         reach = max(1, (count // 2 + 1) // 2)
@@ -263,10 +287,14 @@ class Ring(Cut):
 
 @dataclass(frozen=True)
 class Swizzle:
-    """All links of some nodes clog one node after another, and open again in another order.
+    """FoundationDB's swizzle-clogging: clog nodes one by one, then unclog them in another order.
 
-    `every` seconds lie between one and the next. With no names, a random part of the nodes is
-    drawn. Source: swizzle-clogging, of FoundationDB's simulation.
+    All links of a clogged node hold back their messages. The end of the fault releases any that are
+    still clogged.
+
+    Attributes:
+        nodes: The nodes to clog. If empty, a subset is drawn each time.
+        every: The seconds between one clog or release and the next.
     """
 
     nodes: tuple[str, ...] = ()
@@ -337,10 +365,16 @@ class _Swizzled:
 
 @dataclass(frozen=True)
 class Degrade:
-    """A link goes bad: it behaves as `link` says until the end. With no names, one is drawn.
+    """Give one link other latency, loss, duplication, reordering or bandwidth until the fault ends.
 
-    Of several that last at a time, the latest says how it behaves. What is sent meanwhile arrives
-    as late as `link` makes it, also after the end; on ordered links, later messages wait for it.
+    If several overlap, the latest applies. A message that is sent meanwhile keeps its delay after
+    the fault ends, and on an ordered network later messages wait for it. In a search, loss and
+    duplication are `Faults(drops=..., duplicates=...)`.
+
+    Attributes:
+        link: How the link behaves, such as `lossy_network(0.5)`.
+        source: The sender. If both names are empty, two nodes are drawn each time.
+        target: The receiver.
     """
 
     link: Link

@@ -23,10 +23,17 @@ from happysim.sim.runtime.node import LiveNode
 
 @dataclass(frozen=True)
 class Crash(OfNode):
-    """A node goes down and loses what is not durable; the end restarts it.
+    """Crash a node, which loses all fields that are not durable. It restarts when the fault ends.
 
-    It is not injected if `down_max` nodes are down already. With `at` it falls between
-    handlers. With `randomly` it may also come early and fall inside one, if that has a new outcome.
+    With `at`, the crash falls between handlers. With `randomly`, every other crash may come early
+    and fall inside a handler, if that has a different outcome. In a run without simulated disks,
+    only the next 32 handler calls are considered for that.
+
+    In a search this fault is `Faults(crashes=..., restarts=..., partial_sends=...)`.
+
+    Attributes:
+        node: The name of the node. If empty, one is drawn each time.
+        down_max: The crash is skipped if this many nodes are already down.
     """
 
     node: str = ""
@@ -56,7 +63,14 @@ class Crash(OfNode):
 
 @dataclass(frozen=True)
 class Pause(OfNode):
-    """A node stands still: what arrives waits, and timers ring late; the end lets it go on."""
+    """Pause a node until the fault ends, as a GC pause or a suspended virtual machine does.
+
+    Messages wait and timers fire late, but none is lost. A search needs no budget for this, because
+    it can delay any step.
+
+    Attributes:
+        node: The name of the node. If empty, one is drawn each time.
+    """
 
     node: str = ""
 
@@ -84,9 +98,14 @@ def _turn(simulation: FaultTarget, node: str, jump_ns: int, wall: bool) -> None:
 
 @dataclass(frozen=True)
 class Skew(OfNode):
-    """A node's clock is off by `offset` seconds; the end sets it right again.
+    """Clock skew: offset a node's clock until the fault ends.
 
-    With `wall` that is its wall clock, `host.wall_time`, alone: `host.now` and its timers go on.
+    A search has no clock faults, because there any timer may fire at any moment.
+
+    Attributes:
+        node: The name of the node. If empty, one is drawn each time.
+        offset: The offset in seconds, or a `(low, high)` range to draw it from.
+        wall: If true, only `host.wall_seconds` changes, not `host.now_seconds` or the timers.
     """
 
     node: str = ""
@@ -102,9 +121,14 @@ class Skew(OfNode):
 
 @dataclass(frozen=True)
 class Drift(OfNode):
-    """A node's clock gains `rate` seconds a second (loses, where negative); the end stops that.
+    """Clock drift: make a node's clock, and so its timers, run fast or slow until the fault ends.
 
-    What it has gained by then stays.
+    The offset that has built up by then remains.
+
+    Attributes:
+        node: The name of the node. If empty, one is drawn each time.
+        rate: The seconds gained per second, or a `(low, high)` range to draw from. It is negative
+            for a slow clock, and must be above -1.
     """
 
     node: str = ""
@@ -116,8 +140,8 @@ class Drift(OfNode):
         lowest = self.rate[0] if isinstance(self.rate, tuple) else self.rate
         if lowest <= -1:
             raise ScenarioError(
-                f"Drift(rate={self.rate!r}): a clock loses less than a second a second; "
-                "FreezeClock lets it stand still"
+                f"Drift(rate={self.rate!r}): the rate must be above -1; "
+                "use FreezeClock to stop a clock"
             )
 
     def begin(self, simulation: FaultTarget) -> End:
@@ -128,9 +152,12 @@ class Drift(OfNode):
 
 @dataclass(frozen=True)
 class Jump(OfNode):
-    """A node's clock jumps by `seconds`, forwards or back. Nothing takes that back.
+    """Make a node's clock jump forwards or backwards. The end of the fault does not undo it.
 
-    With `wall` that is its wall clock, `host.wall_time`, alone: somebody has set it.
+    Attributes:
+        node: The name of the node. If empty, one is drawn each time.
+        seconds: The size of the jump, or a `(low, high)` range to draw it from.
+        wall: If true, only `host.wall_seconds` changes, not `host.now_seconds` or the timers.
     """
 
     node: str = ""
@@ -145,7 +172,11 @@ class Jump(OfNode):
 
 @dataclass(frozen=True)
 class FreezeClock(OfNode):
-    """A node's clock stands still, and its timers with it; the end lets it go on from there."""
+    """Stop a node's clock, and so its timers. When the fault ends, it continues from that reading.
+
+    Attributes:
+        node: The name of the node. If empty, one is drawn each time.
+    """
 
     node: str = ""
 
@@ -159,10 +190,14 @@ class FreezeClock(OfNode):
 
 @dataclass(frozen=True)
 class Slow(OfNode):
-    """Every handler of a node takes `seconds` longer.
+    """Make every handler of a node take longer, until the fault ends.
 
-    What arrives meanwhile waits in a queue, what a handler sends leaves when it ends, and timers
-    ring late but ring. Two of these add up.
+    Messages queue while the node is busy, a handler's messages leave when it finishes, and timers
+    fire late. The delays of overlapping faults add up.
+
+    Attributes:
+        node: The name of the node. If empty, one is drawn each time.
+        seconds: The extra time per handler, or a `(low, high)` range to draw it from once.
     """
 
     node: str = ""
@@ -181,9 +216,14 @@ class Slow(OfNode):
 
 @dataclass(frozen=True)
 class Upgrade(OfNode):
-    """A node goes down; the end restarts it as a node of the class `to`, with its durable fields.
+    """Rolling upgrade: crash a node, and restart it as another class when the fault ends.
 
-    The world says which upgrades there may be: `Faults(crashes=1, upgrades=(("n1", RaftV2),))`.
+    It keeps its durable fields. The world must declare the upgrade: `Faults(crashes=1,
+    upgrades=(("n1", RaftV2),))`.
+
+    Attributes:
+        node: The name of the node. If empty, one is drawn each time.
+        to: The new node class.
     """
 
     node: str = ""
@@ -199,7 +239,7 @@ class Upgrade(OfNode):
             )
 
     def fits(self, node: LiveNode) -> bool:
-        """True where this upgrade still lies before the node."""
+        """Return whether `node` is up and can still be upgraded to this class."""
         return node.is_up and any(each.kind is self.to for each in node.upgrades_left)
 
     def begin(self, simulation: FaultTarget) -> End:

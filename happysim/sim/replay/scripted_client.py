@@ -58,7 +58,7 @@ class ScriptedClient(LiveClient):
     def fire(self, what: str) -> None:
         """It gives up, or wakes. Raises `Impossible` where it does not wait so, or so long."""
         if self.waits is None or self.waits[0] != what:
-            raise Impossible(f"{self.name} is in no {what}")
+            raise Impossible(f"{self.name} has no {what} pending")
         (least, _), now = self.waits[1], self.agenda.now
         if self.since is not None and now < self.since + least:
             left = seconds_text(self.since + least - now)

@@ -100,7 +100,7 @@ class ScriptedTimers(Timers):
         for name in () if self.may_be_late else self.deadlines:
             latest = self._latest[name]
             if latest is not None and latest < now:
-                return f"timer {name} of {self.name} must ring by {seconds_text(latest)} s"
+                return f"timer {name} of {self.name} must fire by {seconds_text(latest)} s"
         return ""
 
     def allow_now(self) -> None:

@@ -60,7 +60,7 @@ def _pauses(simulation: Simulation, live: LiveNode, what: str) -> None:
 
 def _resumes(simulation: Simulation, live: LiveNode, what: str) -> None:
     if not live.is_held:
-        raise Impossible(f"{live.name} does not stand still")
+        raise Impossible(f"{live.name} is not paused")
     simulation.resume(live.name)
 
 
@@ -116,13 +116,13 @@ def check_free(live: LiveNode) -> None:
         return
     if live.status == NEW:
         raise Impossible(f"{live.name} has not started")
-    how = "is down" if live.status == DOWN else "stands still" if live.is_held else "is busy"
+    how = "is down" if live.status == DOWN else "is paused" if live.is_held else "is busy"
     raise Impossible(f"{live.name} {how}")
 
 
 def _check_disk(what: str, possible: Sequence[str]) -> None:
     if what and what not in possible:
-        raise Impossible(f"there may be, of its disk: {', '.join(possible) or 'nothing'}")
+        raise Impossible(f"the possible disk faults are: {', '.join(possible) or 'nothing'}")
 
 
 # What befalls a node, in any live run.

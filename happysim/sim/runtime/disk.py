@@ -43,11 +43,13 @@ from happysim.step.process import NodeProcess
 
 @dataclass(frozen=True)
 class Disk:
-    """How disks behave all through a run: `Simulation(world, disks=Disk(loses_unsynced=True))`.
+    """The behaviour of disks for a whole run: `Simulation(world, disks=Disk(loses_unsynced=True))`.
 
-    With `loses_unsynced` a crash loses any suffix of the writes since the last sync, with `tears`
-    the first write that it loses may be half there. A sync takes `sync_seconds`, or a draw from
-    that range; the node is busy until then, and what it sends afterwards leaves later.
+    Attributes:
+        loses_unsynced: Whether a crash may lose any suffix of the writes since the last sync.
+        tears: Whether the first write that a crash loses may be partly written (a torn write).
+        sync_seconds: How long a sync takes, or a `(low, high)` range to draw from. The node is busy
+            meanwhile, and the messages that it sends after the sync leave later.
     """
 
     loses_unsynced: bool = False

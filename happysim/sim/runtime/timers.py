@@ -116,8 +116,8 @@ class Timers:
         drift = clock.drift + drift_more
         if drift <= -1:
             raise ScenarioError(
-                f"the clock of {self.name} would gain {drift} seconds a second: a clock may lose "
-                "less than a second a second; FreezeClock lets it stand still"
+                f"the clock of {self.name} would have a drift of {drift}, but it must be above -1; "
+                "use FreezeClock to stop a clock"
             )
         self.clock = clock
         self._clock_stops += stops

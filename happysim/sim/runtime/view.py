@@ -30,7 +30,7 @@ HISTORY, WIDE = "(history)", "(wide)"
 KIND = "(kind)"
 Reads = set[tuple[int, str]]
 _NO_COPY = (
-    "a world in virtual time goes on, and cannot be copied; copy what you need of it, such as "
+    "the world of a running simulation cannot be copied; copy the fields that you need, as in "
     "copy.deepcopy(world[name].field)"
 )
 
@@ -235,7 +235,7 @@ class LiveWorld(NodesByName):
         self._note(WIDE)
         if self._is_past:
             raise PropertyError(
-                f"{what} of the world before a step is gone in a simulation; keep what you need "
+                f"{what} of the previous state is not kept in a simulation; keep what you need "
                 "in a @monitor"
             )
 
