@@ -352,7 +352,7 @@ class _Runs:
         if self.broken:
             return ()
         found = [
-            f"{prop.name} had nothing to judge"
+            f"{prop.name} had nothing to check"
             for at, prop in enumerate(self.properties)
             if prop.sort in _WARNED and not self.judged[at] and self.made
         ]

@@ -224,13 +224,13 @@ def test_a_budget_of_worlds_is_exact_and_enough_is_enough(
     assert report.complete == complete
     assert report[true].holds == complete
     if not complete:
-        assert f"the budget of worlds ran out after {worlds} worlds" in str(report[true])
+        assert f"the budget of worlds ran out after {worlds} states" in str(report[true])
 
 
 @exhaustive
 def test_worlds_outside_the_bound_cost_no_budget(policy: Any) -> None:
     verdict = check(true, by=policy, within=lambda world: world["n"].at != "bad", max_worlds=3)
-    assert str(verdict) == "Holds (exhaustive within the bound `within`)"
+    assert str(verdict) == "Holds (exhaustive within the state constraint)"
 
 
 @exhaustive
@@ -244,7 +244,7 @@ def test_within_leaves_worlds_out_and_says_so(policy: Any) -> None:
 
     assert report.worlds == 3
     for prop in (is_never_bad, never_to_bad, ends_well):
-        assert str(report[prop]) == "Holds (exhaustive within the bound `within`)", prop
+        assert str(report[prop]) == "Holds (exhaustive within the state constraint)", prop
     assert report[reaches_bad].unknown
     assert "within" in str(report[reaches_bad])
 

@@ -255,7 +255,7 @@ def test_a_message_that_does_nothing_yet_is_not_dead() -> None:
     verdict = check(nothing_is_heard, by=bfs(reduce=True))
     assert str(verdict) == "Broken (in 2 steps, shortest)"
     report = explore(sleeper, by=bfs(reduce=True))
-    assert report.reduction == "without dead messages: 3 worlds (5 in 2 searches)"
+    assert report.reduction == "without dead messages: 3 states (5 in 2 searches)"
 
 
 @pytest.mark.parametrize("by", [bfs(reduce=True), dfs(reduce=True)], ids=["bfs", "dfs"])
@@ -287,7 +287,7 @@ def test_an_end_that_may_be_none_is_not_believed_where_the_search_breaks_off() -
 def test_a_verdict_says_what_was_left_out() -> None:
     agree = managers_agree.over(two_phase.messages, managers=3)
     assert str(check(agree, by=bfs(reduce=True))) == (
-        "Holds (exhaustive, without dead messages: 197 worlds)"
+        "Holds (exhaustive, without dead messages: 197 states)"
     )
 
 
@@ -306,12 +306,14 @@ def test_two_phase_commit_without_dead_messages_has_as_many_worlds_as_on_paper(
 
 
 def test_a_property_of_what_is_in_flight_is_refused() -> None:
-    with pytest.raises(PropertyError, match="little_is_in_flight reads what is in flight"):
+    with pytest.raises(PropertyError, match="little_is_in_flight reads messages in flight"):
         check(little_is_in_flight, by=bfs(reduce=True))
 
 
 def test_a_bound_of_what_is_in_flight_is_refused() -> None:
-    with pytest.raises(PropertyError, match="the bound `within` reads what is in flight"):
+    with pytest.raises(
+        PropertyError, match="the state constraint `within` reads messages in flight"
+    ):
         check(nothing_is_heard, by=dfs(reduce=True), within=lambda world: not world.in_flight)
 
 
@@ -329,7 +331,7 @@ def test_a_property_of_steps_is_refused_where_messages_may_be_lost_or_copied(
 
 def test_an_ordered_network_is_refused() -> None:
     in_order = nothing_is_heard.over(sleeper, network=ordered())
-    with pytest.raises(ScenarioError, match="on an ordered network such a message keeps others"):
+    with pytest.raises(ScenarioError, match="on an ordered network such a message blocks later"):
         check(in_order, by=bfs(reduce=True))
 
 
@@ -339,5 +341,5 @@ def test_reduce_is_true_or_false() -> None:
 
 
 def test_a_search_that_learns_from_the_one_before_has_no_checkpoint() -> None:
-    with pytest.raises(ScenarioError, match="which no checkpoint keeps"):
+    with pytest.raises(ScenarioError, match="a checkpoint cannot record"):
         bfs(reduce=True, checkpoint="search.saved")

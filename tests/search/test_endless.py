@@ -84,7 +84,7 @@ def everyone_is_in(world: World) -> bool:
     return world["b0"].is_in
 
 
-FOR_EVER = "some runs never rest, for they can repeat: "
+FOR_EVER = "some runs never become quiescent, because they can repeat: "
 
 
 @pytest.mark.parametrize("by", [bfs(), dfs(), bfs(reduce=True), bfs(memory="fingerprint")])
@@ -92,7 +92,7 @@ def test_a_run_that_never_rests_is_told(by: Policy) -> None:
     verdict = check(everyone_is_in, by=by)
     assert verdict.holds
     assert "; some runs never rest)" in str(verdict)
-    assert verdict.notes[0] == "1 world at rest was judged"
+    assert verdict.notes[0] == "1 quiescent state was checked"
     assert verdict.notes[1] in {
         FOR_EVER + "deliver shop -> b0 Answer(is_open=False), deliver b0 -> shop IsItOpen()",
         FOR_EVER + "deliver b0 -> shop IsItOpen(), deliver shop -> b0 Answer(is_open=False)",

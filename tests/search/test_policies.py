@@ -146,7 +146,7 @@ def test_a_policy_may_refuse_what_is_judged_along_one_run() -> None:
     class OfWorlds(First):
         judges_runs = False
 
-    with pytest.raises(PropertyError, match="MovesOnce is judged along one run"):
+    with pytest.raises(PropertyError, match="MovesOnce can only be checked in a simulation"):
         check(MovesOnce, by=OfWorlds(bfs(), dfs()))
 
 

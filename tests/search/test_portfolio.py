@@ -170,8 +170,8 @@ def test_an_unknown_verdict_says_what_was_covered() -> None:
     # C(13, 8) = 1,287 worlds lie within 5 choices, and 3,003 within 6.
     report = explore(dials, holds, at_rest, far, by=EAGER, max_worlds=3000)
     assert [str(report[each]).partition("; ")[2] for each in (holds, at_rest, far)] == [
-        f"every run of up to 5 choices holds, and {report.runs} random runs)",
-        f"every run of up to 4 choices holds, and {report.runs} random runs)",
+        f"no violation in any run of up to 5 steps, nor in {report.runs} random runs)",
+        f"no violation in any run of up to 4 steps, nor in {report.runs} random runs)",
         f"no run of up to 5 choices reaches it, nor {report.runs} random runs)",
     ]
 
@@ -248,5 +248,5 @@ def test_a_scenario_that_cannot_run_in_time_is_searched_all_the_same() -> None:
     slow = Network(default=Link(latency=constant(2.0)))
     world = World.of(Hasty("t"), Hasty("u"), network=slow)
     mixed = after_runs(always(world)(lambda world: True), 120_000)
-    assert "runs in time were given up" in mixed.notes[0]
+    assert "simulated runs were abandoned" in mixed.notes[0]
     assert "its timer is too short" in mixed.notes[0]

@@ -36,7 +36,7 @@ def test_following_ends_at_the_first_violation() -> None:
 def test_a_choice_that_is_not_enabled_is_named_with_those_that_are_or_left_out() -> None:
     with pytest.raises(ScheduleError) as refused:
         follow(chain(), [UP, "act n down"])
-    for part in ("choice 2", "act n down", "enabled are", UP):
+    for part in ("step 2", "act n down", "enabled are", UP):
         assert part in str(refused.value)
 
     run = follow(chain(), [UP, "act n down", UP], skip_missing=True)
@@ -82,7 +82,7 @@ def test_a_first_world_is_found_by_its_name() -> None:
     scenario = Scenario(lambda: {"a": chain(), "b": World.of(Counter("n", 3, 1))})
 
     assert first_world(scenario, "b")["n"].count == 1
-    with pytest.raises(ScenarioError, match="no first world 'c'; it has 'a', 'b'"):
+    with pytest.raises(ScenarioError, match="no initial state 'c'; it has 'a', 'b'"):
         first_world(scenario, "c")
 
 

@@ -103,7 +103,7 @@ def test_what_is_live_only_with_everyone_up_is_caught_with_a_quorum() -> None:
     policy = simulated(seed=1, runs=5, until=2.0, faults=faults, calm=5.0)
     verdict = check(prop, by=policy)
     assert isinstance(verdict, Broken)
-    assert "met nobody; still so 5 s after the last fault, with m" in verdict.reason
+    assert "met nobody; still unmet 5 s after the last fault, with m" in verdict.reason
     assert check(prop, by=simulated(1, 5, until=2.0, faults=faults, calm=5.0, core="all")).unknown
     assert check(a_majority_meets, by=policy).unknown
 
@@ -112,7 +112,7 @@ def test_each_demand_that_is_not_met_is_told_with_what_is_missing() -> None:
     simulation = Simulation(club(3, needed=3)).run(1.0)
     other = a_majority_meets.over(club, name="other")
     unmet = unmet_after(simulation, [a_majority_meets, other], 2.0)
-    told = "m1 m2 m3 met nobody; still so 2 s after the last fault"
+    told = "m1 m2 m3 met nobody; still unmet 2 s after the last fault"
     assert unmet == [(a_majority_meets, told), (other, told)]
 
 

@@ -223,36 +223,36 @@ NEXT = "fire source next"
 @pytest.mark.parametrize(
     ("steps", "why"),
     [
-        ([(0.9, NEXT)], "choice 1 at 0.9 s, fire source next, cannot happen: timer next has 0.1 s"),
-        ([(1.1, NEXT)], "timer next of source must ring by 1.000000001 s"),
-        ([(1, NEXT), (2.1, TICK)], "timer next of source must ring by 2.000000001 s"),
-        ([(0.5, TICK)], "no such message is on its way from source to n1"),
-        ([(1, NEXT), (0.5, TICK)], "it is 1 s already; time only goes on"),
+        ([(0.9, NEXT)], "step 1 at 0.9 s, fire source next, cannot happen: timer next has 0.1 s"),
+        ([(1.1, NEXT)], "timer next of source must fire by 1.000000001 s"),
+        ([(1, NEXT), (2.1, TICK)], "timer next of source must fire by 2.000000001 s"),
+        ([(0.5, TICK)], "no such message is in flight from source to n1"),
+        ([(1, NEXT), (0.5, TICK)], "the time is already 1 s"),
         ([(1, NEXT), (1, TICK), (1, TICK)], "no such message"),
         ([(1, NEXT), (1, "clog source -> n1"), (2, NEXT), (2, TICK.replace("1)", "2)"))], "clog"),
         ([(0, "cut source | n1"), (1, NEXT), (1, TICK)], "it is lost"),
         ([(1, NEXT), (1, "cut source -> n1"), (1.5, TICK)], "it is lost"),
         ([(1, NEXT), (1.1, "partition source | n1"), (1.2, TICK)], "a partition holds it back"),
         ([(1, NEXT), (1, "crash n1"), (1.5, TICK)], "n1 is down"),
-        ([(1, NEXT), (1, "pause n1"), (1.5, TICK)], "n1 stands still"),
+        ([(1, NEXT), (1, "pause n1"), (1.5, TICK)], "n1 is paused"),
         ([(0, "slow source 0.5 s"), (1, NEXT), (1.2, "fire source next")], "source is busy"),
         ([(0, "crash n1"), (0, "crash n1")], "n1 is down"),
-        ([(0, "crash n1 losing 7")], "there may be, of its disk: "),
-        ([(0, "crash n1"), (1, "restart n1 wiped backwards")], "there may be, of its disk: "),
+        ([(0, "crash n1 losing 7")], "possible disk faults are: "),
+        ([(0, "crash n1"), (1, "restart n1 wiped backwards")], "possible disk faults are: "),
         ([(0, "fill n1"), (0, "fill n1")], "n1 is not up, or its disk is full already"),
         ([(0, "free n1")], "the disk of n1 is not full"),
         ([(0, "restart n1")], "n1 is not down"),
-        ([(0, "resume n1")], "n1 does not stand still"),
+        ([(0, "resume n1")], "n1 is not paused"),
         ([(0, "start n1")], "n1 has started already"),
         ([(0, "act n1 dance")], "it has no action 'dance' whose guard holds"),
         ([(0, "fire n9 tick")], "there is no 'n9' in this world; it has source, n1"),
         ([(0, "invoke n1 -> source Tick()")], "n1 asks for nothing now"),
-        ([(0, "mend source | n1")], "cut are no links"),
+        ([(0, "mend source | n1")], "the cuts in force are: none"),
         ([(0, "release source -> n1")], "nothing is held back there"),
         ([(0, "clock n1 is wrong")], "write `clock n1 by"),
         ([(0, "slow n1 very")], "write `slow n1 0.01 s`"),
         ([(2, "clock n1 starts by 1 s")], "a clock starts at 0 s, not later"),
-        ([(0.5, "clock source by 1 s"), (0.6, "crash n1")], "must ring by 0.5"),
+        ([(0.5, "clock source by 1 s"), (0.6, "crash n1")], "must fire by 0.5"),
     ],
 )
 def test_what_cannot_happen_is_refused_and_why(steps: list[tuple[float, str]], why: str) -> None:
@@ -287,22 +287,22 @@ def test_a_refusal_says_what_could_have_happened() -> None:
     with pytest.raises(ScheduleError) as error:
         replayed(ticking(), (1, NEXT), (1.5, "fire n1 ring"))
     assert str(error.value) == (
-        "choice 2 at 1.5 s, fire n1 ring, cannot happen: timer ring is not set\n"
-        "  possible were:\n"
+        "step 2 at 1.5 s, fire n1 ring, cannot happen: timer ring is not set\n"
+        "  possible steps:\n"
         "    fire source next\n"
         "    deliver source -> n1 Tick(number=1)"
     )
 
 
 def test_a_choice_without_a_time_is_refused() -> None:
-    with pytest.raises(ScheduleError, match=r"choice 1, fire source next, has no time: give it"):
+    with pytest.raises(ScheduleError, match=r"step 1, fire source next, has no time: give it"):
         replay_in_time(ticking(), [replace(at_(1, NEXT), at=None)])
 
 
 def test_on_an_ordered_link_the_first_message_comes_first_or_is_dropped() -> None:
     steps = [(1, NEXT), (2, NEXT)]
     second = TICK.replace("1)", "2)")
-    with pytest.raises(ScheduleError, match=r"before it comes Tick\(number=1\)"):
+    with pytest.raises(ScheduleError, match=r"Tick\(number=1\) must be delivered first"):
         replayed(ticking(delivery=ordered()), *steps, (2, second))
     dropped = (2, TICK.replace("deliver", "drop"))
     run = replayed(ticking(delivery=ordered()), *steps, dropped, (2, second))
@@ -338,7 +338,7 @@ def test_a_node_reads_its_own_clock_and_its_timers_go_by_it() -> None:
     ("timers", "seconds", "why"),
     [
         ({"ring": (2, 3)}, 2.5, ""),
-        ({"ring": (2, 3)}, 3.5, "must ring by"),
+        ({"ring": (2, 3)}, 3.5, "must fire by"),
         ({"ring": (2, None)}, 100, ""),
         ({"ring": (2, None)}, 1, "has 1 s left"),
     ],
@@ -351,7 +351,7 @@ def test_timers_run_as_long_as_a_caller_says(timers: Any, seconds: float, why: s
 def test_a_timer_that_was_due_while_its_node_stood_still_rings_then() -> None:
     pause, resume = (0.5, "pause source"), (3, "resume source")
     assert replayed(ticking(), pause, resume, (3, NEXT)).world["source"].sent == 1
-    with pytest.raises(ScheduleError, match=r"timer next of source must ring by 3 s"):
+    with pytest.raises(ScheduleError, match=r"timer next of source must fire by 3 s"):
         replayed(ticking(), pause, resume, (3.5, NEXT))
 
 
@@ -375,10 +375,10 @@ def impatient() -> Any:
     [
         ([(0.4, "fire c1 sleep")], "its sleep lasts for 0.1 s more"),
         ([(1.1, "fire c1 sleep")], "sleep of c1 ends by 1 s"),
-        ([(0, "fire c1 timeout")], "c1 is in no timeout"),
+        ([(0, "fire c1 timeout")], "c1 has no timeout pending"),
         ([(0, "crash c1")], "c1 is a client script"),
         ([(0, "invoke c1 -> n1 Ask() as call 1")], "c1 asks for nothing now"),
-        ([(0.5, "fire c1 sleep"), (0.5, "fire c1 sleep")], "c1 is in no sleep"),
+        ([(0.5, "fire c1 sleep"), (0.5, "fire c1 sleep")], "c1 has no sleep pending"),
         ([(1, "fire c1 sleep"), (1, "invoke c1 -> n1 Ask() as call 2")], "Ask() as call 1 now"),
         (
             [
@@ -400,7 +400,7 @@ def test_a_world_in_mid_run_goes_on() -> None:
     """Nobody knows since when its timer has been set, but it rings within its second."""
     world = ticking().after(NEXT)
     assert replayed(world, (0.3, TICK), (0.4, NEXT)).world["n1"].seen == [1]
-    with pytest.raises(ScheduleError, match=r"must ring by 1\.000000001 s"):
+    with pytest.raises(ScheduleError, match=r"must fire by 1\.000000001 s"):
         replayed(world, (1.2, TICK))
 
 
@@ -461,9 +461,9 @@ def test_a_run_is_quiescent_where_a_world_is() -> None:
 @pytest.mark.parametrize(
     ("options", "why"),
     [
-        ({"rates": {"n1": 0}}, "a clock gains more than 0 seconds a second"),
+        ({"rates": {"n1": 0}}, "a clock rate must be above 0"),
         ({"offsets": {"n9": 1}}, "no node 'n9' has a clock; the nodes are source, n1"),
-        ({"timers": {"next": (2, 1)}}, "the least is below 0, or above the most"),
+        ({"timers": {"next": (2, 1)}}, "the minimum is negative, or above the maximum"),
     ],
 )
 def test_clocks_and_timers_that_make_no_sense_are_refused(options: Any, why: str) -> None:

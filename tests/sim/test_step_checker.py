@@ -234,7 +234,7 @@ def test_a_monitor_and_a_demand_are_refused_by_a_policy_that_judges_no_runs() ->
     for prop in (InOrder, in_the_end):
         with pytest.raises(PropertyError, match="by=simulated"):
             check(prop.over(bounded(by=of_worlds)(lambda: ticking())))  # noqa: PLW0108
-        with pytest.raises(PropertyError, match="no other policy than that of its scenario"):
+        with pytest.raises(PropertyError, match="the search strategy of its scenario"):
             check(prop.over(ticking_for_a_while), by=of_worlds)
 
 
@@ -248,7 +248,7 @@ def test_a_demand_must_be_met_within_its_time(until: float, calm: float, met: bo
     verdict = check(in_the_end, by=simulated(until=until, calm=calm))
     assert verdict.broken is not met
     if not met:
-        assert verdict.reason == "only 2 ticks; still so 1 s after the last fault"  # type: ignore[attr-defined]
+        assert verdict.reason == "only 2 ticks; still unmet 1 s after the last fault"  # type: ignore[attr-defined]
 
 
 def asks_and_waits() -> World:
@@ -356,7 +356,7 @@ def test_a_run_that_a_fault_holds_up_has_not_come_to_rest(fault: Any) -> None:
     prop = quiescent(ticking)(all_came)
     report = explore(ticking, prop, by=simulated(until=60, faults=[at(3.5, fault)]))
     assert report[prop].unknown
-    assert report.warnings == ("all_came had nothing to judge",)
+    assert report.warnings == ("all_came had nothing to check",)
 
 
 def test_what_is_reached_is_told_with_a_run_that_reaches_it() -> None:

@@ -82,9 +82,9 @@ def test_an_argument_that_is_drawn_needs_no_default() -> None:
 def test_a_wild_network_has_no_faults_and_one_fault_is_one() -> None:
     for knobs in map(swarm(seed=1).drawer(scenario_of(club)), range(100)):
         weather = knobs.description.split(",")[0]
-        if weather == "wild network":
+        if weather == "unreliable network only":
             assert not knobs.faults
-        if weather in ("one sort of fault", "one fault at a time"):
+        if weather in ("one kind of fault", "one fault at a time"):
             assert len(knobs.faults) == 1
             assert all(each.in_turn for each in knobs.faults if "at a time" in weather)
 

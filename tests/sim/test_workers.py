@@ -105,7 +105,10 @@ def test_the_first_failure_is_the_last_run(workers: int) -> None:
     assert report[nobody_greets_long].broken
     unknown = report[nobody_greets_for_ever]
     assert isinstance(unknown, Unknown)
-    assert unknown.reason == "no violation in 1 simulated run; nobody_greets_long was broken then"
+    assert (
+        unknown.reason
+        == "no violation in 1 simulated run; stopped because nobody_greets_long was violated"
+    )
 
 
 @pytest.mark.parametrize("workers", [1, 2])

@@ -247,8 +247,8 @@ class Climber(Node):
 def test_the_edge_of_a_bound_is_no_end_and_the_verdict_names_what_leaves(bound: Any) -> None:
     verdict = check(done(Climber("n", may_below=2)), **bound)
     assert not verdict.exhaustive
-    assert "no fair cycle lies inside, and runs that leave were not judged" in str(verdict)
-    assert "Unknown (it never comes about within" in str(check(done(Climber("n")), **bound))
+    assert "no fair cycle lies inside the bound; runs that leave it were not" in str(verdict)
+    assert "Unknown (every run leaves" in str(check(done(Climber("n")), **bound))
 
 
 @pytest.mark.parametrize("budget", [{"max_worlds": 50}, {"seconds": 0.01}, {"memory_mib": 1}])
@@ -285,19 +285,19 @@ def test_the_default_finds_by_random_runs_what_is_too_far_for_the_graph() -> Non
 
 
 def test_a_view_closes_a_cycle_of_growing_counters() -> None:
-    assert "by the view" in check(done(Climber("n"), view=by_rank("count"))).reason
+    assert "modulo the view" in check(done(Climber("n"), view=by_rank("count"))).reason
 
 
 @pytest.mark.parametrize("node", [Climber("n", must_at=9), Climber("n", may_below=99)])
 def test_a_view_that_hides_what_matters_gives_no_verdict(node: Node) -> None:
     verdict = check(done(node, view=lambda world: []))
     assert verdict.unknown
-    assert "do not go on alike" in verdict.reason
+    assert "not a sound abstraction" in verdict.reason
 
 
 def test_known_limit_a_view_is_tried_on_some_worlds_only() -> None:
     verdict = check(done(Climber("n", may_below=10**6), view=by_rank("count")))
-    assert "if worlds with one view go on alike" in str(verdict)
+    assert "assuming the view is a sound abstraction" in str(verdict)
 
 
 def test_under_a_view_newer_messages_do_not_pay_for_an_old_one() -> None:

@@ -211,4 +211,4 @@ def test_a_simulation_says_that_it_does_not_judge_hot_states() -> None:
             return True
 
     verdict = check(monitor(World.of(Pinger("a"), Hearer("b")))(Hot), by=simulated(until=1.0))
-    assert "only a search judges whether Hot stays hot" in verdict.notes
+    assert "only a search can check whether Hot stays hot" in verdict.notes

@@ -136,7 +136,7 @@ def test_a_cut_spares_whom_it_keeps_from_none_of_the_others(fault: Any) -> None:
         (lambda: Bridge("n1"), "name the bridge, and two sides"),
         (lambda: Ring("n1").check(cluster()), "give the names in a tuple"),
         (lambda: Ring(("n1", "n9")).check(cluster()), "'n9'"),
-        (lambda: Ring(("n1", "n2", "n3")).check(cluster()), "every two are neighbours"),
+        (lambda: Ring(("n1", "n2", "n3")).check(cluster()), "at least four nodes"),
         (lambda: Partition(["n1"], []), r"Partition\(\['n1'\], \[\]\): a partition names at least"),
         (lambda: Swizzle("n1").check(cluster()), "tuple"),
         (lambda: Swizzle(every=0).check(cluster()), "every=0"),

@@ -51,9 +51,9 @@ def test_a_run_under_clock_faults_replays_without_time() -> None:
     ("fault", "complaint"),
     [
         (Skew("n9"), "there is no node 'n9'"),
-        (Drift("n1", -1), "a clock loses less than a second a second"),
+        (Drift("n1", -1), "the rate must be above -1"),
         (Slow("n1", -0.1), "is less than 0"),
-        (Jump("n1", (2.0, 1.0)), "is no amount; give a number, or a range"),
+        (Jump("n1", (2.0, 1.0)), "is not an amount; give a number, or a range"),
         (Crash(["n1", "n2"]), r"not \['n1', 'n2'\]; for several, write one for each"),
         (Crash("n1", "n2"), "down_max='n2'.*write a Crash for each"),
         (Clog(["n1"], "n2"), r"give the name of one process, not \['n1'\]"),
@@ -79,7 +79,7 @@ def test_faults_may_come_from_a_generator() -> None:
 
 def test_drifts_that_together_would_turn_a_clock_back_are_refused() -> None:
     two = [at(1, Drift("n1", -0.6)), at(2, Drift("n1", -0.6))]
-    with pytest.raises(ScenarioError, match="would gain -6/5 seconds a second"):
+    with pytest.raises(ScenarioError, match="would have a drift of -6/5"):
         Simulation(World.of(Watch("n1")), faults=two).run(3)
 
 

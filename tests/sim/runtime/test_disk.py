@@ -308,7 +308,7 @@ def test_a_disk_fault_at_a_restart_is_the_choice_of_a_search(
 def test_a_disk_can_be_spoilt_by_hand() -> None:
     run = one(disks=Disk(), seconds=4.5)
     run.crash("n")
-    with pytest.raises(ScenarioError, match="there may be\n    wiped\n    stale\n    rotten log"):
+    with pytest.raises(ScenarioError, match="faults are:\n    wiped\n    stale\n    rotten log"):
         run.restart("n", "melted")
     run.restart("n", "rotten log[0]")
     assert run.world["n"].log == [11, 20, 30, 40]

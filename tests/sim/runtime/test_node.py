@@ -315,10 +315,10 @@ def test_a_host_is_of_no_use_between_handlers() -> None:
 @pytest.mark.parametrize(
     ("use", "says"),
     [
-        (lambda simulation: simulation.run(-1), "not before the start"),
+        (lambda simulation: simulation.run(-1), "finite and not negative"),
         (lambda simulation: simulation.run(float("inf")), "finite"),
         (lambda simulation: simulation.run("1"), "number of seconds"),
-        (lambda simulation: simulation.run_until(0.5), "only goes on"),
+        (lambda simulation: simulation.run_until(0.5), "the time is already"),
         (lambda simulation: simulation.crash("x"), "no node 'x'"),
         (lambda simulation: simulation.schedule, "trace=True"),
         (lambda simulation: Simulation("world"), "give it a World"),
@@ -330,7 +330,7 @@ def test_a_host_is_of_no_use_between_handlers() -> None:
         (lambda simulation: simulate(ticking, faults=at(1, Crash())), r"list, faults=\[...\]"),
         (lambda simulation: simulate(ticking, faults=[Crash()]), r"write at\(seconds, fault\)"),
         (lambda simulation: at(1, Crash), r"write Crash\(...\)"),
-        (lambda simulation: randomly("crash", every=1), "is no fault"),
+        (lambda simulation: randomly("crash", every=1), "is not a fault"),
     ],
 )
 def test_bad_use_is_refused(use: Any, says: str) -> None:

@@ -89,7 +89,7 @@ def test_a_choice_that_cannot_happen_then_is_told_with_its_trace() -> None:
     steps = list(trace.steps)
     steps[1] = replace(steps[1], at=steps[0].at + 7)
     early = replace(trace, steps=tuple(steps), source="early.trace")
-    with pytest.raises(TraceError, match=r"early\.trace: choice 2 at 1\.000000007 s, .* left"):
+    with pytest.raises(TraceError, match=r"early\.trace: step 2 at 1\.000000007 s, .* left"):
         replay_trace(early, ROOT)
     assert replay_trace(early, ROOT, timers={"tick": (0, None)}).run.schedule[1].at == steps[1].at
     dance = replace(trace, steps=(replace(steps[0], choice="dance n1"), *steps[1:]))
