@@ -210,6 +210,14 @@ def bfs(  # noqa: PLR0913 - each is a keyword that a user sets alone
             same even if workers die. Fingerprints have 96 bits. This needs the native kernel and no
             symmetry reduction.
 
+    With an `executor`, give each worker one thread, and shut it down yourself. There are no
+    checkpoints, so the search ends if the calling process dies. Liveness properties and monitors
+    are searched in the calling process, with a warning. Each depth takes several round trips, so a
+    deep and narrow search gains nothing. The calling process checks quiescent states, and every
+    state if a property reads all of it. A whole depth is expanded before it is checked, so a
+    `ProtocolError` may be raised where one process would have stopped at a counterexample first.
+    Only Dask keeps a partition of the states on one worker; in a process pool each holds them all.
+
     Raises:
         ScenarioError: If an argument or a combination is invalid. The search raises it if `reduce`
             is used with an ordered network.

@@ -128,8 +128,8 @@ def found(report: Report) -> Any:
 @pytest.mark.parametrize(
     ("name", "old", "new", "said"),
     [
-        ("counting_up.py", "self.at += 1", "self.at += 2", "a does something else than it did"),
-        ("counting_up.py", "self.at < 20", "self.at < 5", "b does something else than it did"),
+        ("counting_up.py", "self.at += 1", "self.at += 2", "a behaves differently than when"),
+        ("counting_up.py", "self.at < 20", "self.at < 5", "b behaves differently than when"),
         ("counting_up.py", "made(2)", "made(3)", "another search; first worlds"),
         (
             "counting_up.py",
@@ -138,7 +138,7 @@ def found(report: Report) -> Any:
             "first",
         ),
         ("counting_up.py", "faults=FAULTS", "faults=FAULTS, network=ordered()", "search; network"),
-        ("counting_up.py", '[["a"]]', '[["b"]]', "the partitions of the scenario are not those"),
+        ("counting_up.py", '[["a"]]', '[["b"]]', "the partitions of the scenario differ from those"),
         ("counting_up.py", "self.at < 50", "self.at < 5", "a_is_low gives other results"),
         ("counting_up.py", '["a"].is_low', '["b"].is_low', "a_is_low gives other results"),
         ("rules.py", "90", "5", "b_keeps_the_rules gives other results"),

@@ -224,7 +224,7 @@ def test_a_budget_of_worlds_is_exact_and_enough_is_enough(
     assert report.complete == complete
     assert report[true].holds == complete
     if not complete:
-        assert f"the budget of worlds ran out after {worlds} states" in str(report[true])
+        assert f"the state budget ran out after {worlds} states" in str(report[true])
 
 
 @exhaustive

@@ -91,7 +91,7 @@ FOR_EVER = "some runs never become quiescent, because they can repeat: "
 def test_a_run_that_never_rests_is_told(by: Policy) -> None:
     verdict = check(everyone_is_in, by=by)
     assert verdict.holds
-    assert "; some runs never rest)" in str(verdict)
+    assert "; some runs never become quiescent)" in str(verdict)
     assert verdict.notes[0] == "1 quiescent state was checked"
     assert verdict.notes[1] in {
         FOR_EVER + "deliver shop -> b0 Answer(is_open=False), deliver b0 -> shop IsItOpen()",

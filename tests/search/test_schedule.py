@@ -36,7 +36,7 @@ def test_following_ends_at_the_first_violation() -> None:
 def test_a_choice_that_is_not_enabled_is_named_with_those_that_are_or_left_out() -> None:
     with pytest.raises(ScheduleError) as refused:
         follow(chain(), [UP, "act n down"])
-    for part in ("step 2", "act n down", "enabled are", UP):
+    for part in ("step 2", "act n down", "enabled steps", UP):
         assert part in str(refused.value)
 
     run = follow(chain(), [UP, "act n down", UP], skip_missing=True)

@@ -138,7 +138,7 @@ def test_the_same_lies_of_the_same_nodes_are_the_same_class() -> None:
 @pytest.mark.parametrize(
     ("lies", "complaint"),
     [
-        ({}, "give it a budget, as equivocates=1"),
+        ({}, "give it a budget, such as equivocates=1"),
         ({"silent": -1}, r"byzantine\(silent=-1\): a budget is a whole number"),
         ({"replays": True}, "a budget is a whole number"),
     ],
@@ -152,7 +152,7 @@ def test_a_field_that_is_in_the_way_is_named() -> None:
     class Quiet(Node):
         silent_left: int = 0
 
-    with pytest.raises(ProtocolError, match="its field silent_left is in the way"):
+    with pytest.raises(ProtocolError, match="silent_left is reserved"):
         byzantine(Quiet, silent=1)
 
 

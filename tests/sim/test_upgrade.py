@@ -148,8 +148,8 @@ def test_a_message_that_a_node_does_not_handle_is_an_error_or_dropped() -> None:
 @pytest.mark.parametrize(
     ("upgrades", "complaint"),
     [
-        ((("z", Counter2),), "'z' is no node of this world"),
-        ((("a", int),), "<class 'int'> is no class of nodes"),
+        ((("z", Counter2),), "'z' is not a node of this world"),
+        ((("a", int),), "<class 'int'> is not a subclass of Node"),
     ],
 )
 def test_upgrades_that_make_no_sense_are_refused(upgrades: Any, complaint: str) -> None:

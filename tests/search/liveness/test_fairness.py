@@ -398,9 +398,9 @@ def test_bad_input_says_what_to_write(how: Any, said: str) -> None:
 
 @pytest.mark.parametrize("prop", [broken.overtaken, broken.token_lost_for_good])
 def test_what_only_a_search_judges_is_refused_in_time(prop: Property) -> None:
-    with pytest.raises(PropertyError, match="by a search"):
+    with pytest.raises(PropertyError, match="a search"):
         check(prop, by=simulated(until=1.0))
-    with pytest.raises(PropertyError, match="by a search"):
+    with pytest.raises(PropertyError, match="a search"):
         simulate(prop.scenario.worlds[""], prop, until=0.01)
 
 

@@ -255,7 +255,7 @@ def sending(what: Any) -> type[Node]:
         (("nobody", Bad(1)), "there is no node 'nobody'"),
         (("b", Tick(1)), "no handler for Tick"),
         (("b", Bad([1])), "mutable"),
-        (("b", Bad(lambda: 1)), "no content"),
+        (("b", Bad(lambda: 1)), "cannot be compared"),
     ],
 )
 def test_what_a_search_refuses_to_send_is_refused_in_time(what: Any, says: str) -> None:
