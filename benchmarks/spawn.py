@@ -1,6 +1,6 @@
 """Measures `spawn` with three Raft servers on loopback, with default settings.
 
-    python benchmarks/spawn.py writes [--writes 5000] [--baseline CHECKOUT]
+    python benchmarks/spawn.py writes [--writes 3000] [--baseline CHECKOUT]
     python benchmarks/spawn.py kills [--kills 100]
     python benchmarks/spawn.py damage [--trials 200]
 
@@ -296,7 +296,7 @@ def main() -> bool:
         return True
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("what", choices=["writes", "kills", "damage"])
-    parser.add_argument("--writes", type=int, default=5_000, help="writes at each size")
+    parser.add_argument("--writes", type=int, default=3_000, help="writes at each size")
     parser.add_argument("--keys", type=int, nargs="+", help="measure these sizes instead")
     parser.add_argument("--baseline", help="the folder of another checkout")
     parser.add_argument("--kills", type=int, default=100)

@@ -4,4 +4,4 @@ from happysim.errors import HappysimError
 
 
 class SpawnError(HappysimError):
-    """A node cannot run: its address is taken, its file is damaged, a value cannot be written."""
+    """A spawned node cannot run, for example because its port is taken or a file is damaged."""

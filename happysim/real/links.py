@@ -155,7 +155,7 @@ class Listener:
             )
         except OSError as error:
             raise SpawnError(
-                f"{self._name} cannot listen at {host}:{port}: {error.strerror}; give it another "
+                f"{self._name} cannot listen on {host}:{port}: {error.strerror}; give it another "
                 "address, or name the nodes of this process with only=[...]"
             ) from None
         self._wiring.addresses[self._name] = host, self._server.sockets[0].getsockname()[1]

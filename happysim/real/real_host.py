@@ -24,7 +24,7 @@ class RealHost(Host):
         return time.monotonic_ns() if clock == "now" else time.time_ns()  # noqa: TID251
 
     def choose(self, options: Iterable[_T]) -> _T:
-        """One of the options; each is equally likely."""
+        """Return one of `options`, chosen uniformly at random."""
         where = self._use("choose")
         if type(options) is range and options:
             return CHANCE.choice(options)  # type: ignore[return-value]

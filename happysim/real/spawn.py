@@ -34,30 +34,68 @@ def spawn(  # noqa: PLR0913
     history: bool = False,
     renamed: Mapping[str, str | None] | None = None,
 ) -> Spawned:
-    """Run nodes, or those of a world, over TCP and by real clocks: `async with spawn(...) as n`.
+    """Run nodes on real TCP sockets, clocks and disks.
 
-    Durable fields are kept in `folder`, and are on the disk before what a handler sent leaves.
-    A node without an entry in `addresses` ("host:port") listens at a free port of 127.0.0.1. This
-    process runs all nodes, or `only` some; with `only=[]` it is a client. `tls` is the context to
-    listen with and that to dial with. `classes` may be in foreign messages and in durable adopted
-    objects. An action runs within `action_seconds` of when its guard holds. With `history`, the
-    calls of clients are kept. Raises `SpawnError` for what cannot run so.
+    Use the result as an async context manager::
+
+        async with spawn(*servers, folder="data") as nodes:
+            answer = await nodes.call("n1", Get("key"))
+
+    A node runs one handler at a time. The handler's changes to durable fields are synced to disk
+    atomically before its messages are sent. `host.sync()` writes at once and sends nothing, so a
+    process that is killed in a handler keeps what it synced and may lose any of its messages. A
+    search covers that with `Faults(crashes=..., partial_sends=...)`.
+
+    Messages from one sender arrive in order and at most once. They can be lost if a connection
+    breaks, or if more than 10,000 are waiting for an unreachable node. A message is at most 64 MiB
+    of JSON. Reading one never imports a module. An invalid one closes its connection with a warning
+    to the logger `happysim`, which also logs unreachable nodes at level INFO.
+
+    `host.now` is the monotonic clock, and `host.wall_seconds` the time of day. `host.choose` and
+    adopted objects use the operating system's randomness. All nodes of one call share a thread,
+    which blocks while it waits for the disk.
+
+    Args:
+        *nodes: The nodes, or one `World`, whose faults, links and scripts are ignored.
+        folder: The directory for durable fields, required if a node has any. Each node keeps
+            `NAME.sqlite`, `NAME.commit` and, while it runs or after a crash, `NAME.sqlite-wal`.
+        addresses: `"host:port"` or `(host, port)` by node name. A node without an entry listens on
+            a free port of 127.0.0.1. With `only`, every node needs an entry.
+        only: The name or names of the nodes to run in this process; by default all. With `[]` the
+            process is only a client.
+        tls: Two `ssl.SSLContext` objects, for listening and for connecting. Set `verify_mode` of
+            the first to `ssl.CERT_REQUIRED`. Without TLS, anyone who can reach a node's port can
+            send it any message under any name.
+        classes: The classes, besides built-in ones, whose instances may occur in foreign messages
+            and in durable adopted objects.
+        action_seconds: The longest delay between an action's guard becoming true and its run.
+        history: Whether to record the calls of this process's clients in `Spawned.history`.
+        renamed: Conversions of stored fields, as `{"Class.old_name": "new_name"}`, for dataclasses,
+            named tuples and node classes. A new name of None drops the stored values. The files
+            are converted when the node starts.
+
+    Raises:
+        SpawnError: An argument is invalid. Entering the block raises it if an address is taken, or
+            if a node's files are in use, damaged, not writable, or hold fields that its classes no
+            longer have.
     """
     processes = _processes(nodes)
     here = list(processes) if only is None else [only] if isinstance(only, str) else list(only)
     given = dict(addresses or {})
     for name in (*here, *given):
         if name not in processes:
-            raise SpawnError(f"spawn: there is no node {name!r}, but {', '.join(processes)}")
+            raise SpawnError(
+                f"spawn: no node is named {name!r}; choose from {', '.join(processes)}"
+            )
     where = {name: _address(name, given.get(name, "127.0.0.1:0")) for name in processes}
     for name, (_, port) in where.items():
         if not port and set(here) != set(processes):
             raise SpawnError(
-                f"spawn: where nodes run in several processes, {name} needs a known port; write "
+                f"spawn: if nodes run in several processes, {name} needs a known port; write "
                 f'addresses={{"{name}": "host:port", ...}}'
             )
     if tls is not None and not _are_two_contexts(tls):
-        raise SpawnError("spawn: write tls=(SSLContext to listen with, SSLContext to dial with)")
+        raise SpawnError("spawn: write tls=(SSLContext for listening, SSLContext for connecting)")
     messages = [kind for one in processes.values() for kind in one.kind.happysim_handlers.receives]
     adopted = [kind for one in processes.values() for kind in _durable_classes(one)]
     encoding = Encoding(messages, [*adopted, *classes], _checked(renamed or {}))
@@ -74,13 +112,13 @@ def _processes(given: tuple[Any, ...]) -> dict[str, NodeProcess]:
         listed = tables_of(given, None, None, ()).processes
     else:
         raise SpawnError(
-            "spawn takes nodes, or one world: spawn(*nodes), spawn(scenario()); a client script "
-            "is run afterwards, by `await nodes.run(script)`"
+            "spawn takes nodes, or one world: spawn(*nodes), spawn(scenario()); run a client "
+            "script afterwards with `await nodes.run(script)`"
         )
     found = {str(each.name): each for each in listed if isinstance(each, NodeProcess)}
     for name, each in found.items():
         if each.kind.happysim_is_program:
-            raise SpawnError(f"spawn: {name} is a program, and runs as it is, by asyncio.run")
+            raise SpawnError(f"spawn: {name} is an asyncio program; run it with asyncio.run")
     return found
 
 

@@ -29,10 +29,12 @@ _TURNS_TO_CLOSE = 5
 
 
 class Spawned:
-    """What `spawn` returns: its nodes run within `async with`. `spawned[name]` is one, to read.
+    """The result of `spawn`: an async context manager in which the nodes run.
 
-    A handler that raises stops its node. The error is raised by whatever is awaited here, or else
-    at the end of the block.
+    `nodes[name]` is the object of a node that runs in this process. Use it only to read fields.
+
+    If a handler raises, its node stops and sends nothing. The error (`HandlerRaised`, or `DiskFull`
+    if the disk is full) is raised by the method that is being awaited, or at the end of the block.
     """
 
     def __init__(
@@ -76,18 +78,27 @@ class Spawned:
 
     @property
     def addresses(self) -> dict[str, tuple[str, int]]:
-        """The host and port of each node, as `spawn` takes them."""
+        """The host and port of each node, in the form that `spawn(addresses=...)` takes."""
         return dict(self._wiring.addresses)
 
     @property
     def history(self) -> History:
-        """What the clients in this process asked and got back, for `linearize`."""
+        """The calls of this process's clients and their answers, for `linearize`.
+
+        Each retry of a `ClusterClient` is a call of its own here; `linearize` merges them.
+
+        Raises:
+            SpawnError: `spawn` was called without `history=True`.
+        """
         if self._history is None:
-            raise SpawnError("no history is kept; write spawn(..., history=True)")
+            raise SpawnError("no history is being recorded; write spawn(..., history=True)")
         return self._history.so_far()
 
     async def call(self, to: str, message: Any, timeout: float | None = None) -> Any:
-        """What a node responds to a message; `TimedOut()` after `timeout` seconds."""
+        """Send `message` to the node named `to`, and return its response.
+
+        Returns `TimedOut()` if there is none within `timeout` seconds. By default it waits forever.
+        """
         client = self._idle.pop() if self._idle else self._client()
         answer = None
         try:
@@ -100,7 +111,15 @@ class Spawned:
                 self._idle.append(client)
 
     async def run(self, script: Script | ScriptFunction, *arguments: Any) -> Any:
-        """Run a client script, or its function under a new name; returns what it returns."""
+        """Run a client script, and return its return value or raise its exception.
+
+        Args:
+            script: A generator function, which runs under a new client name, or a `Script`, which
+                runs under its own. The built-in protocols drop the session of a generated name
+                when a later client of this process replaces it, or when more than 1,000 such
+                sessions exist. They keep the session of a `Script`'s name forever.
+            *arguments: The arguments of the generator function.
+        """
         client = self._client(script.name if isinstance(script, Script) else None)
         try:
             if not isinstance(script, Script):
@@ -110,25 +129,29 @@ class Spawned:
             await _ended(self._close(client))
 
     async def until(self, condition: Callable[[], _T], timeout: float | None = None) -> _T:
-        """Wait until `condition()` is true, and return that. Raises `TimeoutError`."""
+        """Poll `condition()` until its result is true, and return that result.
+
+        Raises:
+            TimeoutError: That takes more than `timeout` seconds. By default there is no limit.
+        """
         async with asyncio.timeout(timeout):
             while not (found := condition()):
                 await self._unless_failed(asyncio.sleep(_POLL_SECONDS))
         return found
 
     async def serve_forever(self) -> None:
-        """Wait until the task is cancelled, or a handler raises."""
+        """Wait until the calling task is cancelled or a handler raises."""
         self._check_running()
         await self._unless_failed(asyncio.Event().wait())
 
     async def crash(self, name: str) -> None:
-        """Stop a node. Its connections break, and all but its durable fields is lost."""
+        """Stop the node `name`. Its connections close, and only its durable fields survive."""
         tasks = self._own(name).stop()
         self._record("abandon", name, None)
         await _closed(tasks)
 
     async def restart(self, name: str) -> None:
-        """Start a node again from its file; one that is up crashes first."""
+        """Start the node `name` again from its files. If it is running, crash it first."""
         self._check_running()
         await self.crash(name)
         await self._start([name])
@@ -154,12 +177,13 @@ class Spawned:
 
     def _check_running(self) -> None:
         if not self._is_running:
-            raise SpawnError("these nodes do not run; write `async with spawn(...) as nodes:`")
+            raise SpawnError("the nodes are not running; write `async with spawn(...) as nodes:`")
 
     def _own(self, name: str) -> RealNode:
         if name not in self._nodes:
             self._check_running()
-            raise SpawnError(f"no node {name!r} runs here, but {', '.join(self._nodes) or 'none'}")
+            here = ", ".join(self._nodes) or "no nodes"
+            raise SpawnError(f"node {name!r} does not run in this process, which runs {here}")
         return self._nodes[name]
 
     def _client(self, name: str | None = None) -> RealClient:
@@ -168,7 +192,7 @@ class Spawned:
             name = client_slots.new_name()
             self._generated.add(name)
         if name in self._clients or name in self._processes:
-            raise SpawnError(f"the name {name!r} is in use; give the script another")
+            raise SpawnError(f"the name {name!r} is in use; give the script another name")
         site = Site(name, (), next(iter(self._processes.values())).site.receivers)
         made = self._clients[name] = RealClient(site, self._wiring, self._record)
         return made
@@ -194,7 +218,7 @@ class Spawned:
             (first, *others), self._errors = self._errors, []
             self._has_errors.clear()
             for each in others:
-                first.add_note(f"and then: {each}")
+                first.add_note(f"A later error: {each}")
             raise first
 
     async def _unless_failed(self, work: Coroutine[Any, Any, _T]) -> _T:

@@ -278,7 +278,7 @@ def test_no_socket_is_left_open_whenever_the_block_ends(recwarn):
 @really
 async def test_an_address_that_is_taken_is_named():
     async with spawn(Alarms("a")) as nodes:
-        with pytest.raises(SpawnError, match=r"a cannot listen at 127\.0\.0\.1"):
+        with pytest.raises(SpawnError, match=r"a cannot listen on 127\.0\.0\.1"):
             await spawn(Alarms("a"), addresses=nodes.addresses).__aenter__()
 
 
@@ -286,7 +286,7 @@ async def test_an_address_that_is_taken_is_named():
     ("how", "said"),
     [
         ({}, r"durable fields \(values\)"),
-        ({"only": "c"}, "no node 'c'"),
+        ({"only": "c"}, "no node is named 'c'"),
         ({"only": "a"}, "needs a known port"),
         ({"addresses": {"a": "7000"}}, 'write "host:port"'),
         ({"tls": True}, "write tls="),
