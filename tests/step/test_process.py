@@ -260,7 +260,7 @@ def generator(node: Any, host: Host) -> Any:
         ),
         (
             lambda node, host: host.send("n", message(type("Ping", (), {"__module__": "other"}))()),
-            ["n has no handler for Ping", "the Ping it takes is that of", "not of other"],
+            ["n has no handler for Ping", "it handles the Ping from", "not the one from other"],
         ),
         (lambda node, host: host.send(["n"], Ping()), ["the name of one node", "broadcast"]),
         (lambda node, host: host.send("n", Ping), ["host.send", "Ping class", "instance"]),

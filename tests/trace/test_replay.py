@@ -352,7 +352,7 @@ def test_a_handler_that_raises_replays_wherever_its_scenario_is_written(project:
     assert replayed.broken
     assert replayed.exact
     assert str(replayed.run.wrong).startswith("Store.put on store raised IndexError")
-    with pytest.raises(TraceError, match="orders .* a property of orders:one_client"):
+    with pytest.raises(TraceError, match=r"orders .* a property of orders:one_client"):
         project.replay(trace)
 
 

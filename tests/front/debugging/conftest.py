@@ -116,4 +116,6 @@ def typed(monkeypatch: pytest.MonkeyPatch) -> Callable[..., None]:
     """Return a function that types commands for pdb, which is not that of this pytest session."""
     monkeypatch.setenv("HOME", "/nonexistent")  # No .pdbrc.
     monkeypatch.setattr(pdb, "set_trace", pytestPDB._saved[0][0])
+    # From Python 3.14 on, it would be reused with the streams of an earlier test.
+    monkeypatch.setattr(pdb.Pdb, "_last_pdb_instance", None, raising=False)
     return lambda *lines: monkeypatch.setattr(sys, "stdin", io.StringIO("\n".join([*lines, ""])))

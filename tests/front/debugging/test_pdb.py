@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 import time
@@ -22,7 +23,10 @@ Typed = Callable[..., None]
         ("shop.py", 3, "buyer", ["p sold * 100"], "1100"),
         ("shop.py", 5, "order", ["n", "p (self.sold, extra)"], "(11, 10)"),
         ("sums.py::with_tasks", 2, "add", ["n", "p [seen, total]"], "[0, 1]"),
-        ("sums.py::with_threads", 1, "threads", ["b bump", "c", "p name * 3", "cl 1"], "'aaa'"),
+        pytest.param(
+            *("sums.py::with_threads", 1, "threads", ["b bump", "c", "p name*3", "cl 1"], "'aaa'"),
+            marks=pytest.mark.slow,
+        ),
     ],
 )
 def test_replay_stops_in_the_code_of_a_step(
@@ -195,8 +199,10 @@ def test_pytest_stops_in_the_code_that_failed_and_q_ends_the_session(shop: Proje
         "never.is_set()": "False",
         "inside": "'here'",
     }
+    command = [sys.executable, "-m", "pytest", "--pdb", "-p", "happysim.front.pytest_plugin"]
     done = subprocess.run(
-        [sys.executable, "-B", "-m", "pytest", "--pdb", str(trace), "shop.py", "test_failing.py"],
+        [*command, str(trace), "shop.py", "test_failing.py"],
+        env=os.environ | {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
         input="c\n".join(f"p {each}\n" for each in asked) + "q\ny\n",
         capture_output=True,
         text=True,

@@ -351,6 +351,16 @@ def test_the_trace_of_a_mistake_must_break_as_recorded(
     assert said in result.stdout.str()
 
 
+def test_a_witness_is_shown_and_saved_on_request(project: Project, run: Runner) -> None:
+    text = "\n@reachable(counting)\ndef two(world):\n    return world['a'].n == 2\n"
+    project.count("properties/p.py", text)
+    run().stdout.no_fnmatch_line("*act go*")
+    assert not list(project.root.rglob("*.trace"))
+    run("--happysim-witnesses").stdout.fnmatch_lines(["*= witnesses =*", "*act go*", "saved: *"])
+    (trace,) = project.root.rglob("*.trace")
+    run(str(trace)).assert_outcomes(passed=1)
+
+
 def test_the_trace_of_a_witness_must_lead_there(project: Project, run: Runner) -> None:
     text = "\n@reachable(counting)\ndef two(world):\n    return world['a'].n == 2\n"
     project.count("properties/p.py", text)
