@@ -83,7 +83,7 @@ def runs(scenario: Any, *, steps: int = 50, **arguments: Any) -> SearchStrategy[
             for name, each in arguments.items()
         }
         subject = scenario_of(scenario, given)
-        call, key = str(subject), repr(given)
+        call, key = "world" if isinstance(scenario, World) else str(subject), repr(given)
         if key not in known:
             try:
                 known[key] = list(subject.worlds.items())

@@ -311,7 +311,10 @@ def pytest_exception_interact(
     node: pytest.Item | pytest.Collector, call: pytest.CallInfo[Any]
 ) -> Generator[None, object, object]:
     """Let `--pdb` stop in the user's code."""
-    if FAILURE not in node.stash or call.when != "call" or not node.config.getoption("usepdb", 0):
+    errors = sys.modules.get("happysim.errors")
+    has_raised = errors and call.excinfo and call.excinfo.errisinstance(errors.HandlerRaised)
+    is_ours = has_raised or (FAILURE in node.stash and call.when == "call")
+    if not (is_ours and node.config.getoption("usepdb", False)):
         return (yield)
     with _loaded("plugin.debugging").in_user_code(node, call):
         return (yield)

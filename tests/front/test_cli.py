@@ -138,7 +138,7 @@ def test_a_reachable_property_replays_as_reached(project: Project) -> None:
     trace = project.witness("p.py", "two")
     said = project.run("replay", str(trace))
     assert said.code == 0
-    assert "two is reached in 2 choices, as recorded" in said.out
+    assert "two is reached in 2 steps, as recorded" in said.out
     assert "broken" not in said.out
     project.count("p.py", text.replace("== 2", "== 5"))
     assert project.run("replay", str(trace)).code == 3
@@ -273,8 +273,8 @@ WRONG = {
     "a folder's property": ("check .::small", r"name one property of one file: FILE::PROPERTY"),
     "no name": ("check p.py::", r"name one property of one file: FILE::PROPERTY"),
     "no properties": ("check empty.py", r"empty\.py: no properties there; define one with @always"),
-    "no folder": ("check", r"no such file or folder; name a file of properties, or keep"),
-    "no Python": ("check some.txt", r"properties are written in a Python file \(\.py\)"),
+    "no folder": ("check", r"no such file or folder; name a file with properties, or put"),
+    "no Python": ("check some.txt", r"properties must be in a Python file \(\.py\)"),
     "syntax": ("check syntax.py", r"syntax\.py: cannot be imported: SyntaxError: .*line 2\)"),
     "import": ("check import.py", r"No module named 'nothing_here'; install it, .*\n  at import"),
     "exit": ("check exit.py", r"exit\.py: cannot be imported: SystemExit: 0\n  at exit\.py:1"),

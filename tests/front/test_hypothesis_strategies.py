@@ -83,7 +83,7 @@ def test_a_run_is_reported_as_code_that_rebuilds_it() -> None:
 
     named.__qualname__ = "named"
     strategy = runs(named, adders=st.integers(2, 3))
-    found = find(strategy, lambda run: len(run.schedule) == 2, settings=DRAWN)
+    found = find(strategy, lambda run: len(run.schedule) >= 2, settings=DRAWN)
     assert (found.arguments, found.start) == ({"adders": 2}, "x")
     assert eval(pretty(found), {"named": named}) == found.world
 
@@ -102,7 +102,7 @@ def test_a_handler_that_raises_fails_the_test_and_names_the_run() -> None:
 
     with pytest.raises(HandlerRaised, match="raised ValueError: no") as caught:
         draw()
-    assert "in the last step of world().after(\n    'act f fail',\n)" in caught.value.__notes__
+    assert "in the last step of world.after(\n    'act f fail',\n)" in caught.value.__notes__
 
 
 @pytest.mark.parametrize("steps", [-1, 1.5])

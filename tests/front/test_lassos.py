@@ -85,7 +85,7 @@ def test_the_page_and_the_plot_show_the_cycle(project: Project) -> None:
         (
             ('host.set_timer("again")\n\n    @on(Granted)', "self.ask(host)\n\n    @on(Granted)"),
             1,
-            "drifted",
+            "diverged",
         ),
     ],
 )
@@ -106,7 +106,7 @@ def test_a_replay_follows_the_code(
         ("cycle: 8", "from 0 to 7"),
         ("cycle: -1", "from 0 to 7"),
         ("hot: 99999999", "from 1 to"),
-        ("cycle: 7\nhot: 5", "take one out"),
+        ("cycle: 7\nhot: 5", "remove one"),
     ],
 )
 def test_a_wrong_header_is_refused(project: Project, header: str, said: str) -> None:

@@ -160,7 +160,7 @@ def test_a_handler_that_now_raises_before_the_bug_is_no_fix(project: Project, na
     project.edit("system.py", ("host.send(to, body)", "raise KeyError(to)"))
     said = project.run("replay", path)
     assert said.code == 1
-    assert "no_handler_raises is broken" in said.out
+    assert "no_handler_raises is violated" in said.out
 
 
 def test_a_bug_that_moved_to_another_initial_state_is_found_by_the_scenario_s_search(

@@ -138,7 +138,12 @@ def found(report: Report) -> Any:
             "first",
         ),
         ("counting_up.py", "faults=FAULTS", "faults=FAULTS, network=ordered()", "search; network"),
-        ("counting_up.py", '[["a"]]', '[["b"]]', "the partitions of the scenario differ from those"),
+        (
+            "counting_up.py",
+            '[["a"]]',
+            '[["b"]]',
+            "the partitions of the scenario differ from those",
+        ),
         ("counting_up.py", "self.at < 50", "self.at < 5", "a_is_low gives other results"),
         ("counting_up.py", '["a"].is_low', '["b"].is_low', "a_is_low gives other results"),
         ("rules.py", "90", "5", "b_keeps_the_rules gives other results"),

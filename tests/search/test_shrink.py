@@ -452,7 +452,9 @@ def test_a_schedule_of_bfs_stays_shortest_without_another_search(prop: Property)
 
 def test_a_schedule_that_breaks_nothing_is_refused() -> None:
     harmless = follow(first_world(is_small.scenario, ""), ["act a up"]).schedule
-    with pytest.raises(ValueError, match=r"the schedule does not violate is_small when it is replayed"):
+    with pytest.raises(
+        ValueError, match=r"the schedule does not violate is_small when it is replayed"
+    ):
         shrink(Broken(is_small, schedule=harmless))
 
 

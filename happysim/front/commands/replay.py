@@ -36,12 +36,13 @@ from happysim.search.schedule import Run, follow
 from happysim.sim.policy import Simulated
 from happysim.spec.property import Property, Sort
 from happysim.spec.verdict import Broken, Holds
+from happysim.trace.fallback import PROGRAM_WORLDS_MAX, WORLDS_MAX
 from happysim.trace.file.format import Trace, TraceError
 from happysim.trace.file.resolve import resolve, start_of
 from happysim.trace.file.storage import read
 from happysim.trace.render.diagram import diagram
 from happysim.trace.replay import Replayed, replay
-from happysim.trace.searches import Effort, SharedResults
+from happysim.trace.searches import NEARBY_PROGRAM_STATES, NEARBY_STATES, Effort, SharedResults
 from happysim.trace.timed.strict import ReplayedInTime, replay_trace
 
 _NO_TIMES = (
@@ -49,6 +50,19 @@ _NO_TIMES = (
     "`happysim check` saves a timed trace"
 )
 _ONLY_FOLLOWED = "the schedule was followed exactly; with --timer nothing else is searched"
+_RESULTS = (
+    "The exit code is 1 if the property is violated: as recorded; though the replay diverged (the "
+    "saved steps lead there through other states); on a schedule near the saved one; or on another "
+    "schedule of the scenario, which may be a different bug. It is also 1 if a handler raises or a "
+    "program deadlocks, which may hide the saved bug. It is 2 if the file is damaged, or names "
+    "something that no longer exists and no violation was found, and 3 if a witness no longer "
+    "reaches its goal. Otherwise it is 0: `exhaustive` means that no state within the named bounds "
+    "violates the property; `not exhaustive` is evidence, not proof. Budgets: near an untimed "
+    f"schedule {NEARBY_STATES:,} states ({NEARBY_PROGRAM_STATES:,} with programs) plus two per "
+    "step; near a timed run 5 seeds, then 4 to 100 variations, up to 30,000 steps; for the "
+    f"scenario its `runs` or its `max_worlds`, by default {WORLDS_MAX:,} states "
+    f"({PROGRAM_WORLDS_MAX:,} with programs)."
+)
 
 
 def add_replay(commands: Any) -> None:
@@ -59,6 +73,7 @@ def add_replay(commands: Any) -> None:
         description="Replay saved traces against the current code, and show each step with its "
         "prints and log records. If a trace no longer violates its property, search for the same "
         "bug near its schedule, and then in its whole scenario.",
+        epilog=_RESULTS,
     )
     command.add_argument("traces", nargs="+", type=Path, metavar="TRACE", help="a .trace file")
     command.add_argument(

@@ -52,7 +52,7 @@ class Repetition:
     `diverged` is the step at which a program behaved differently, with the reason.
     """
 
-    def __init__(self, run: Run, prop: Property, observer: Observer) -> None:
+    def __init__(self, run: Run, prop: Property | None, observer: Observer) -> None:
         self.run, self.prop, self.observer = run, prop, observer
         self.programs = Instances(observer.on_thread)
         self.diverged: tuple[int, str] | None = None

@@ -17,10 +17,8 @@ from happysim.front.debugging.output_tap import OutputTap, muted
 from happysim.front.debugging.repetition import Part, Repetition
 from happysim.sandbox.intercept import here, surrounded
 from happysim.sandbox.ownership import Owner, Ownership
-from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run
 from happysim.spec.property import Property
-from happysim.spec.verdict import Broken, Holds
 
 _Trace = Callable[[FrameType, str, Any], Any]
 
@@ -32,11 +30,12 @@ class NoCodeInStep(HappysimError):
 class _Tracer:
     """Calls `event` for the user's frames. It keeps the trace function that preempts threads."""
 
-    def __init__(self, run: Run, prop: Property, tap: OutputTap) -> None:
+    def __init__(self, run: Run, prop: Property | None, tap: OutputTap) -> None:
         self.run, self.tap, self.step, self.part = run, tap, 0, Part.HANDLER
         tables: Any = run.worlds[0].tables
         classes = [kind for each in run.worlds[0].node_classes.values() for kind in each]
-        self.ownership = Ownership.of(prop.function, prop.scenario.function, *classes)
+        functions = () if prop is None else (prop.function, prop.scenario.function)
+        self.ownership = Ownership.of(*functions, *classes)
         for states in tables.programs.states.values() if tables.programs else ():
             self.ownership |= states.start.ownership
 
@@ -190,15 +189,14 @@ class _LastFrames(_Tracer):
 
 
 @contextmanager
-def post_mortem(verdict: Broken | Holds) -> Iterator[TracebackType | None]:
-    """Repeat the run of `verdict`, and yield a traceback for pdb: None if no user code has run.
+def post_mortem(run: Run, prop: Property | None) -> Iterator[TracebackType | None]:
+    """Repeat `run`, and yield a traceback for pdb: None if no user code has run.
 
     If the run ends with an exception, that is its traceback. Otherwise it is the code that has run
     last: the property's predicate, or else a handler or program.
     """
     with ExitStack() as ends:
         with OutputTap() as tap:
-            run, prop = run_of(verdict), verdict.of
             last = _LastFrames(run, prop, tap)
             repetition = Repetition(run, prop, last)
             ends.callback(muted()(repetition.close))

@@ -1,26 +1,33 @@
-"""Makes `pytest --pdb` stop in the user's code, and not in the plugin."""
+"""Makes `pytest --pdb` stop in the user's code, and not in happysim."""
 
 from __future__ import annotations
 
+import traceback
 from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from types import TracebackType
 from typing import Any
 
 import pytest
 
+from happysim.front.debugging.output_tap import muted
 from happysim.front.debugging.tracing import own_traceback, post_mortem
 from happysim.front.pytest_plugin import FAILURE
+from happysim.search.liveness.lassos import run_of
+from happysim.search.schedule import Run
 from happysim.spec.verdict import Broken, Holds
+from happysim.worlds.world import World
 
 
 @contextmanager
-def in_user_code(item: pytest.Item, call: pytest.CallInfo[Any]) -> Iterator[None]:
-    """Give `call` the traceback of the user's code behind the failure of `item`, for `--pdb`."""
-    assert call.excinfo is not None
-    failure, excinfo = item.stash[FAILURE], call.excinfo
-    is_run = isinstance(failure, Broken | Holds) and failure.schedule is not None
-    error = failure if isinstance(failure, BaseException) else excinfo.value
-    with post_mortem(failure) if is_run else nullcontext(own_traceback(error)) as found:
+def in_user_code(
+    item: pytest.Item | pytest.Collector, call: pytest.CallInfo[Any]
+) -> Iterator[None]:
+    """Give `call` the traceback of the user's code behind the failure of `item`."""
+    excinfo = call.excinfo
+    assert excinfo is not None
+    failure = item.stash.get(FAILURE, None)
+    with _traceback_of(excinfo.value if failure is None else failure) as found:
         if found is not None:
             shown = AssertionError(str(excinfo.value)).with_traceback(found)
             call.excinfo = pytest.ExceptionInfo.from_exception(shown)
@@ -28,3 +35,23 @@ def in_user_code(item: pytest.Item, call: pytest.CallInfo[Any]) -> Iterator[None
             yield
         finally:
             call.excinfo = excinfo
+
+
+def _traceback_of(
+    failure: Broken | Holds | BaseException,
+) -> AbstractContextManager[TracebackType | None]:
+    if isinstance(failure, BaseException):
+        run = _step_that_raised(failure)
+        return nullcontext(own_traceback(failure)) if run is None else post_mortem(run, None)
+    if failure.schedule is None:
+        return nullcontext()
+    with muted():
+        return post_mortem(run_of(failure), failure.of)
+
+
+def _step_that_raised(error: BaseException) -> Run | None:
+    """Return the step of a world that has raised `error`. The cache keeps none of its frames."""
+    for frame, _ in traceback.walk_tb(error.__traceback__):
+        if frame.f_code is World.take.__code__:
+            return Run((frame.f_locals["choice"],), (frame.f_locals["self"],))
+    return None

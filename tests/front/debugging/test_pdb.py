@@ -160,6 +160,9 @@ def fuse():
 def survives(world):
     return True
 
+def test_by_hand():
+    fuse().after("act f blow")
+
 count = 0
 
 @pytest.mark.every_order
@@ -195,6 +198,7 @@ def test_pytest_stops_in_the_code_that_failed_and_q_ends_the_session(shop: Proje
         "limit, world['shop'].sold": "(23, 23)",
         "limit + 1": "24",
         "watts": "60",
+        "watts + 1": "61",
         "count": "7",
         "never.is_set()": "False",
         "inside": "'here'",

@@ -226,7 +226,7 @@ def test_what_goes_wrong_in_a_search_is_told_with_its_place(project: Project, ru
     said = said.partition("warnings summary")[0].partition("short test summary info")[0]
     assert said.count("ZeroDivisionError: division by zero\n  at properties/p.py:") == 2
     assert said.count("      return 1 / 0\n") == 2
-    assert "property seven returned 7; return True, False or a text" in said
+    assert "property seven returned 7; return True, False or a message" in said
     assert ".py:" not in said.replace("properties/p.py:", "")
 
 
@@ -275,8 +275,8 @@ def test_a_search_that_takes_long_says_how_far_it_is(
 def test_verbose_says_what_each_verdict_rests_on(project: Project, run: Runner) -> None:
     project.count("properties/p.py", HOLDS + BREAKS)
     lines = run("-v").outlines
-    assert "properties/p.py::small: Holds (exhaustive); 4 worlds" in lines
-    assert "properties/p.py::tiny: Broken (in 2 steps, shortest): it is 2; 4 worlds" in lines
+    assert "properties/p.py::small: Holds (exhaustive); 4 states" in lines
+    assert "properties/p.py::tiny: Broken (in 2 steps, shortest): it is 2; 4 states" in lines
     assert "verdicts" not in run().stdout.str()
 
 
