@@ -58,7 +58,7 @@ lint: $(READY) ## Check style, formatting, types and (if actionlint is installed
 	else echo "skipped the workflows: actionlint is not installed"; fi
 
 docs: $(DOCS) ## Build the manual as a website in build/docs
-	@$(RUN) -m sphinx -W --keep-going -q docs build/docs
+	@PYTHONPATH=. $(RUN) -m sphinx -W --keep-going -q docs build/docs
 	@echo "open build/docs/index.html"
 
 # Existing pins are kept; `make lock UPGRADE=--upgrade` moves all of them to the newest releases.
