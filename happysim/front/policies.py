@@ -109,7 +109,8 @@ def add_search(command: argparse.ArgumentParser) -> None:
         "--seconds",
         type=positive,
         metavar="S",
-        help="wall-clock time limit for each scenario; undecided properties are Unknown",
+        help="wall-clock time limit for each scenario, and for shrinking each counterexample; "
+        "undecided properties are Unknown",
     )
     add(
         "--memory-mib",

@@ -10,7 +10,9 @@ from typing import Any
 
 import pytest
 
+from happysim import shrink
 from happysim.front.cli import parser
+from happysim.front.reporting import counterexamples
 from tests.support.json_output import document_of, strict_json
 from tests.support.project import Project
 
@@ -112,6 +114,19 @@ def test_the_run_in_the_document_is_the_shrunk_one_that_was_saved(lock: Project)
     saved = (lock.root / results["unfenced"]["trace"]).read_text().splitlines()
     choices = [line.partition(" @ ")[0] for line in saved if " @ " in line]
     assert [step["choice"] for step in results["unfenced"]["run"]["steps"]] == choices
+
+
+def test_the_time_limit_applies_to_shrinking(
+    lock: Project, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def with_no_time(verdict, *, seconds, **options):
+        assert seconds == 500
+        return shrink(verdict, seconds=1e-9, **options)
+
+    monkeypatch.setattr(counterexamples, "shrink", with_no_time)
+    target = "properties/lock.py::unfenced"
+    _, results = run_json(lock, "check", target, "--by", "uniform", "--seconds", "500")
+    assert "time limit" in results["unfenced"]["verdict"]["notes"][0]
 
 
 def test_bounds_unknowns_and_skips_are_fields(project: Project) -> None:

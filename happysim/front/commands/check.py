@@ -275,7 +275,7 @@ class _Check:
             if key not in self.shown:
                 self.shown.add(key)
                 self.printed[key] = print_counterexample(
-                    self.console, verdict, self.options.save, self.shrunk(key)
+                    self.console, verdict, self.options.save, self.shrunk(key), self.options.seconds
                 )
                 if text:
                     print(f"\nhappysim: {text}", file=sys.stderr)
@@ -290,7 +290,7 @@ class _Check:
         """Return the shrunk form of a counterexample that is a lasso, else None."""
         verdict, _ = self.broken.get(key, (None, ""))
         if verdict is not None and verdict.cycle is not None and key not in self.lassos:
-            self.lassos[key] = shrink_on_terminal(verdict, self.console)
+            self.lassos[key] = shrink_on_terminal(verdict, self.console, self.options.seconds)
         return self.lassos.get(key)
 
     def say_growth(

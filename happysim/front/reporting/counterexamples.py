@@ -38,16 +38,20 @@ _STRETCH_MAX, _STRETCH_HEAD, _STRETCH_TAIL = 24, 4, 6
 
 
 def shrink_and_prove(
-    verdict: Broken, progress: Callable[[tuple[Choice, ...]], None] | None = None
+    verdict: Broken,
+    progress: Callable[[tuple[Choice, ...]], None] | None = None,
+    seconds: float | None = None,
 ) -> Broken:
-    """The verdict, shrunk where it has a schedule; `progress` hears of each smaller one."""
+    """Shrink a counterexample for about `seconds`. `progress` is called with each shorter run."""
     if verdict.schedule is None:
         return verdict
     if is_timed(verdict):
-        return shortened(shrink_in_time(verdict, progress=progress))
+        best = shrink_in_time(verdict, progress=progress, seconds=seconds)
+        # The shrinker adds a note if it runs out of time.
+        return best if len(best.notes) > len(verdict.notes) else shortened(best, seconds)
     if first_world(verdict.of.scenario, verdict.start).tables.has_programs:
-        return shrink(verdict, progress=progress, prove_worlds=_WORLDS_OF_PROGRAMS)
-    return shrink(verdict, progress=progress, prove_by=_SHORTEST_BY)
+        return shrink(verdict, progress=progress, prove_worlds=_WORLDS_OF_PROGRAMS, seconds=seconds)
+    return shrink(verdict, progress=progress, prove_by=_SHORTEST_BY, seconds=seconds)
 
 
 def show(verdict: Verdict, *, fold: bool = True, **look: Any) -> str:

@@ -34,13 +34,13 @@ _SOLVER_EFFORT = 20_000_000
 _AT_ONCE = frozenset({Sort.ALWAYS, Sort.STEP_ALWAYS, Sort.MONITOR, Sort.NO_RAISE})
 
 
-def shortened(broken: Broken) -> Broken:
+def shortened(broken: Broken, seconds: float | None = None) -> Broken:
     """The verdict with a shorter run in time that breaks the property as well, if one is found."""
     schedule, prop = broken.schedule or (), broken.of
     reads_clocks = any(choice.reading for choice in schedule)
     if len(schedule) <= _LONG or reads_clocks or prop.sort not in _AT_ONCE:
         return broken
-    small = shrink(broken, prove_worlds=0, effort_max=_EFFORT_MAX).schedule or ()
+    small = shrink(broken, prove_worlds=0, effort_max=_EFFORT_MAX, seconds=seconds).schedule or ()
     has_faults = any(choice.kind in BEFALLS or choice.crashing for choice in small)
     if has_faults and not (broken.course and broken.course.is_free):
         # The scenario says when they come.
@@ -55,9 +55,9 @@ def shortened(broken: Broken) -> Broken:
     made = again_like(broken, world, Guide(run.schedule, trips_of(run)), end)
     if made.wrong is None or len(made.schedule) >= len(schedule):
         return broken
-    until = broken.course.until if broken.course else end.until
+    course = Course(broken.course.until, plans=broken.course.plans) if broken.course else end
     return shrink_in_time(
-        replace(broken, schedule=made.schedule, reason=made.wrong, course=Course(until))
+        replace(broken, schedule=made.schedule, reason=made.wrong, course=course), seconds=seconds
     )
 
 

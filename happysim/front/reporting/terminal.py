@@ -49,24 +49,29 @@ def diagram_options(console: Console) -> dict[str, Any]:
 
 
 def print_counterexample(
-    console: Console, verdict: Broken, folder: Path | None, shrunk: Broken | None = None
+    console: Console,
+    verdict: Broken,
+    folder: Path | None,
+    shrunk: Broken | None = None,
+    seconds: float | None = None,
 ) -> Printed:
     """Print a counterexample and save it. It is shrunk first, unless `shrunk` is that already."""
-    best = shrink_on_terminal(verdict, console) if shrunk is None else shrunk
+    best = shrink_on_terminal(verdict, console, seconds) if shrunk is None else shrunk
     before, after = len(verdict.schedule or ()), len(best.schedule or ())
     if after < before:
         console.out(f"\n{best.of.name}: found in {before} steps, shrunk to {after}")
-    for note in verdict.notes:
+    for note in dict.fromkeys((*verdict.notes, *best.notes)):
         console.out(f"{best.of.name}: {note}", highlight=False)
     return print_run(console, best, folder, fold=True)
 
 
-def shrink_on_terminal(verdict: Broken, console: Console) -> Broken:
+def shrink_on_terminal(verdict: Broken, console: Console, seconds: float | None = None) -> Broken:
     """The verdict, shrunk; after Ctrl-C as small as it got."""
     best: list[tuple[Choice, ...]] = [verdict.schedule or ()]
     try:
         with Progress(console, f"shrinking {verdict.of.name}"):
-            return shrink_and_prove(verdict, best.append)
+            return shrink_and_prove(verdict, best.append, seconds)
     except KeyboardInterrupt:
         console.out("interrupted; this is the shortest counterexample so far", highlight=False)
-        return replace(verdict, schedule=best[-1])
+        # Shrinking moves faults, so the original's course does not fit a shorter run.
+        return replace(verdict, schedule=best[-1], course=None if best[1:] else verdict.course)
