@@ -15,6 +15,8 @@ from types import ModuleType
 from typing import TYPE_CHECKING
 from unittest import mock
 
+from sphinx.ext.napoleon import GoogleDocstring
+
 import happysim
 from happysim.front.cli import parser
 
@@ -37,22 +39,24 @@ TOPICS = {
     "Real deployments": "real",
     "Errors": "errors cluster",
 }
+PROTOCOLS = (
+    "raft paxos multi_paxos flexible_paxos election lock primary_backup chain multi_leader "
+    "crdt swim phi_accrual client cluster requests roll_call status machine"
+)
 # Modules that are imported by their own path. Each gets a page.
-MODULES = [
-    "smt.quorums",
-    *(
-        f"protocols.{name}"
-        for name in (
-            "raft paxos multi_paxos flexible_paxos election lock primary_backup chain multi_leader "
-            "crdt swim phi_accrual client cluster requests roll_call status machine"
-        ).split()
-    ),
-]
+MODULES = ["smt.quorums", *(f"protocols.{name}" for name in PROTOCOLS.split())]
 
 
 def setup(app: Sphinx) -> None:
     """Register the extension."""
     app.connect("builder-inited", lambda app: write_pages(Path(app.srcdir) / "reference"))
+    app.connect("autodoc-skip-member", is_internal)
+
+
+def is_internal(app: Sphinx, kind: str, name: str, member: object, *rest: object) -> bool | None:
+    """Hide the members that only the engine calls. None leaves the decision to autodoc."""
+    is_engine = (inspect.getdoc(member) or "").startswith("For the engine")
+    return is_engine or name.startswith("happysim_") or None
 
 
 def write_pages(folder: Path) -> None:
@@ -116,7 +120,14 @@ def entry(module: ModuleType, name: str) -> str:
         # The methods of a protocol's node are its handlers, which users do not call.
         is_protocol = issubclass(value, happysim.Node) and value is not happysim.Node
         return f".. autoclass:: {name}" + ("" if is_protocol else "\n   :members:")
-    return f".. {'autofunction' if callable(value) else 'autodata'}:: {name}"
+    if inspect.isroutine(value):
+        return f".. autofunction:: {name}"
+    if type(value).__module__.startswith("happysim."):
+        # An object such as `on` is documented by its class.
+        return f".. data:: {name}\n\n" + textwrap.indent(
+            str(GoogleDocstring(inspect.getdoc(value))), "   "
+        )
+    return f".. autodata:: {name}"
 
 
 def help_sections(command: argparse.ArgumentParser) -> Iterator[str]:

@@ -453,7 +453,7 @@ def test_handlers_that_do_something_else_are_refused_by_name(
     protocol(source)
     monkeypatch.setenv("STEP", "2")
     assert main(["check", str(path), "--resume", "c"]) == 2
-    assert "a does something else than it did" in capsys.readouterr().err
+    assert "a behaves differently than when" in capsys.readouterr().err
 
 
 def test_the_command_line_goes_on_from_a_checkpoint(

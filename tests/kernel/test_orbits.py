@@ -154,10 +154,10 @@ def test_a_property_that_tells_nodes_apart_is_refused(by: Policy) -> None:
         states = [each.state for each in world.nodes(two_phase.Manager)]
         return states != ["prepared", "prepared", "prepared", "aborted"]
 
-    with pytest.raises(PropertyError, match="tells symmetric nodes apart"):
+    with pytest.raises(PropertyError, match="is not symmetric"):
         check(the_last_is_not_the_only_one_to_give_up, by=by)
     assert check(the_last_is_not_the_only_one_to_give_up, by=by, symmetry=False).broken
-    with pytest.raises(PropertyError, match="within tells symmetric nodes apart"):
+    with pytest.raises(PropertyError, match="within is not symmetric"):
         explore(commit, within=lambda world: world["rm1"].state != "aborted", by=by)
 
 

@@ -231,4 +231,4 @@ def test_an_adopted_system_random_draws_one_outcome_and_the_verdict_says_so() ->
 
     verdict = check(always(World.of(Holder("a", adopt(Picker))))(lambda world: world["a"].got < 3))
     assert verdict.holds
-    assert "one outcome was tried, not all" in str(verdict)
+    assert "only one outcome was tried" in str(verdict)

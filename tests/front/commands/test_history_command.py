@@ -181,7 +181,7 @@ def test_an_object_of_ones_own_takes_the_operations_beside_it(project: Project, 
         ("counter", "--model counter: there is no such model; take register, cas, kv, queue, lock"),
         ("nowhere:Counter", "nowhere cannot be imported"),
         ("counter:Missing", "counter has no Missing"),
-        ("counter:Total", "Total is no sequential object"),
+        ("counter:Total", "Total is not a sequential specification"),
     ],
 )
 def test_a_model_that_is_none_is_told(project: Project, model: str, message: str) -> None:

@@ -164,7 +164,7 @@ def test_an_argument_that_no_scenario_takes_is_an_error(project: Project, run: R
     project.write("properties/p.py", marked(mark))
     result = run()
     result.assert_outcomes(passed=1, failed=2)
-    result.stdout.fnmatch_lines(["*the scenario cannot be called so: got an unexpected*'most'*"])
+    result.stdout.fnmatch_lines(["*wrong arguments for the scenario: got an unexpected*'most'*"])
 
 
 SURROUNDED = """

@@ -58,7 +58,7 @@ def test_what_cannot_be_judged_fails_and_says_why(pytester) -> None:
     result.stdout.fnmatch_lines(
         [
             "program test_starts_a_process *",
-            "test_is_long: Unknown (the budget of worlds ran out*",
+            "test_is_long: Unknown (the state budget ran out*",
         ]
     )
 

@@ -295,7 +295,7 @@ def test_the_same_coroutine_calls_nodes_that_really_run() -> None:
             return await asyncio.gather(call("cell", Read()), as_a_program(1))
 
     assert asyncio.run(main()) == [1, 1]
-    with pytest.raises(HappysimError, match="where there are no nodes"):
+    with pytest.raises(HappysimError, match="awaited outside a world"):
         asyncio.run(adds())
 
 

@@ -381,10 +381,10 @@ class HalfKeyed(Queue):
 @pytest.mark.parametrize(
     ("object", "message"),
     [
-        (NoStart(), r"NoStart has no state to start from; set its class attribute `initial`"),
+        (NoStart(), r"NoStart has no initial state; set its class attribute `initial`"),
         (Forgetful(), r"Forgetful.observes\(\) is true of \('put', 1\) -> None, but that changes"),
         (Queue, r"Queue is a class; give an instance, Queue\(\)"),
-        ("queue", r"str is no sequential object; give one such as Register\(\)"),
+        ("queue", r"str is not a sequential specification; give one such as Register\(\)"),
         (Silent(), r"Silent.apply\(\) returned \(\) for \('put', 1\); return the next state and"),
         (HalfKeyed(), r"HalfKeyed.key\(\) gives None for \('take',\) but a key for other"),
     ],
