@@ -40,8 +40,8 @@ TOPICS = {
     "Errors": "errors cluster",
 }
 PROTOCOLS = (
-    "raft paxos multi_paxos flexible_paxos election lock primary_backup chain multi_leader "
-    "crdt swim phi_accrual client cluster requests roll_call status machine"
+    "client cluster requests roll_call status machine raft paxos multi_paxos flexible_paxos "
+    "election lock primary_backup chain multi_leader crdt swim phi_accrual"
 )
 # Modules that are imported by their own path. Each gets a page.
 MODULES = ["smt.quorums", *(f"protocols.{name}" for name in PROTOCOLS.split())]
@@ -62,12 +62,17 @@ def is_internal(app: Sphinx, kind: str, name: str, member: object, *rest: object
 def write_pages(folder: Path) -> None:
     """Replace the contents of `folder` by the generated pages."""
     bodies = {title: [".. currentmodule:: happysim"] for title in TOPICS}
+    listed: set[int] = set()
     for name, home in homes().items():
         if not home.startswith("protocols."):
+            listed.add(id(getattr(happysim, name)))
             bodies[topic_of(home)].append(entry(happysim, name))
     for path in MODULES:
         module = importlib.import_module(f"happysim.{path}")
-        entries = [entry(module, name) for name in public_names(module)]
+        # Several protocols export the same classes. Each is listed on the first page only.
+        names = [name for name in public_names(module) if id(getattr(module, name)) not in listed]
+        listed.update(id(getattr(module, name)) for name in names)
+        entries = [entry(module, name) for name in names]
         bodies[module.__name__] = [f".. automodule:: {module.__name__}", *entries]
     files = {title: title.lower().replace(" ", "-").replace(".", "-") for title in bodies}
     contents = ".. toctree::\n   :maxdepth: 1\n\n" + "\n".join(f"   {f}" for f in files.values())

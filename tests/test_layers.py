@@ -90,7 +90,7 @@ ORDERS = {
     "histories": ["recording", "fields", "formats", "calls", "files", "check", "render"],
     "front": [
         "hypothesis_strategies options reporting turns",
-        "discovery policies web",
+        "debugging discovery policies web",
         "commands pytest_plugin",
         "cli plugin",
     ],

@@ -94,7 +94,7 @@ def test_threads_search_without_dead_messages_and_leave_no_file(tmp_path):
 def test_fingerprints_come_with_their_odds():
     worlds = told(by=bfs())[0]
     said = str(check(managers_agree, by=bfs("fingerprint", executor=AtOnce())))
-    assert f"96-bit fingerprints (some world of {worlds} left out: " in said
+    assert f"96-bit fingerprints ({worlds} states, collision " in said
     assert f"{worlds**2 / 2**97:.1e}" in said
 
 

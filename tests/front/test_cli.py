@@ -155,7 +155,7 @@ def test_a_timed_trace_replays_in_time(project: Project) -> None:
     assert "broken: it rang twice" in said.out
     late = project.run("replay", "--in-time", str(trace), "--timer", "ring=3")
     assert late.code == 2
-    assert "choice 1 at 1 s, fire a ring, cannot happen: timer ring has 2 s left" in late.err
+    assert "step 1 at 1 s, fire a ring, cannot happen: timer ring has 2 s left" in late.err
     # The third ring comes after the end of the trace.
     project.write("ring.py", RING.replace("< 2", "< 3"))
     assert project.run("replay", "--in-time", str(trace)).code == 1
@@ -375,7 +375,7 @@ def test_a_demand_is_searched_beside_the_others(project: Project) -> None:
         said = project.run("check", "p.py", *by)
         assert re.search(r"small +Holds \(exhaustive\)", said.out)
         assert said.code == 1
-        assert "not true; nothing more has to happen" in said.out
+        assert "liveness violated; the run can stop here" in said.out
 
 
 def test_the_version_is_told(project: Project) -> None:
@@ -541,7 +541,7 @@ def test_ctrl_c_ends_a_check_with_what_is_known(
     project.count("p.py", MANY)
     said = project.run("check", "p.py")
     assert said.code == 1  # something is broken, whatever else is unknown
-    assert re.search(r"later +Unknown \(interrupted after [\d,]+ worlds; a scen", said.out)
+    assert re.search(r"later +Unknown \(interrupted after [\d,]+ states; if the", said.out)
     assert re.search(r"soon +Broken \(in 1 step, shortest\)", said.out)
     assert "never_judged" not in said.out
     assert "interrupted, the rest was not checked" in said.out

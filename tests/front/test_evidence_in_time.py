@@ -187,7 +187,7 @@ def test_a_demand_in_time_is_shown_with_its_fault_and_met_once_mended(project: P
     said = project.run("replay", trace)
     assert said.code == 1
     assert "0.500000 cut a | b" in said.out
-    assert "still so 10 s after the last fault" in said.out
+    assert "still unmet 10 s after the last fault" in said.out
     project.write("ask.py", ASKER.replace("AGAIN", 'host.set_timer("ask", seconds=(1, 2))'))
     assert project.run("replay", trace).code == 0
 

@@ -263,7 +263,7 @@ class Fork(Node):
     ("bounds", "said"),
     [
         ({"max_depth": 2}, "depth 2"),
-        ({"within": lambda world: world["a"].went != 1}, "the bound `within`"),
+        ({"within": lambda world: world["a"].went != 1}, "the state constraint"),
     ],
     ids=["depth", "within"],
 )
@@ -332,7 +332,7 @@ def later_version(data: bytes) -> bytes:
         (flipped, "damaged, or the end of it is missing"),
         (later_version, "version 3; this happysim reads 1 and 2"),
         (lambda data: b"", "damaged"),
-        (lambda data: b"a text\n" * 9, "no checkpoint of happysim"),
+        (lambda data: b"a text\n" * 9, "not a happysim checkpoint"),
     ],
 )
 def test_a_damaged_file_is_refused(
@@ -375,7 +375,7 @@ def test_parts_that_do_not_fit_together_are_refused(tmp_path: Path) -> None:
     first_worlds(file)
     file.write_bytes(with_checksum(file.read_bytes()[:-12]))
     prop = two_phase.managers_agree.over(two_phase.messages, managers=5)
-    with pytest.raises(CheckpointError, match="its parts do not fit together"):
+    with pytest.raises(CheckpointError, match="the checkpoint is inconsistent"):
         explore(prop.scenario, prop, by=bfs(resume=file))
 
 
@@ -469,7 +469,7 @@ PLACES = {
     "a folder that is missing": ("missing/c", "there is no folder .*missing"),
     "a folder in its place": ("folder", "a folder has that name"),
     "a file in place of the folder": ("file/c", "there is no folder .*file"),
-    "a device": ("/dev/null", "that is no ordinary file"),
+    "a device": ("/dev/null", "that is not a regular file"),
     "a name that is too long": ("c" * 252, "File name too long"),
     "a folder in place of the new one": ("taken", "Is a directory"),
 }

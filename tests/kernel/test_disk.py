@@ -164,7 +164,7 @@ def test_the_reference_kernel_says_that_it_keeps_all_in_memory(
     wanted = explore(two_phase.messages, by=bfs(reduce=reduce))
     found = explore(two_phase.messages, by=bfs(disk=tmp_path, spill_mib=FEW_MIB, reduce=reduce))
     assert (found.worlds, found.steps) == (wanted.worlds, wanted.steps)
-    assert any("the reference kernel keeps all worlds in memory" in each for each in found.warnings)
+    assert any("the reference kernel keeps all states in memory" in each for each in found.warnings)
 
 
 @needs_native

@@ -60,15 +60,14 @@ def test_a_verdict_says_with_what_probability_a_world_was_left_out(native: None)
     holds = check(two_phase.managers_agree, by=bfs("fingerprint"))
     # 288 ** 2 / 2 ** 65
     assert str(holds) == (
-        "Holds (exhaustive within 64-bit fingerprints "
-        "(some world of 288 left out: probability 2.2e-15))"
+        "Holds (exhaustive within 64-bit fingerprints (288 states, collision probability 2.2e-15))"
     )
 
     @reachable(two_phase.messages)
     def impossible(world: Any) -> bool:
         return False
 
-    assert "no world of 288 satisfies it, within 64-bit" in str(
+    assert "none of the 288 states satisfies it, within 64-bit" in str(
         check(impossible, by=bfs("fingerprint"))
     )
 

@@ -79,7 +79,7 @@ def test_ctrl_c_tells_what_is_known(tmp_path: Path, name: str, how: str) -> None
         "interrupt True True",
         "act d1 turn, act d1 turn",
         "interrupted after N worlds; "
-        "a scenario without end needs @bounded(within=...) or max_depth",
+        "if the state space is infinite, bound it with @bounded(within=...) or max_depth",
     ], errors
     assert process.returncode == 0
     # Of files without a name nothing is left, and of a checkpoint one file.
@@ -136,7 +136,7 @@ def test_a_memory_budget_that_runs_out_loses_no_trace(
     report = explore(world, broken, undecided, by=bfs(**how), memory_mib=used_mib() + 12)
     assert report.stopped == "memory"
     assert str(report[undecided]) == (
-        f"Unknown (the memory budget ran out after {report.worlds:,} worlds)"
+        f"Unknown (the memory budget ran out after {report.worlds:,} states)"
     )
     found: Any = report[broken]
     assert [str(choice) for choice in found.schedule] == ["act d7 turn"] * 2

@@ -137,7 +137,7 @@ def test_what_swim_is_refuted_by_in_a_search_may_take_machines_that_are_late(
     made = realise_trace(trace, ROOT, Timing(latency=("0.001", 9), timers=LATE))
     happens(made, tmp_path, timers=LATE_IN_TIME)
     assert isinstance(made.found, Realised)
-    with pytest.raises(ScheduleError, match=r"timer \w+ of m. must ring by"):
+    with pytest.raises(ScheduleError, match=r"timer \w+ of m. must fire by"):
         replay_in_time(made.prop.scenario, made.found.schedule)
 
 

@@ -392,7 +392,7 @@ def test_a_run_starts_from_the_world_that_it_names(project: Project, name: str, 
     assert replayed.exact
     project.change('{n} sent"', '{n} gone"')
     with pytest.raises(
-        TraceError, match=rf"a\.trace, line \d: .* has no first world '{start}'; it has '"
+        TraceError, match=rf"a\.trace, line \d: .* has no initial state '{start}'; it has '"
     ):
         project.replay(trace)
 

@@ -49,7 +49,7 @@ def test_each_change_is_told_in_the_order_of_the_file(lamp: Project, workers: st
     said = lamp.run("mutate", "lamp.py", "--show", "--workers", workers)
     assert said.out.splitlines()[:-1] == [
         "lamp.py:9: killed: Lamp.switch: self.state = 'on' -> nothing",
-        "    shines: Broken (no world of 2 satisfies it)",
+        "    shines: Broken (none of the 2 states satisfies it)",
         "lamp.py:10: survived: Lamp.switch: self.log = 'switched' -> nothing",
         "lamp.py:13: not covered: Lamp.reset: self.state = 'off' -> nothing",
         "",

@@ -157,7 +157,7 @@ def test_unknown_fails_unless_the_scenario_says_that_it_passes(
     result = run()
     result.assert_outcomes(passed=2, failed=1)
     assert (
-        "cut: Unknown (the state budget ran out after 2 worlds)\nscenario: hurried()"
+        "cut: Unknown (the state budget ran out after 2 states)\nscenario: hurried()"
         in result.stdout.str()
     )
 

@@ -41,7 +41,7 @@ def test_a_setting_bounds_what_no_scenario_bounds(project: Project, run: Runner)
     run().assert_outcomes(passed=2)
     result = run("-o", "happysim_max_worlds=2")
     result.assert_outcomes(passed=1, failed=1)
-    result.stdout.fnmatch_lines(["small: Unknown (the state budget ran out after 2 worlds)"])
+    result.stdout.fnmatch_lines(["small: Unknown (the state budget ran out after 2 states)"])
 
 
 def test_a_setting_names_the_policy(project: Project, run: Runner) -> None:

@@ -30,7 +30,7 @@ from tests.front.reporting.test_results import (
         (below_two, "below_two: Broken (in 2 steps, shortest)", "broken: n is 2"),
         (three, "three: Holds (reached in 3 steps)", "reached"),
         (below_four.over(looking), "below_four: Unknown (no violation in 3 random runs)", "runs)"),
-        (nine, "nine: Broken (no world of 4 satisfies it)", "satisfies it)"),
+        (nine, "nine: Broken (none of the 4 states satisfies it)", "satisfies it)"),
     ],
 )
 def test_a_picture_has_the_verdict_above_and_the_reason_below(

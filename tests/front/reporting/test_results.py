@@ -92,9 +92,9 @@ MEANS = {
     ),
     "is reached": (three, {}, ResultStatus.PASSED, "Holds (reached in 3 steps)"),
     "is broken": (below_two, {}, ResultStatus.FAILED, "Broken (in 2 steps, shortest): n is 2"),
-    "is never reached": (nine, {}, ResultStatus.FAILED, "Broken (no world of 4 satisfies it)"),
+    "is never reached": (nine, {}, ResultStatus.FAILED, "Broken (none of the 4 states satisfies it)"),
     "ran out": (below_four, {"max_worlds": 2}, ResultStatus.UNDECIDED,
-                "Unknown (the state budget ran out after 2 worlds)"),
+                "Unknown (the state budget ran out after 2 states)"),
     "not reached so far": (nine, {"max_depth": 2}, ResultStatus.UNDECIDED,
                            "Unknown (not reached within depth 2)"),
     "looked at random": (below_four, {"by": uniform(1, runs=2)}, ResultStatus.UNDECIDED,
@@ -114,7 +114,7 @@ MEANS = {
                                 "should be broken, but: Holds (exhaustive)"),
     "a mistake is not caught in time": (
         must_break(below_two.over(counting)), {"max_worlds": 1}, ResultStatus.UNDECIDED,
-        "should be broken, but: Unknown (the state budget ran out after 1 worlds)",
+        "should be broken, but: Unknown (the state budget ran out after 1 states)",
     ),
 }  # fmt: skip
 
@@ -165,4 +165,4 @@ def test_runs_in_time_without_the_faults_they_ask_for_are_vacuous_too() -> None:
     for strict, status in ((False, ResultStatus.PASSED), (True, ResultStatus.UNDECIDED)):
         found = result(prop, strict=strict, by=policy)
         assert found.status is status
-        assert found.text.endswith("runs), but no fault ever happened, though some were asked for")
+        assert found.text.endswith("runs), but no fault ever happened, although some were declared")

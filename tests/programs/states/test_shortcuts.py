@@ -260,5 +260,5 @@ def test_what_a_round_has_found_outlasts_a_budget(small_rounds):
 
     report = explore(right, ends, anything, max_worlds=30)
     assert report[ends].holds
-    assert "after 30 worlds" in report[anything].reason
+    assert "after 30 states" in report[anything].reason
     assert not check(ends, by=bfs(), max_worlds=30).holds

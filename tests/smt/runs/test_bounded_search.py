@@ -127,7 +127,7 @@ def two_in_flight(world: World) -> bool:
     [
         (one_at_most_in_flight, "Holds (exhaustive)"),
         (nothing_in_flight, "Broken (in 1 step, shortest)"),
-        (two_in_flight, "Broken (no world of 3 satisfies it)"),
+        (two_in_flight, "Broken (none of the 3 states satisfies it)"),
     ],
 )
 def test_a_search_of_all_worlds_decides_what_a_solver_does_not_cover(
