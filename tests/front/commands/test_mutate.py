@@ -79,7 +79,7 @@ def test_a_search_that_loses_its_end_is_inconclusive(project: Project) -> None:
     project.count("p.py", "small = always(counting)(lambda world: world['a'].n <= 3)\n")
     out = project.run("mutate", "p.py", "--show").out
     assert (
-        "inconclusive: Counter.go: self.n += 1 -> self.n -= 1\n    small: Unknown (the budget"
+        "inconclusive: Counter.go: self.n += 1 -> self.n -= 1\n    small: Unknown (the state budget"
         in out
     )
     assert "world[" not in out, "the property beside the protocol is not to be changed"

@@ -232,7 +232,7 @@ def test_a_race_is_found_on_an_item_that_the_app_has_created(tried, tmp_path, ro
 def test_tokens_times_and_durations_are_no_failure(tried) -> None:
     code, text = tried(VOLATILE)
     assert code == 0, text
-    assert re.search(r"were not compared: .*code", text), text
+    assert re.search(r"not compared, because .*code", text), text
 
 
 def test_a_random_run_finds_an_answer_that_a_crash_takes_back(tried, monkeypatch) -> None:
