@@ -26,6 +26,8 @@ from tests.support.project import LOCK, Project
 ROOT = Path(__file__).resolve().parents[3]
 # Nothing is fetched, and nobody is told that a browser has started.
 QUIET = ["--disable-background-networking", "--disable-component-update", "--disable-sync"]
+# Without these, Chromium spends CPU time on emulating a GPU and on starting processes.
+CHEAP = ["--disable-gpu", "--disable-software-rasterizer", "--disable-site-isolation-trials"]
 BROWSERS = ("chromium", "chromium-browser", "chrome", "google-chrome")
 # Elements whose content is wider than they are, or that reach beyond the window's right edge.
 CUT_OFF = """() => [...document.querySelectorAll("td, th, .row, #names span")]
@@ -35,29 +37,39 @@ CUT_OFF = """() => [...document.querySelectorAll("td, th, .row, #names span")]
 
 
 @pytest.fixture(scope="module")
-def browser() -> Iterator[Any]:
+def tab() -> Iterator[Any]:
+    """One tab for all tests, because each new one costs about a second of CPU time."""
     program = next(filter(None, map(shutil.which, BROWSERS)), "")
     if not program:
         pytest.skip("no browser: install Chromium, so that it is on the PATH")
     reason = "a browser is driven by playwright, which is not installed"
     playwright = pytest.importorskip("playwright.sync_api", reason=reason)
     with playwright.sync_playwright() as driver:
-        started = driver.chromium.launch(executable_path=program, args=QUIET)
-        yield started
+        started = driver.chromium.launch(executable_path=program, args=[*QUIET, *CHEAP])
+        yield started.new_page()
         started.close()
 
 
 @pytest.fixture
-def page(browser: Any) -> Iterator[Any]:
-    """An empty page; what it complains of fails the test."""
-    opened = browser.new_page()
+def page(tab: Any) -> Iterator[Any]:
+    """The tab. An exception or a console message in it fails the test."""
     complaints: list[str] = []
-    opened.on("pageerror", lambda error: complaints.append(str(error)))
-    # Chromium logs each error response. The page displays those, and tests check what it says.
-    opened.on("console", lambda said: "status of 40" in said.text or complaints.append(said.text))
-    opened.set_default_timeout(20_000)
-    yield opened
-    opened.close()
+
+    def on_error(error: Any) -> None:
+        complaints.append(str(error))
+
+    def on_console(said: Any) -> None:
+        # Chromium logs each error response. The page displays those, and tests check its text.
+        if said.location["url"].rpartition("/")[2] != "look":
+            complaints.append(said.text)
+
+    tab.on("pageerror", on_error)
+    tab.on("console", on_console)
+    tab.set_default_timeout(20_000)
+    tab.set_viewport_size({"width": 1000, "height": 600})
+    yield tab
+    tab.remove_listener("pageerror", on_error)
+    tab.remove_listener("console", on_console)
     assert complaints == []
 
 
@@ -91,7 +103,7 @@ def test_no_row_is_cut_off_and_values_stay_text(tmp_path: Path, page: Any) -> No
     world = World.of(*map(Wordy, names))
     save_page(follow(world, world.choices()[-2:]), tmp_path / "run.html", title="wordy")
     page.goto((tmp_path / "run.html").as_uri())
-    for width, height in (1280, 720), (620, 300):
+    for width, height in (1000, 600), (620, 300):
         page.set_viewport_size({"width": width, "height": height})
         page.evaluate("() => new Promise(requestAnimationFrame)")
         assert page.evaluate(CUT_OFF) == []
@@ -149,11 +161,17 @@ def address(served: Path) -> Iterator[str]:
     assert server.returncode == 0
 
 
+def open_explorer(page: Any, address: str) -> None:
+    """Go to the initial state. If the tab shows the explorer already, only its URL changes."""
+    page.goto(address)
+    page.wait_for_url(f"{address}&at=0")
+
+
 def test_the_explorer_goes_to_a_violation_and_back_and_keeps_the_path(
     address: str, served: Path, page: Any
 ) -> None:
-    page.goto(address)
-    page.click("text=deliver c2 -> lock Acquire()")
+    open_explorer(page, address)
+    page.click("#choices >> text=deliver c2 -> lock Acquire()")
     page.wait_for_selector("#step >> text=1: deliver c2 -> lock Acquire()")
     page.keyboard.press("v")
     page.wait_for_selector("#verdict >> text=violated at step 7: the store took [2, 1]")
@@ -170,7 +188,7 @@ def test_the_explorer_goes_to_a_violation_and_back_and_keeps_the_path(
 
 def test_the_url_holds_the_path(address: str, page: Any) -> None:
     first, second = "deliver c2 -> lock Acquire()", "fire lock lease"
-    page.goto(address)
+    open_explorer(page, address)
     for number, step in enumerate((first, second), 1):
         page.click(f"#choices >> text={step}")
         page.wait_for_selector(f"#step >> text={number}: {step}")
@@ -182,8 +200,9 @@ def test_the_url_holds_the_path(address: str, page: Any) -> None:
     page.keyboard.press("ArrowLeft")
     page.wait_for_selector(f"#step >> text=1: {first}")
     link = page.url
-    page.goto("about:blank")
+    open_explorer(page, address)
     page.goto(link)
+    page.reload()
     page.wait_for_selector(f"#step >> text=1: {first}")
     assert page.locator(".row").count() == 3
 
