@@ -10,7 +10,7 @@ import sys
 import time
 import traceback
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial, wraps
 from types import FrameType, SimpleNamespace
 from typing import Any
@@ -31,6 +31,8 @@ class _Prompt:
     seconds = 0.0
     # Set by a replay: is asked before each stop, and returns whether to stop.
     may_stop: Callable[[], bool] | None = None
+    # Set by a live progress line: its context frees the terminal.
+    free_terminal: Callable[[], AbstractContextManager[object]] = nullcontext
 
 
 PROMPT = _Prompt()
@@ -106,7 +108,9 @@ def _is_worker() -> bool:
 
 def _quits(debugger: Any, prompt: Callable[[], None]) -> bool:
     """Show the prompt. Return whether the user has quit."""
-    with _clock_stopped():
+    # A progress line redirects stdout, and the debugger has kept that stream.
+    debugger.stdout = getattr(debugger.stdout, "rich_proxied_file", debugger.stdout)
+    with PROMPT.free_terminal(), _clock_stopped():
         try:
             prompt()
         except SystemExit:  # From Python 3.14 on, `q` at a breakpoint calls `sys.exit`.

@@ -16,6 +16,7 @@ from happysim.content.plain_text import plain
 from happysim.front.reporting.plain_console import cell
 from happysim.kernel.contract import Exploration
 from happysim.kernel.memory import used_mib
+from happysim.sandbox.debugger import PROMPT
 
 _EVERY_SECONDS = 0.2
 _FIRST_SECONDS = 10.0
@@ -55,6 +56,7 @@ class Progress:
     def __enter__(self) -> Progress:
         if self.status is not None:
             self.live.start(refresh=True)
+            self._outer, PROMPT.free_terminal = PROMPT.free_terminal, self.paused
         return self
 
     def __exit__(
@@ -64,19 +66,20 @@ class Progress:
         trace: TracebackType | None,
     ) -> None:
         if self.status is not None:
+            PROMPT.free_terminal = self._outer
             self.live.stop()
 
     @contextmanager
     def paused(self) -> Iterator[None]:
         """While something else is printed."""
-        if self.status is None:
+        if not self.live.is_started:
             yield
             return
-        self.status.stop()
+        self.live.stop()
         try:
             yield
         finally:
-            self.status.start()
+            self.live.start(refresh=True)
 
     def __call__(self, found: Exploration) -> None:
         if self.status is None:

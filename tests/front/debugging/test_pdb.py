@@ -104,6 +104,19 @@ def test_the_prompt_is_outside_the_sandbox_and_its_time_is_not_counted(
     assert counted < passed - 0.04
 
 
+def test_the_progress_line_leaves_the_terminal_to_the_prompt(
+    shop: Project, typed: Typed, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("FORCE_COLOR", "1")
+    monkeypatch.setenv("TERM", "xterm")
+    shop.edit("shop.py", ("limit = 23", "breakpoint(); limit = 23"))
+    typed("p 6 * 7", "q", "y")
+    before, _, after = shop.run("check", "shop.py").out.partition("(Pdb) ")
+    show_cursor = "\x1b[?25h"
+    assert show_cursor in before
+    assert after.startswith("42\n(Pdb) ")
+
+
 @pytest.mark.slow
 def test_time_at_the_prompt_does_not_use_up_a_time_limit(project: Project, typed: Typed) -> None:
     project.write("far.py", FAR)

@@ -119,6 +119,7 @@ def test_tasks_print_and_log_once(shop: Project) -> None:
     ]
 
 
+@pytest.mark.slow
 def test_preempted_threads_print_once(shop: Project) -> None:
     found = output_of(shop, shop.trace("sums.py::with_threads"))
     assert sorted(text for _, _, text in found) == ["read a", "read b"]
