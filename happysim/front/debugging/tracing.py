@@ -74,7 +74,7 @@ class _Tracer:
 
     def _beside(self, other: Any) -> _Trace:
         def trace(frame: FrameType, event: str, argument: Any) -> _Trace | None:
-            inner = other and other(frame, event, argument)
+            inner: _Trace | None = other and other(frame, event, argument)
             if not self.is_own(frame):
                 return inner
             if self.tap.is_recording:
