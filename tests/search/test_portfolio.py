@@ -172,7 +172,7 @@ def test_an_unknown_verdict_says_what_was_covered() -> None:
     assert [str(report[each]).partition("; ")[2] for each in (holds, at_rest, far)] == [
         f"no violation in any run of up to 5 steps, nor in {report.runs} random runs)",
         f"no violation in any run of up to 4 steps, nor in {report.runs} random runs)",
-        f"no run of up to 5 choices reaches it, nor {report.runs} random runs)",
+        f"no run of up to 5 steps reaches it, nor do {report.runs} random runs)",
     ]
 
 

@@ -109,4 +109,4 @@ def test_a_monitor_stays_hot_while_messages_pile_up() -> None:
         def is_hot(self) -> bool:
             return not self.is_done
 
-    assert "pile up (tried 32 times)" in check(Waits, within=are_few).reason
+    assert "pile up (checked for 32 more rounds)" in check(Waits, within=are_few).reason

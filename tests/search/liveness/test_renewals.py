@@ -80,7 +80,7 @@ def is_done(world: World, **how: Any) -> Property:
 def test_heartbeats_put_an_election_off_for_as_long_as_they_come(network: Any, fair: Any) -> None:
     rules = [fair, patient("beat")]
     verdict = check(is_done(pair(network=network), fair=rules))
-    assert "step 2 sets `election` of b anew" in verdict.reason
+    assert "step 2 resets the timer `election` of b" in verdict.reason
     assert check(is_done(pair(False, network=network), fair=rules)).holds
     assert check(is_done(pair(renews=(False,), network=network), fair=rules)).holds
 

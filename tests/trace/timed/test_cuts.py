@@ -15,23 +15,28 @@ from happysim import (
     Host,
     Node,
     Property,
+    Script,
     World,
     always,
     at,
+    call,
     check,
     durable,
     eventually,
+    linearizable,
     message,
     on,
     program,
     randomly,
     shrink_in_time,
     simulated,
+    sleep,
     swarm,
 )
 from happysim import faults as f
 from happysim.model.choice import Choice, Kind
 from happysim.networks import Link, Network, constant, uniform_latency
+from happysim.objects import Read, Register, Write
 from happysim.search.schedule import first_world
 from happysim.sim.replay.guide import BEFALLS
 from happysim.sim.scripted import replay_in_time
@@ -214,6 +219,38 @@ def test_the_faults_of_a_swarm_move() -> None:
     by = swarm(3, until=200, menu=(("pauses", f.Pause("sender")),), loss_max=0, workers=1)
     broken = check(silent_once_at_most, by=by)
     assert isinstance(broken, Broken)
+    assert steps(shrunk(broken)) <= 12 < steps(broken)
+
+
+class Store(Node):
+    value: int | None = None
+
+    @on(Write)
+    def write(self, host: Host, sender: str, request: Write) -> None:
+        self.value = request.value
+        host.reply(None)
+
+    @on(Read)
+    def read(self, host: Host, sender: str, request: Read) -> None:
+        host.reply(self.value)
+
+
+def writes_and_reads() -> Any:
+    for value in range(50):
+        yield call("store", Write(value), timeout=1)
+        yield sleep((0.5, 1.5))
+        yield call("store", Read(), timeout=1)
+
+
+def register() -> World:
+    network = Network("room", default=QUICK)
+    return World.of(Store("store"), Script("c", writes_and_reads), network=network)
+
+
+def test_the_healthy_calls_of_a_client_disappear() -> None:
+    crashes = randomly(f.Crash("store"), every=30, lasting=0.1)
+    broken = found(linearizable(register, Register()), crashes)
+    # A write and a read take three steps each, around a crash, a restart and a sleep.
     assert steps(shrunk(broken)) <= 12 < steps(broken)
 
 
