@@ -59,6 +59,7 @@ ARROWS = {
 ORDERS = {
     "sandbox": [
         "cpython determinism elf_imports intercept ownership",
+        "debugger",
         "current_handler early_bindings hidden_state reachable_code refusal stacks virtual",
         "type_calls watchdog",
     ],
