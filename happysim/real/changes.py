@@ -139,7 +139,7 @@ class Changes:
 
     def _update(self, old: Any, value: Any, path: Path) -> Any:
         """Record the edits from `old`, a shadow or an immutable value, and return the new one."""
-        kind = type(value)
+        kind: type = type(value)
         if kind in EXACT_ATOMS and type(old) is kind and old == value:
             return value
         shape = _shape_of(kind)
@@ -221,7 +221,7 @@ class Changes:
 
     def _shadow(self, value: Any) -> Any:
         """Return a new shadow of `value`, or `value` itself if it is immutable."""
-        kind = type(value)
+        kind: type = type(value)
         if kind in FIELD_ATOMS:
             return value
         shape = _shape_of(kind)

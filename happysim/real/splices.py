@@ -30,7 +30,7 @@ def splices(old: Items, new: Items) -> list[Splice]:
         old_data, new_data = addresses.of_sequence(old), addresses.of_sequence(new)
     elif len(old) == len(new) and not any(map(is_not, old, new)):
         return []
-    found, i, j = [], 0, 0
+    found, i, j = list[Splice](), 0, 0
     while True:
         if old_data is None or new_data is None:
             differs = map(is_not, _from(old, i), _from(new, j))

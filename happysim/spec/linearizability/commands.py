@@ -62,18 +62,20 @@ class _Command:
         return DifferentResults(found) if len(found) > 1 else next(iter(found), None)
 
 
-def as_commands(events: Events, model: SequentialObject) -> tuple[History, SequentialObject] | None:
+def as_commands(
+    events: Events, model: SequentialObject, *, drop_rejected: bool = False
+) -> tuple[History, SequentialObject] | None:
     """Return the history of the commands in `events`, and `model` with its exceptions as results.
 
     Returns None if there are no requests or rejections, or if `model` was written for the requests
-    themselves.
+    themselves. With `drop_rejected`, rejected commands are left out and `model` is unchanged.
     """
     if not _has(events.operations, CommandRequest) and not _has(events.results, Rejected):
         return None
     if _takes_requests(model, events.operations):
         return None
     commands = [each for each in _commands(events) if _may_matter(each, model)]
-    if isinstance(model, NondeterministicObject):
+    if drop_rejected or isinstance(model, NondeterministicObject):
         commands = [each for each in commands if each.result is not _REJECTED]
     else:
         _check_kinds(model, commands)
