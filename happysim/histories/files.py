@@ -1,58 +1,88 @@
-"""Any file that holds a history: which format it is, and from its entries to calls.
-
-`columns` knows what fields are called, `events` and `whole_calls` put calls together, and
-`operations` says what they asked of an object.
-"""
+"""Reads a history file: runs the stages from its bytes to calls or transactions."""
 
 from __future__ import annotations
 
-import gzip
 import zlib
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from functools import cached_property
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
+from happysim.histories.calls.cells import simplified, with_types
 from happysim.histories.calls.events import calls_of_events
-from happysim.histories.calls.operations import (
-    Operations,
-    TimedCall,
-    in_lanes,
-    kind_of,
-    timed_calls,
-)
+from happysim.histories.calls.keys import with_keys
+from happysim.histories.calls.operations import TimedCall, in_lanes, operations_of
+from happysim.histories.calls.outcomes import with_outcomes
 from happysim.histories.calls.transactions import (
-    FileTransactions,
-    is_transaction,
+    calls_without_clients,
+    has_transactions,
     transactions_of,
-    transactions_without_clients,
+    with_operations,
 )
-from happysim.histories.calls.whole_calls import calls_of_wholes
-from happysim.histories.fields.numbers import LOST, Numbers, are_rounded, plain_letters
-from happysim.histories.fields.times import Clock, TimeText, read_times
-from happysim.histories.formats.detect import records_of
+from happysim.histories.calls.whole_calls import SPAN, calls_of_wholes
+from happysim.histories.fields.numbers import Numbers
+from happysim.histories.fields.records import records_of
+from happysim.histories.formats.detect import table_of
 from happysim.histories.formats.encoding import text_of
+from happysim.histories.formats.source import history_file, load
 from happysim.histories.formats.workbook import MARKS, text_of_workbook
-from happysim.histories.recording import FileError, Record, Recording, Records
+from happysim.histories.recording import (
+    FileError,
+    Operations,
+    Reading,
+    Recording,
+    Records,
+    Table,
+)
+from happysim.spec.linearizability.limits import Limits
 from happysim.spec.transactions.transaction import Transaction
 from happysim.worlds.events import Events, without_collecting
 from happysim.worlds.history import History
 
-_GZIP = b"\x1f\x8b"
-_TIMES = ("invoked", "returned", "duration", "time")
-_NO_TIME = {"", "-", "--", "nil", "null", "none", "n/a", "#n/a", "nan", "nat"}
 
-
-class FileHistory(NamedTuple):
-    """A file as calls for `History.timed`, beside what else it tells: lines, times and faults."""
+class Contents(NamedTuple):
+    """One reading of a file: its calls, and the columns that they come from."""
 
     recording: Recording
-    calls: list[TimedCall]
+    records: Records
+    are_transactions: bool
+    are_events: bool
 
-    @property
+
+class FileHistory:
+    """The calls of a recording that did not fail, with their `operations` and `results`."""
+
+    def __init__(self, recording: Recording, operations: list[Any], results: list[Any]) -> None:
+        self.unplaced, self.operations, self.results = recording, operations, results
+
+    @classmethod
+    def of(cls, recording: Recording, own: Operations | None = None) -> FileHistory:
+        """Return the history of `recording`, with the user's `own` operations."""
+        recording = recording.without_failed()
+        with without_collecting():
+            return cls(recording, *operations_of(recording, own))
+
+    def _rows(self, found: Recording) -> Iterator[Any]:
+        columns = found.clients, self.operations, found.invoked, found.returned, self.results
+        return zip(*columns, strict=True)
+
+    @cached_property
     def history(self) -> History:
-        """The history, to be judged. Of calls within one moment none is before another."""
-        return History.timed(self.calls)
+        """The history to check. Calls that share a moment are concurrent."""
+        return History.timed(self._rows(self.unplaced))
+
+    @cached_property
+    def recording(self) -> Recording:
+        """The lines, times and faults of `calls`."""
+        return self.unplaced.placed()
+
+    @cached_property
+    def calls(self) -> list[TimedCall]:
+        """The calls in the order of the file, each in its lane. Only explanations need these."""
+        with without_collecting():
+            return in_lanes([*map(TimedCall._make, self._rows(self.recording))])
 
     def places(self, events: Events) -> list[int]:
         """Return, for each row of the `events` of `history`, the index of its call in `calls`."""
@@ -68,77 +98,103 @@ class FileHistory(NamedTuple):
 
 
 def read_history(path: str | Path, operations: Operations | None = None) -> FileHistory:
-    """The calls in a file. Raises `FileError`, which names the file, the line and the cause."""
-    found = read_file(path, operations)
-    if isinstance(found, FileTransactions):
-        raise FileError(
-            f"{path}: these are transactions; judge them with isolation(read_transactions(path))"
-        )
-    return found
+    """Read the calls in a file. Raises `FileError`, which names the file, line and cause."""
+    reading = Reading(operations=operations, plain_names=True)
+    with in_file(path):
+        return _history(read_table(history_file(Path(path)), reading, Limits()), reading)
+
+
+def history_of(text: str, operations: Operations | None = None) -> FileHistory:
+    """Read the calls in a text. Raises `FileError` with the line and the cause."""
+    return _history(table_of(text, (), Limits()), Reading(operations=operations, plain_names=True))
+
+
+def _history(table: Table, reading: Reading) -> FileHistory:
+    found = contents_of(table, reading, Limits())
+    if found.are_transactions:
+        raise FileError("these are transactions; check them with isolation(read_transactions(path))")
+    return FileHistory.of(found.recording, reading.operations)
 
 
 def read_transactions(path: str | Path) -> list[Transaction]:
-    """The transactions in a file, for `isolation`.
+    """Read the transactions in a history file, for `isolation`.
 
-    Raises `HistoryError`, which names the file, the line and the cause.
+    The file can be EDN, JSON, a Jepsen log or a table, with values in Elle's notation, such as
+    `[[:append :x 1] [:r :y [1]]]`. Values keep their types. A keyword is read as a string unless
+    the file also contains that string.
+
+    Args:
+        path: The file, which may be compressed with gzip, or the folder of a Jepsen or Maelstrom
+            run.
+
+    Raises:
+        HistoryError: If the file cannot be read, is ambiguous, has more than 1 GiB uncompressed,
+            or nests values more than 100 levels deep. The message names the line and the cause.
     """
-    found = read_file(path)
-    if isinstance(found, FileHistory):
-        raise FileError(
-            f"{path}: its calls are no transactions; judge them with linearize(History.read(path), "
-            "object)"
-        )
-    return found.transactions
+    reading, limits = Reading(plain_names=True), Limits()
+    with in_file(path):
+        found = contents_of(read_table(history_file(Path(path)), reading, limits), reading, limits)
+        if not found.are_transactions:
+            raise FileError(
+                "its calls are not transactions; check them with linearize(History.read(path), "
+                "object)"
+            )
+        return transactions_of(found.recording, limits).transactions
 
 
-def read_file(
-    path: str | Path, operations: Operations | None = None
-) -> FileHistory | FileTransactions:
-    """What is in a file: calls, or transactions where their values are lists of operations."""
+@contextmanager
+def in_file(path: str | Path) -> Iterator[None]:
+    """Put the name of the file in front of each `FileError`."""
     try:
-        data = Path(path).read_bytes()
-        if data.startswith(_GZIP):
-            data = gzip.decompress(data)
-        text = text_of_workbook(data) if data.startswith(MARKS) else text_of(data)
-        with without_collecting():
-            return _found_in(text, operations)
-    except (OSError, EOFError, zlib.error) as error:
-        why = getattr(error, "strerror", None) or error
-        raise FileError(f"{path}: cannot be read: {why}") from None
+        yield
     except FileError as error:
         separator = ": " if error.line is None else ", "
         raise FileError(f"{path}{separator}{error}") from None
 
 
-def history_of(text: str, operations: Operations | None = None) -> FileHistory:
-    """The calls in a text. Raises `FileError` with the line and the cause."""
-    found = _found_in(text, operations)
-    if isinstance(found, FileTransactions):
-        raise FileError("these are transactions, and no calls of one object")
-    return found
+def read_table(path: Path, reading: Reading, limits: Limits) -> Table:
+    """Load and parse a file. Raises `FileError` or `LimitReached`."""
+    try:
+        data = load(path, limits)
+    except (OSError, EOFError, zlib.error) as error:
+        raise FileError(f"cannot be read: {getattr(error, 'strerror', None) or error}") from None
+    named, is_workbook = [*reading.columns.values()], data.startswith(MARKS)
+    text, has_stray_bytes = (text_of_workbook(data, named), False) if is_workbook else text_of(data)
+    del data
+    with without_collecting():
+        table = table_of(text, named, limits)
+    table.has_stray_bytes = has_stray_bytes
+    if is_workbook:
+        table.format = "a workbook"
+    return table
 
 
-def _found_in(text: str, operations: Operations | None) -> FileHistory | FileTransactions:
-    records = records_of(text)
-    if not records.entries:
-        raise FileError("no calls: there is nothing below the names of the columns")
-    names = {name for entry in records.entries for name in entry.fields}
-    has_transactions = any(is_transaction(each.fields.get("value")) for each in records.entries)
-    if has_transactions and "kind" in names and "client" not in names and not _has_spans(names):
-        return transactions_without_clients(records)
-    _check_values(records.entries, names)
-    _clean_times(records.entries)
-    numbers = _numbers_of(records)
-    if _has_spans(names):
-        clock = _clock(records, ("invoked", "returned", "duration"), numbers)
-        recording = calls_of_wholes(records, clock)
-    else:
-        _check_events(names, records.entries[0].line)
-        recording = calls_of_events(records, _clock_of_events(records, numbers))
-    if has_transactions:
-        return transactions_of(recording)
-    made = timed_calls(recording.calls, numbers if records.is_table else None, operations)
-    return FileHistory(recording, in_lanes(made))
+def contents_of(table: Table, reading: Reading, limits: Limits) -> Contents:
+    """Interpret a parsed file, which is not changed. Raises `FileError` or `LimitReached`."""
+    with without_collecting():
+        records = records_of(table, reading.columns, limits)
+        names, are_transactions = records.columns.keys(), has_transactions(records)
+        are_events = len(names & set(SPAN)) < 2
+        numbers = Numbers.of(records) if table.is_text else Numbers()
+        if are_transactions and are_events and "kind" in names and "client" not in names:
+            found = calls_without_clients(records)
+        else:
+            if are_events:
+                _check_events(records)
+            found, rows = (calls_of_events if are_events else calls_of_wholes)(records, numbers)
+            _check_values(records, found)
+            limits.check()
+            if not records.is_jepsen:
+                found = with_outcomes(found, records, rows, reading.errors)
+        records.drop(*(SPAN if are_events else ("time", "index")))
+        limits.check()
+        if are_transactions:
+            found = with_operations(found, limits) if table.is_text else found
+        else:
+            found = with_keys(with_types(found, records, numbers) if table.is_text else found, reading)
+        found = simplified(found, reading)
+        limits.check()
+        return Contents(found, records, are_transactions, are_events)
 
 
 def _one_by_one(calls: Sequence[TimedCall], way: int) -> list[TimedCall]:
@@ -154,104 +210,38 @@ def _one_by_one(calls: Sequence[TimedCall], way: int) -> list[TimedCall]:
     ]
 
 
-# -- times and numbers ----------------------------------------------------------------------------
-
-
-def _clean_times(entries: Iterable[Record]) -> None:
-    """Give each time as a text, which is empty where there is none."""
-    for entry in entries:
-        for name in _TIMES:
-            if name in entry.fields:
-                text = str(entry.fields[name]).strip()
-                if not text.isascii() or not text[:1].isdecimal():
-                    text = plain_letters(text)
-                    text = "" if text.lower() in _NO_TIME else text
-                entry.fields[name] = text
-
-
-def _numbers_of(records: Records) -> Numbers:
-    if not records.is_table:
-        return Numbers()
-    times = _texts(records.entries, _TIMES)
-    kinds = [kind_of(each) for each in records.entries]
-    single = [each for each, kind in zip(records.entries, kinds, strict=True) if kind != "cas"]
-    values = _texts(single, ("value", "result"))
-    if are_rounded(text for _, text in values):
-        line, text = next(each for each in values if len(each[1]) > 15)
-        raise FileError.at(line, f"{text} {LOST}")
-    edged = next((each.line for each in single if each.has_edges), None)
-    if "append" in kinds and edged is not None:
-        raise FileError.at(
-            edged,
-            "a text has blanks around it, which may be part of it or of the table; "
-            "save the calls as JSON",
-        )
-    return Numbers((times, values))
-
-
-def _texts(entries: Sequence[Record], names: Iterable[str]) -> list[tuple[int, str]]:
-    return [
-        (entry.line, plain_letters(entry.fields[name]))
-        for name in names
-        for entry in entries
-        if entry.fields.get(name)
-    ]
-
-
-def _clock(records: Records, names: Iterable[str], numbers: Numbers) -> Clock:
-    texts = [
-        TimeText(entry.line, name, entry.fields[name])
-        for name in names
-        for entry in records.entries
-        if entry.fields.get(name)
-    ]
-    return read_times(texts, records.units, numbers)
-
-
-def _clock_of_events(records: Records, numbers: Numbers) -> Clock | None:
-    """The times of events, if they have any. Where their order is known they are only drawn."""
-    if not any(entry.fields.get("time") for entry in records.entries):
-        return None
-    try:
-        return _clock(records, ("time",), numbers)
-    except FileError:
-        if records.in_order:
-            return None
-        raise
-
-
-def _has_spans(names: set[str]) -> bool:
-    return len(names & {"invoked", "returned", "duration"}) > 1
-
-
-def _check_values(entries: Sequence[Record], names: set[str]) -> None:
-    """Raise where calls read or write, and no field says what."""
-    for kinds, name, other in (
-        (("write", "append", "enqueue", "cas"), "value", "expected"),
-        (("read", "dequeue"), "result", "value"),
+def _check_values(records: Records, found: Recording) -> None:
+    """Raise if calls read or write, but no column has the values."""
+    for kinds, name, others in (
+        (("write", "append", "enqueue", "cas", "add"), "value", ("expected", "update")),
+        (("read", "dequeue"), "result", ("value",)),
     ):
-        if names.isdisjoint((name, other)):
-            entry = next((each for each in entries if kind_of(each) in kinds), None)
-            if entry is not None:
+        if records.columns.keys().isdisjoint((name, *others)):
+            rows = enumerate(zip(found.kinds, found.returned, strict=True))
+            needed = (row for row, (kind, end) in rows if kind in kinds and end is not None)
+            if (row := next(needed, None)) is not None:
                 raise FileError.at(
-                    entry.line,
-                    f"a call is {entry.fields['op']!r}, and no field or column "
-                    f"has the values; name it {name!r}",
+                    found.lines[row],
+                    f"a call is {str(found.names[row])!r}, but no column has the values; name it "
+                    f"{name!r}, or pass --column {name}=NAME",
                 )
 
 
-def _check_events(names: set[str], line: int) -> None:
-    """Raise where entries are neither whole calls nor events."""
+def _check_events(records: Records) -> None:
+    """Raise if the entries are neither whole calls nor events."""
+    names, line = records.columns.keys(), records.lines[0]
     if {"kind", "client"} <= names:
         return
     if {"time", "duration"} <= names:
+        heading = records.headings["time"]
         raise FileError.at(
             line,
-            "'time' may be when a call began or when it ended; call it 'invoked' or 'returned'",
+            f"{heading!r} may be when a call began or when it ended; pass --column "
+            f"invoked={heading} or --column returned={heading}",
         )
     raise FileError.at(
         line,
-        f"a call needs the times at which it was invoked and returned, or an event "
-        "its client and its type (invoke, ok, fail, info); here are "
-        f"{', '.join(sorted(names)) or 'none'}",
+        "a call needs its start and end time, or an event its client and its type (invoke, ok, "
+        f"fail, info), but the known fields are {', '.join(sorted(names)) or 'none'}; name the "
+        "others with --column FIELD=NAME",
     )

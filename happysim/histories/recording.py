@@ -1,20 +1,28 @@
-"""What the readers make of a file: records first, then the calls of clients and the faults.
+"""The data that the stages of reading a history file pass on: `Table`, `Records`, `Recording`.
 
-A `Record` is one entry of a file, whatever its format: a map, a log line or a row of a table. Its
-fields have the names of `columns`, and its line is that of the file, for messages.
+Each holds columns of equal length. `lines` has the line of each row in the file, for messages.
 """
 
 from __future__ import annotations
 
-import unicodedata
-from dataclasses import dataclass, field
-from typing import Any
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from itertools import accumulate
+from typing import Any, NamedTuple
 
+from happysim.spec.linearizability.limits import Limits
 from happysim.worlds.events import HistoryError
+
+INVOKE, OK, FAIL, INFO = "invoke", "ok", "fail", "info"
+RETURNED = "returned"  # the call has an end time, and the file does not state an outcome
+
+# The class of a user-defined operation, by its name in the file.
+Operations = Mapping[str, Callable[..., Any]]
 
 
 class FileError(HistoryError):
-    """A file that holds no history; the message names the line, the cause and what to write."""
+    """A file cannot be read as a history. The message gives the line, the cause and the remedy."""
 
     line: int | None = None
     detail = ""
@@ -27,75 +35,180 @@ class FileError(HistoryError):
         return made
 
 
-@dataclass(slots=True)
-class Record:
-    """One entry of a file, by the names of `columns`."""
+class TooLarge(FileError):
+    """A file exceeds the limit on size or on nesting."""
 
-    line: int
-    fields: dict[str, Any]
-    has_edges: bool = False  # blanks around a value, and none around the operation
 
-    @property
-    def client(self) -> str:
-        """Who the entry is of; empty where it does not say."""
-        name = self.fields.get("client")
-        return "" if name is None else unicodedata.normalize("NFKC", str(name)).strip()
+@dataclass(frozen=True)
+class Reading:
+    """The user's decisions about how to read a file. None leaves a decision to the reader.
+
+    Attributes:
+        columns: The heading to use for a field. An empty heading means that the file lacks it.
+        pairs: Whether values are Jepsen's `[key value]` pairs.
+        errors: The outcome, `INFO` or `FAIL`, of an error that does not say which it is.
+        loose: Whether `"4"`, `4.0` and `4` are one value, as are `:a` and `"a"`.
+        operations: The user's own operations.
+        plain_names: Whether keywords become strings, provided that no two values become equal.
+    """
+
+    columns: Mapping[str, str] = field(default_factory=dict)
+    pairs: bool | None = None
+    errors: str | None = None
+    loose: bool = False
+    operations: Operations | None = None
+    plain_names: bool = False
+
+
+@dataclass
+class Table:
+    """The entries of a file, by the headings or keys that the file has.
+
+    Attributes:
+        columns: The cells under each heading. Some columns of unknown meaning may be missing.
+        is_text: Whether every cell is a string, spelled as a person or a spreadsheet would.
+        in_order: Whether the format defines the order of entries to be the order of events.
+        units: The unit of time under a heading, if a row of units or the format gives one.
+        padded_line: The first line on which a value has blanks around it, or 0.
+    """
+
+    format: str
+    headings: list[str] = field(default_factory=list)
+    columns: dict[str, list[Any]] = field(default_factory=dict)
+    lines: list[int] = field(default_factory=list)
+    is_text: bool = False
+    in_order: bool = False
+    header_line: int = 1
+    units: dict[str, str] = field(default_factory=dict)
+    padded_line: int = 0
+    has_stray_bytes: bool = False
 
 
 @dataclass
 class Records:
-    """The entries of a file.
+    """The columns of a `Table` that are used, by the field names of `fields.columns`."""
 
-    `is_table`: every field is a text, and a number in it may be spelled as a spreadsheet does.
-    `in_order`: the order of the entries is that of the events, whatever their times say.
-    `units` are those that the names of columns give.
-    """
+    table: Table
+    headings: dict[str, str]
+    columns: dict[str, list[Any]]
+    lines: list[int]
+    units: dict[str, str]
+    is_jepsen: bool
+    limits: Limits
+    named: Mapping[str, str]  # the headings that the user chose
 
-    entries: list[Record]
-    is_table: bool = False
-    in_order: bool = False
-    units: dict[str, str] = field(default_factory=dict)
+    def column(self, name: str) -> list[Any]:
+        """Return the cells of a field; all are None if the file lacks it."""
+        return self.columns[name] if name in self.columns else [None] * len(self.lines)
 
+    def drop(self, *names: str) -> None:
+        """Stop using some fields."""
+        for name in names:
+            self.columns.pop(name, None)
+            self.headings.pop(name, None)
 
-@dataclass(frozen=True, slots=True)
-class RecordedCall:
-    """One call as its file has it. `invoked` and `returned` are places in the order of events.
-
-    Calls with one place were recorded at one time. `returned` is None where no answer is known.
-    """
-
-    line: int
-    client: str
-    name: str
-    key: Any
-    value: Any
-    invoked: int
-    returned: int | None
-    result: Any = None
-    ends_well: bool = False  # the file says that the call did what it was to do
-    has_client: bool = True  # else `client` is a name for this call alone
+    def rename(self, old: str, new: str) -> None:
+        """Use the column of one field for another."""
+        self.columns[new], self.headings[new] = self.columns.pop(old), self.headings.pop(old)
 
 
-@dataclass(frozen=True, slots=True)
-class Fault:
-    """What befell the system while clients called, from one place in the order to another."""
+class Fault(NamedTuple):
+    """An injected fault, with its start and end on the scale of `Recording.invoked`."""
 
     name: str
-    begin: int
-    end: int | None
+    begin: Any
+    end: Any
 
 
 @dataclass(frozen=True)
 class Recording:
-    """All that is known of a file. `clock` has the time of each place in the order, if any.
+    """The calls of a file, one per row, including those that failed.
 
-    `failed` has the calls that did not happen.
-    `is_coarse`: the clock tells whole seconds, in which much may have happened in some order.
+    Attributes:
+        names: The name of each operation, as the file spells it.
+        kinds: The standard name of each operation, such as `write` for `PUT`.
+        keys: None if the calls have no keys.
+        invoked: Numbers that order the events. Equal numbers mean the same time.
+        returned: Likewise; None unless the outcome is `OK` or `RETURNED`.
+        times: The time of each such number, if `in_places`; `scale` converts it to `unit`.
+        in_places: Whether those numbers count the events from 0. Otherwise they are times.
+        is_coarse: Whether the times are whole seconds, too coarse to order most calls.
+        has_results: Whether the results have a column of their own, apart from the arguments.
+        final: The rows that Maelstrom marks as final reads.
+        anonymous_line: The first line with a call that has no client, or 0.
+        unclear_line: The first line with an error that may or may not have had an effect, or 0.
+        may_be_pairs: Whether the values could be `[key value]` pairs, but were not read so.
+        has_pairs: Whether the keys were taken from such pairs.
     """
 
-    calls: tuple[RecordedCall, ...]
+    lines: Sequence[int]
+    clients: Sequence[str]
+    names: Sequence[Any]
+    kinds: Sequence[str]
+    keys: Sequence[Any] | None
+    values: Sequence[Any]
+    results: Sequence[Any]
+    invoked: Sequence[Any]
+    returned: Sequence[Any]
+    outcomes: Sequence[str]
     faults: tuple[Fault, ...] = ()
-    clock: tuple[float, ...] = ()
+    times: Sequence[Any] = ()
+    scale: float = 1.0
     unit: str = ""
+    in_places: bool = True
     is_coarse: bool = False
-    failed: tuple[RecordedCall, ...] = ()
+    is_text: bool = False
+    has_results: bool = False
+    final: frozenset[int] = frozenset()
+    anonymous_line: int = 0
+    unclear_line: int = 0
+    may_be_pairs: bool = False
+    has_pairs: bool = False
+
+    @cached_property
+    def clock(self) -> tuple[float, ...]:
+        """The time of each place in the order of events, never decreasing; empty if unknown."""
+        return tuple(accumulate((float(time) * self.scale for time in self.times), max))
+
+    def only(self, rows: Sequence[int]) -> Recording:
+        """Return the recording of the calls in `rows`."""
+        if len(rows) == len(self.lines):
+            return self
+        names = "lines clients names kinds keys values results invoked returned outcomes"
+        columns = {name: getattr(self, name) for name in names.split()}
+        kept: dict[str, Any] = {name: each and picked(each, rows) for name, each in columns.items()}
+        final = frozenset(at for at, row in enumerate(rows) if row in self.final)
+        return replace(self, final=final, **kept)
+
+    def without_failed(self) -> Recording:
+        """Return the recording of the calls that may have had an effect."""
+        if FAIL not in self.outcomes:
+            return self
+        return self.only([row for row, each in enumerate(self.outcomes) if each != FAIL])
+
+    def placed(self) -> Recording:
+        """Return the same calls with places in the order of events instead of times."""
+        if self.in_places:
+            return self
+        ends = (time for fault in self.faults for time in fault[1:])
+        times = sorted({*self.invoked, *self.returned, *ends} - {None})
+        place = {time: at for at, time in enumerate(times)}.get
+        return replace(
+            self,
+            invoked=[*map(place, self.invoked)],
+            returned=[*map(place, self.returned)],
+            faults=tuple(Fault(name, place(begin), place(end)) for name, begin, end in self.faults),
+            times=times,
+            in_places=True,
+        )
+
+
+def picked(column: Sequence[Any], rows: Iterable[int]) -> list[Any]:
+    """Return the cells of `column` in `rows`."""
+    return [column[row] for row in rows]
+
+
+def mapped(function: Callable[[Any], Any], column: Sequence[Any]) -> list[Any]:
+    """Apply `function` to a column with few distinct cells, once for each of them."""
+    known = {cell: function(cell) for cell in set(column)}
+    return [*map(known.__getitem__, column)]

@@ -43,7 +43,7 @@ def history_data(
                 call.returned,
                 plain(brief(call)),
                 names.get(at, ""),
-                plain(f"line {recording.calls[at].line}, {span_of(call, recording)}".strip(", ")),
+                plain(f"line {recording.lines[at]}, {span_of(call, recording)}".strip(", ")),
             ]
             for at, call in enumerate(found.calls)
         ],

@@ -7,139 +7,217 @@ never completes, is indeterminate: it may take effect at any later time, or neve
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 from decimal import Decimal, InvalidOperation
+from itertools import compress, islice
+from operator import le, lt
 from typing import Any
 
 from happysim.histories.calls.faults import faults_of, is_fault
-from happysim.histories.fields.outcomes import outcome_of
-from happysim.histories.fields.times import Clock
-from happysim.histories.recording import FileError, Record, RecordedCall, Recording, Records
+from happysim.histories.calls.names import READS, arguments, clients_of, kinds_of
+from happysim.histories.fields.numbers import Numbers
+from happysim.histories.fields.outcomes import YES, outcomes_of, word_of
+from happysim.histories.fields.times import Clock, read_times
+from happysim.histories.fields.typed import MapValue
+from happysim.histories.recording import (
+    INFO,
+    INVOKE,
+    OK,
+    FileError,
+    Recording,
+    Records,
+    picked,
+)
 
 
-def calls_of_events(records: Records, clock: Clock | None) -> Recording:
-    """Put the ends of calls to their beginnings."""
-    entries = _in_order(records, clock)
-    times = _times(entries, clock)
-    calls: dict[int, RecordedCall] = {}
-    open_: dict[str, RecordedCall] = {}
-    failed: list[RecordedCall] = []
-    given_up: set[str] = set()
-    aside: list[tuple[int, Record]] = []
-    for place, entry in enumerate(entries):
-        client, kind = entry.client, outcome_of(entry)
-        if is_fault(client):
-            aside.append((place, entry))
-            continue
-        if not client:
-            raise FileError.at(entry.line, "the event has no client (process), so no call")
-        if kind == "invoke":
-            if client in open_:
-                before = open_[client]
-                raise FileError.at(
-                    entry.line,
-                    f"client {client!r} invokes {entry.fields.get('op')!r} "
-                    f"while its {before.name!r} of line {before.line} has no result; end that with "
-                    "`info` where none came, or give each of them a client",
-                )
-            given_up.discard(client)
-            open_[client] = calls[place] = _invoked(entry, client, place)
-        elif client in open_:
-            call = open_.pop(client)
-            _check_same(entry, call)
-            if kind == "fail":
-                failed.append(calls.pop(call.invoked))
-            elif kind == "ok":
-                calls[call.invoked] = _returned(entry, call, place)
-            else:
+def calls_of_events(records: Records, numbers: Numbers) -> tuple[Recording, list[int]]:
+    """Return the calls, and for each the row of its last event. May reorder `records`."""
+    is_ordered = _sort_by_index(records) or records.table.in_order
+    types = outcomes_of(records.columns["kind"], records.lines)
+    clock = _clock(records, numbers, is_ordered)
+    times = clock.times["time"] if clock else []
+    if clock and not is_ordered:
+        _check_times(records, times, types)
+    clients, names = clients_of(records), records.column("op")
+    begins, ends, aside = _pair(records, clients, types)
+    _check_same(records, clients, begins, ends)
+    records.limits.check()
+    kinds = kinds_of(picked(names, begins))
+    outcomes = [INFO if types[end] == INVOKE else types[end] for end in ends]
+    keys = picked(records.columns["key"], begins) if "key" in records.columns else None
+    results, has_results = _results(records, ends, kinds, outcomes)
+    final = records.columns.get("final", ())
+    marked = {row for row in compress(range(len(final)), final) if word_of(final[row]) in YES}
+    pairs = enumerate(zip(begins, ends, strict=True)) if marked else ()
+    recording = Recording(
+        lines=picked(records.lines, begins),
+        clients=picked(clients, begins),
+        names=picked(names, begins),
+        kinds=kinds,
+        keys=keys,
+        values=arguments(records, begins, kinds),
+        results=results,
+        invoked=begins,
+        returned=[end if each == OK else None for end, each in zip(ends, outcomes, strict=True)],
+        outcomes=outcomes,
+        faults=faults_of([(place, names[place]) for place in aside]),
+        times=() if None in times else times,
+        scale=clock.scale if clock else 1.0,
+        unit=clock.unit if clock else "",
+        has_results=has_results,
+        final=frozenset(at for at, rows in pairs if not marked.isdisjoint(rows)),
+    )
+    return recording, ends
+
+
+def _pair(
+    records: Records, clients: Sequence[str], types: Sequence[str]
+) -> tuple[list[int], list[int], list[int]]:
+    """Return the rows of invocations, of their last events, and of the nemesis."""
+    begins, ends, aside = list[int](), list[int](), list[int]()
+    # For each client the number of its open call, or -1. Other processes are missing.
+    current = dict.fromkeys(_callers(records, clients, types), -1)
+    given_up = set[str]()
+    for row, (client, kind) in enumerate(zip(clients, types, strict=True)):
+        call = current.get(client)
+        if call is None:
+            aside.append(row)
+        elif kind == INVOKE:
+            if call >= 0:
+                raise _overlap(records, client, begins[call], row)
+            current[client] = len(begins)
+            begins.append(row)
+            ends.append(row)
+        elif call >= 0:
+            current[client], ends[call] = -1, row
+            if kind == INFO:
                 given_up.add(client)
-        elif not (kind == "info" and client in given_up):
+        elif not (kind == INFO and client in given_up):
             raise FileError.at(
-                entry.line,
-                f"client {client!r} gets a result ({kind}), but has invoked "
-                "nothing before; the file may lack its beginning",
+                records.lines[row],
+                f"client {client!r} gets a result ({kind}), but has no call in progress; "
+                "the start of the file may be missing",
             )
-    return Recording(
-        tuple(calls.values()),
-        faults_of(aside),
-        times,
-        clock.unit if clock else "",
-        failed=tuple(failed),
+    return begins, ends, aside
+
+
+def _callers(records: Records, clients: Sequence[str], types: Sequence[str]) -> set[str]:
+    """Return the processes that are clients. In Jepsen, a named process that only logs is not."""
+    found = {each for each in set(clients) if not is_fault(each)}
+    if "" in found:
+        raise FileError.at(records.lines[clients.index("")], "the event has no client (process)")
+    named = {each for each in found if not each.isdecimal()}
+    if named and records.is_jepsen:
+        found -= named - {each for each, kind in zip(clients, types, strict=True) if kind != INFO}
+    return found
+
+
+def _overlap(records: Records, client: str, first: int, second: int) -> FileError:
+    names = records.column("op")
+    return FileError.at(
+        records.lines[second],
+        f"client {client!r} invokes {str(names[second])!r} while its {str(names[first])!r} of line "
+        f"{records.lines[first]} has no result; end that call with `info` if it timed out, or give "
+        "each call its own client",
     )
 
 
-def _invoked(entry: Record, client: str, place: int) -> RecordedCall:
-    fields = entry.fields
-    value = fields.get("value")
-    if "expected" in fields:
-        value = fields["expected"], fields.get("update")
-    return RecordedCall(
-        entry.line, client, str(fields.get("op") or ""), fields.get("key"), value, place, None
-    )
+def _check_same(
+    records: Records, clients: Sequence[str], begins: Sequence[int], ends: Sequence[int]
+) -> None:
+    """Raise if a completion names another operation or key than its invocation."""
+    for field in ("op", "key"):
+        column = records.columns.get(field)
+        if column is None or picked(column, begins) == picked(column, ends):
+            continue
+        if field == "key" and {None, ""}.issuperset(picked(column, begins)):
+            records.drop("key")  # part of the response
+            continue
+        for begin, end in zip(begins, ends, strict=True):
+            asked, answered = column[begin], column[end]
+            if field == "op":
+                asked, answered = str(asked or "").lower(), str(answered or "").lower()
+            if answered not in (None, "") and answered != asked:
+                raise FileError.at(
+                    records.lines[end],
+                    f"client {clients[end]!r} gets a result of {answered!r:.60}, but has invoked "
+                    f"{asked!r:.60} on line {records.lines[begin]}",
+                )
 
 
-def _returned(entry: Record, call: RecordedCall, place: int) -> RecordedCall:
-    fields = entry.fields
-    result = fields["result"] if fields.get("result") not in (None, "") else fields.get("value")
-    return replace(call, returned=place, result=result, ends_well=True)
+def _results(
+    records: Records, ends: Sequence[int], kinds: Sequence[str], outcomes: Sequence[str]
+) -> tuple[list[Any], bool]:
+    """Return the result of each call, and whether a column of results was used."""
+    values = picked(records.column("value"), ends)
+    if "result" not in records.columns:
+        return values, False
+    results = picked(records.columns["result"], ends)
+    missing = (None, "") if records.table.is_text else (None,)
+    if records.is_jepsen and "value" in records.columns and "result" not in records.named:
+        # In Jepsen the value is the result, so another key counts only if no value is.
+        rows = enumerate(zip(kinds, outcomes, strict=True))
+        read = [row for row, (kind, each) in rows if kind in READS and each == OK]
+        is_in_value = records.table.in_order or any(values[row] not in missing for row in read)
+        if is_in_value or MapValue in set(map(type, results)):
+            records.drop("result")
+            return values, False
+    return [b if a in missing else a for a, b in zip(results, values, strict=True)], True
 
 
-def _check_same(entry: Record, call: RecordedCall) -> None:
-    """Raise where the end is of another operation than the beginning."""
-    name, key = str(entry.fields.get("op") or call.name), entry.fields.get("key")
-    if name.lower() != call.name.lower() or (key not in (None, "") and key != call.key):
-        raise FileError.at(
-            entry.line,
-            f"client {call.client!r} gets a result of {name!r}, but has invoked "
-            f"{call.name!r} on line {call.line}",
-        )
-
-
-def _in_order(records: Records, clock: Clock | None) -> Sequence[Record]:
-    """The events in their order: by `index` where they have one, else as they stand."""
-    entries = records.entries
-    if all("index" in entry.fields for entry in entries):
+def _sort_by_index(records: Records) -> bool:
+    """Sort the events by `index`, and return True, if each has a different one."""
+    numbers: list[Any] = records.column("index")
+    if not {int}.issuperset(map(type, numbers)):
         try:
-            numbers = [Decimal(str(entry.fields["index"])) for entry in entries]
+            numbers = [Decimal(str(each)) for each in numbers]
         except InvalidOperation:
             numbers = []
-        if len(set(numbers)) == len(entries):
-            order = sorted(range(len(entries)), key=numbers.__getitem__)
-            return [entries[at] for at in order]
-    if clock is not None and not records.in_order:
-        _check_times(entries, clock)
-    return entries
+        if not numbers or not all(each.is_finite() for each in numbers):
+            records.drop("index")
+            return False
+    if all(map(lt, numbers, islice(numbers, 1, None))):
+        return True
+    if len(set(numbers)) < len(numbers):
+        records.drop("index")
+        return False
+    order = sorted(range(len(numbers)), key=numbers.__getitem__)
+    records.lines = picked(records.lines, order)
+    records.columns = {name: picked(each, order) for name, each in records.columns.items()}
+    return True
 
 
-def _check_times(entries: Sequence[Record], clock: Clock) -> None:
-    """Raise where the times and the lines put the end of a call and the beginning of another apart.
+def _clock(records: Records, numbers: Numbers, is_ordered: bool) -> Clock | None:
+    """Return the times of the events, if any. If the order is known, they are only drawn."""
+    if "time" not in records.columns:
+        return None
+    try:
+        return read_times(records, ("time",), numbers)
+    except FileError:
+        if not is_ordered:
+            raise
+        records.drop("time")
+        return None
 
-    Whichever of two beginnings is first changes nothing.
+
+def _check_times(records: Records, times: Sequence[Any], types: Sequence[str]) -> None:
+    """Raise if times and lines disagree about the order of a completion and an invocation.
+
+    The order of two invocations, or of two completions, has no effect.
     """
-    latest: dict[bool, tuple[Decimal, int]] = {}
-    for entry in entries:
-        text = str(entry.fields.get("time") or "")
-        if not text:
+    if None not in times and all(map(le, times, islice(times, 1, None))):
+        return
+    latest: dict[bool, int] = {}
+    for row, time in enumerate(times):
+        if time is None:
             continue
-        time, begins = clock.times["time", text], outcome_of(entry) == "invoke"
+        begins = types[row] == INVOKE
         before = latest.get(not begins)
-        if before is not None and time < before[0]:
+        if before is not None and time < times[before]:
             raise FileError.at(
-                entry.line,
-                f"its time {text} is before that of line {before[1]}; sort the "
-                "lines by time, or leave the column of times out where the lines are in order",
+                records.lines[row],
+                f"its time {records.columns['time'][row]} is before that of line "
+                f"{records.lines[before]}; sort the lines by time, or pass --column time= if they "
+                "are in the right order",
             )
-        if begins not in latest or time > latest[begins][0]:
-            latest[begins] = time, entry.line
-
-
-def _times(entries: Sequence[Record], clock: Clock | None) -> tuple[float, ...]:
-    """The time of each event, none before that of the one before; none where one has no time."""
-    texts: list[Any] = [entry.fields.get("time") for entry in entries]
-    if clock is None or any(each in (None, "") for each in texts):
-        return ()
-    made: list[float] = []
-    for text in texts:
-        time = float(clock.times["time", str(text)])
-        made.append(max(time, made[-1]) if made else time)
-    return tuple(made)
+        if begins not in latest or time > times[latest[begins]]:
+            latest[begins] = row

@@ -6,8 +6,9 @@ Jepsen logs the start and the end of a fault twice each: on invocation and on co
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Any
 
-from happysim.histories.recording import Fault, Record
+from happysim.histories.recording import Fault
 
 _CLIENTS = {"nemesis", "fault", "faults", "chaos"}
 _ENDS = ("stop", "heal", "recover", "resume", "reset", "restart", "restore", "end", "rejoin")
@@ -18,12 +19,12 @@ def is_fault(client: str) -> bool:
     return client.lstrip(":").lower() in _CLIENTS
 
 
-def faults_of(entries: Sequence[tuple[int, Record]]) -> tuple[Fault, ...]:
-    """The faults that the entries of a nemesis tell of, each with its place in the order."""
+def faults_of(entries: Sequence[tuple[int, Any]]) -> tuple[Fault, ...]:
+    """Return the faults of a nemesis, given the place and the function of each of its events."""
     made: list[Fault] = []
     since: dict[str, int] = {}
-    for place, entry in entries:
-        name = str(entry.fields.get("op") or "fault").lower().replace("_", "-")
+    for place, function in entries:
+        name = str(function or "fault").lower().replace("_", "-")
         ends = any(word in name.split("-") for word in _ENDS)
         ends |= name == "start" and bool(since.keys() - {"start"})  # of what was killed
         if not ends:

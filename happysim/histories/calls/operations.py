@@ -2,36 +2,20 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import fields, is_dataclass, replace
-from functools import lru_cache
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, fields, is_dataclass
 from typing import Any, NamedTuple
 
-from happysim.histories.fields.numbers import Numbers, plain_letters
-from happysim.histories.fields.values import Values, pair_of
-from happysim.histories.recording import FileError, Record, RecordedCall
+from happysim.content.freeze import freeze
+from happysim.histories.calls.names import ATTEMPTS, READS, STANDARD, plain_operation
+from happysim.histories.fields.outcomes import NO, YES, word_of
+from happysim.histories.recording import OK, FileError, Operations, Recording, mapped
 from happysim.spec.objects import Append, Cas, Delete, Get, Put, PutIf, Read, Write
 from happysim.spec.queue_and_lock import Acquire, Dequeue, Enqueue, Release
 from happysim.worlds.events import lanes_of
 
-_NAMES = {
-    "read": "read r get select load",
-    "write": "write w put set store",
-    "cas": "cas compare_and_set compare_and_swap compareandset compareandswap put_if putif",
-    "append": "append",
-    "delete": "delete del remove",
-    "enqueue": "enqueue enq",
-    "dequeue": "dequeue deq",
-    "acquire": "acquire lock",
-    "release": "release unlock",
-}
-_KINDS = {name: kind for kind, names in _NAMES.items() for name in names.split()}
-_YES = {"true", "yes", "1", "ok", "success"}
-_NO = {"false", "no", "0", "fail", "failed"}
-
-# The class of an operation of one's own, by its name in the file.
-Operations = Mapping[str, Callable[..., Any]]
+_NEED_VALUES = ("write", "append", "enqueue", "add", "broadcast", "transfer")
+_KAFKA = ("send", "poll", "assign", "subscribe")
 
 
 class TimedCall(NamedTuple):
@@ -44,29 +28,34 @@ class TimedCall(NamedTuple):
     result: Any
 
 
-def timed_calls(
-    calls: Sequence[RecordedCall], numbers: Numbers | None, own: Operations | None
-) -> list[TimedCall]:
-    """Each call with its operation. Raises `FileError` for one that no object here knows."""
-    known = {_plain(name): make for name, make in (own or {}).items()}
-    kinds = [_kind(call, known) for call in calls]
-    calls = _keyed(calls, kinds)
-    appends = "append" in kinds
-    lists = appends and any(isinstance(each.result, list | tuple) for each in calls)
-    values = Values(numbers, are_texts=appends and not lists)
-    if values.are_texts and numbers is not None:
-        calls = _texts(calls, kinds)
-    echoes = _echoes(calls, kinds, known)
-    made = []
-    for call, kind in zip(calls, kinds, strict=True):
-        if kind in known:
-            operation, result = _own(call, known[kind], values), values.read(call.result, call.line)
-            result = None if kind in echoes else result
+@dataclass(frozen=True)
+class WorkloadOperation:
+    """An operation of a workload that is checked without a sequential specification."""
+
+    name: str
+    key: Any
+    value: Any
+
+
+def operations_of(found: Recording, own: Operations | None) -> tuple[list[Any], list[Any]]:
+    """Return the operation and the result of each call. Raises `FileError` for an unknown one."""
+    known = {plain_operation(name): make for name, make in (own or {}).items()}
+    if not known:
+        return _standard(found)
+    names = mapped(plain_operation, found.names)
+    others = [row for row, name in enumerate(names) if name not in known]
+    standard = zip(*_standard(found.only(others), also=[*known]), strict=True)
+    silent = _without_results(found, names)
+    operations, results = [], []
+    for row, name in enumerate(names):
+        if name in known:
+            has_result = name not in silent and found.returned[row] is not None
+            made = _own(found, row, known[name]), found.results[row] if has_result else None
         else:
-            operation, result = _standard(call, kind, values, is_keyed=appends, is_list=lists)
-        returned = call.returned
-        made.append(TimedCall(call.client, operation, call.invoked, returned, result))
-    return made
+            made = next(standard)
+        operations.append(made[0])
+        results.append(made[1])
+    return operations, results
 
 
 def in_lanes(calls: Sequence[TimedCall]) -> list[TimedCall]:
@@ -75,157 +64,129 @@ def in_lanes(calls: Sequence[TimedCall]) -> list[TimedCall]:
         return []
     clients, _, invoked, returned, _ = zip(*calls, strict=True)
     lanes = lanes_of(clients, invoked, returned)
-    return [call._replace(client=lane) for call, lane in zip(calls, lanes, strict=True)]
+    return [TimedCall(lane, *call[1:]) for call, lane in zip(calls, lanes, strict=True)]
 
 
-def kind_of(entry: Record) -> str:
-    """The ordinary name of the operation of an entry; empty for others."""
-    return _KINDS.get(_plain(str(entry.fields.get("op") or "")), "")
-
-
-@lru_cache(maxsize=256)
-def _plain(name: str) -> str:
-    name = plain_letters(name).strip(" .:")
-    return re.sub(r"[\s_-]+", "_", re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name)).lower()
-
-
-def _kind(call: RecordedCall, known: Mapping[str, Any]) -> str:
-    """What a call is: a name of one's own, or the ordinary name of an operation."""
-    name = _plain(call.name)
-    if name in known:
-        return name
-    if name in _KINDS:
-        return _KINDS[name]
-    if not name:
-        raise FileError.at(call.line, "the call has no operation; is it the line of a call?")
-    there = ", ".join([*known, *_NAMES])
-    hint = "give its class, as in --model module:Object, whose module has a class of that name"
-    raise FileError.at(call.line, f"no operation {call.name!r} is known, but {there}; {hint}")
-
-
-def _keyed(calls: Sequence[RecordedCall], kinds: Sequence[str]) -> Sequence[RecordedCall]:
-    """The calls with their keys, which Jepsen has beside the value: `[key value]`."""
-    without = [each for each in calls if each.key in (None, "")]
-    if len(without) < len(calls):
-        if without:
-            raise FileError.at(without[0].line, "the call has no key, and others have one")
-        return calls
-    pairs = [each.value for each in calls]
-    reads = [each for each, kind in zip(calls, kinds, strict=True) if kind == "read"]
-    if not reads or not all(isinstance(each, list | tuple) and len(each) == 2 for each in pairs):
-        return calls
-    if any(each.value[1] is not None for each in reads):
-        return calls
-    return [_split(each) for each in calls]
-
-
-def _split(call: RecordedCall) -> RecordedCall:
-    result = call.result
-    if isinstance(result, list | tuple) and len(result) == 2 and result[0] == call.value[0]:
-        result = result[1]
-    return replace(call, key=call.value[0], value=call.value[1], result=result)
-
-
-def _texts(calls: Sequence[RecordedCall], kinds: Sequence[str]) -> Sequence[RecordedCall]:
-    """Appended texts as they were, before a spreadsheet took them for numbers."""
-    pieces = [
-        str(each.value or "") for each, kind in zip(calls, kinds, strict=True) if kind != "read"
-    ]
-    found = [
-        each for each, kind in zip(calls, kinds, strict=True) if kind == "read" and each.result
-    ]
-    if found and all(re.fullmatch(r"\d+(\.0)?", str(each.result)) for each in found):
-        if any(re.match(r"0\d*$", piece) for piece in pieces):
-            raise FileError.at(
-                found[0].line,
-                f"a spreadsheet may have taken the zeros from the beginning "
-                f"of {found[0].result!r}; save the column as text there, or take the file from "
-                "before",
-            )
-        if not any("." in piece for piece in pieces):
-            return [
-                replace(each, result=str(each.result).removesuffix(".0")) if each.result else each
-                for each in calls
-            ]
-    return calls
-
-
-def _standard(
-    call: RecordedCall, kind: str, values: Values, *, is_keyed: bool, is_list: bool
-) -> tuple[Any, Any]:
-    """The operation and the result of a call that everybody knows."""
-    line, has_key = call.line, is_keyed or call.key not in (None, "")
-    key = values.keys.read(call.key, line)
-    if kind == "cas":
-        pair = pair_of(call.value)
-        if pair is None:
+def check_operations(found: Recording, also: Sequence[str] = ()) -> None:
+    """Raise `FileError` for an unknown operation, or one that lacks its argument."""
+    kinds = set(found.kinds)
+    if unknown := kinds.difference(STANDARD):
+        row = min(map(found.kinds.index, unknown))
+        if not found.kinds[row]:
+            raise FileError.at(found.lines[row], "the call has no operation")
+        hint = "for your own operations, pass --model module:Object, with a class for each"
+        if found.kinds[row] in _KAFKA:
+            hint = "Jepsen's kafka workload is not supported"
+        raise FileError.at(
+            found.lines[row],
+            f"unknown operation {str(found.names[row])!r:.60}; the known ones are "
+            f"{', '.join([*also, *STANDARD])}; {hint}",
+        )
+    if not found.is_text and "cas" not in kinds:
+        return
+    for line, kind, value in zip(found.lines, found.kinds, found.values, strict=True):
+        if value is None and found.is_text and kind in _NEED_VALUES:
+            raise FileError.at(line, f"the {kind} has no value")
+        if kind == "cas" and not (isinstance(value, tuple) and len(value) == 2):
             raise FileError.at(
                 line,
-                f"a compare-and-set needs the value that it expects and the new one, "
-                f"as in [1 2], and not {call.value!r}",
+                "a compare-and-set needs the expected and the new value, as in [1 2], "
+                f"not {value!r:.60}",
             )
-        old, new = (values.read(each, line) for each in pair)
-        return PutIf(key, old, new) if has_key else Cas(old, new), _done(call)
-    if kind in ("acquire", "release"):
-        return (Acquire if kind == "acquire" else Release)(key), _done(call)
-    if kind in ("read", "dequeue"):
-        result = None if call.returned is None else values.read(call.result, line)
-        result = () if result is None and is_list and call.returned is not None else result
-        if kind == "dequeue":
-            return Dequeue(key), result
-        return Get(key) if has_key else Read(), result
-    value = values.read(call.value, line)
-    if value is None and values.numbers is not None and kind != "delete":
-        raise FileError.at(line, f"the {call.name} has no value")
-    if kind == "append":
-        return Append(key, (value,) if is_list else value), None
-    if kind == "delete":
-        return Delete(key), None
-    if kind == "enqueue":
-        return Enqueue(value, key), None
-    return Put(key, value) if has_key else Write(value), None
 
 
-def _done(call: RecordedCall) -> bool | None:
-    """Whether a call did what it was to do; None where it never returned."""
-    if call.returned is None:
-        return None
-    word = str(call.result).strip().lower().removesuffix(".0")
-    if word in _YES | _NO and not isinstance(call.result, list | tuple):
-        return word in _YES
-    if call.ends_well:
+def _standard(found: Recording, also: Sequence[str] = ()) -> tuple[list[Any], list[Any]]:
+    check_operations(found, also)
+    kinds, values = found.kinds, found.values
+    cells = zip(kinds, found.results, found.returned, strict=True)
+    results = [result if kind in READS and end is not None else None for kind, result, end in cells]
+    present = set(kinds)
+    if "append" in present:
+        values = _for_appends(found, results)
+    if not present.isdisjoint(ATTEMPTS):
+        for row, kind in enumerate(kinds):
+            if kind in ATTEMPTS and found.returned[row] is not None:
+                results[row] = _succeeded(found, row)
+    makers = _makers(has_keys=found.keys is not None or "append" in present)
+    keys = found.keys or [None] * len(kinds)
+    return [makers[kind](k, v) for kind, k, v in zip(kinds, keys, values, strict=True)], results
+
+
+def _makers(*, has_keys: bool) -> dict[str, Callable[[Any, Any], Any]]:
+    """Return for each kind the function that makes its operation from a key and a value."""
+    read = Read()
+    return {
+        kind: lambda key, value, kind=kind: WorkloadOperation(kind, key, value)  # type: ignore[misc]
+        for kind in STANDARD
+    } | {
+        "read": (lambda key, _: Get(key)) if has_keys else lambda _key, _value: read,
+        "write": Put if has_keys else lambda _, value: Write(value),
+        "cas": lambda key, pair: PutIf(key, *pair) if has_keys else Cas(*pair),
+        "append": Append,
+        "delete": lambda key, _: Delete(key),
+        "enqueue": lambda key, value: Enqueue(value, key),
+        "dequeue": lambda key, _: Dequeue(key),
+        "acquire": lambda key, _: Acquire(key),
+        "release": lambda key, _: Release(key),
+    }
+
+
+def _for_appends(found: Recording, results: list[Any]) -> list[Any]:
+    """Return the arguments for a map of strings or of lists, and make nil `results` empty."""
+    pairs = [*zip(found.kinds, found.values, strict=True)]
+    are_lists = any(isinstance(each, tuple) for each in results) or any(
+        type(value) is not str for kind, value in pairs if kind == "append"
+    )
+    empty = () if are_lists else ""
+    for row, result in enumerate(results):
+        if result is None and found.kinds[row] == "read" and found.returned[row] is not None:
+            results[row] = empty
+    if are_lists:
+        return [(value,) if kind == "append" else value for kind, value in pairs]
+    return [empty if value is None else value for _, value in pairs]
+
+
+def _succeeded(found: Recording, row: int) -> bool:
+    """Return whether a compare-and-set, acquire or release that returned had its effect."""
+    result, is_ok = found.results[row], found.outcomes[row] == OK
+    is_echo = freeze(result) == freeze(found.values[row])
+    # Outside a column of results, 0 and 1 are arguments, such as the owner of a lock.
+    is_answer = isinstance(result, bool | str) or (found.has_results and not is_echo)
+    if is_answer and not (is_ok and is_echo) and word_of(result) in YES | NO:
+        return word_of(result) in YES if found.has_results else word_of(result) not in ("false", "no")
+    if is_ok or (is_echo and found.has_results and result is not None):
         return True
     raise FileError.at(
-        call.line,
-        f"the result of {call.name!r} is {call.result!r}, which does not say "
-        "whether it did what it was to do; write true or false",
+        found.lines[row],
+        f"the result of {str(found.names[row])!r} is {result!r:.60}, which does not say "
+        "whether it succeeded; write true or false",
     )
 
 
-def _echoes(
-    calls: Sequence[RecordedCall], kinds: Sequence[str], known: Mapping[str, Any]
-) -> set[str]:
-    """The operations of one's own that have no result: Jepsen repeats their argument there."""
-    found = {kind for kind in kinds if kind in known}
-    for call, kind in zip(calls, kinds, strict=True):
-        if call.returned is not None and (call.value is None or call.result != call.value):
-            found.discard(kind)
-    return found
+def _without_results(found: Recording, names: Sequence[str]) -> set[str]:
+    """Return the operations that have no result: Jepsen repeats their argument there."""
+    silent = set(names)
+    for name, value, result, end in zip(
+        names, found.values, found.results, found.returned, strict=True
+    ):
+        if end is not None and (value is None or result != value):
+            silent.discard(name)
+    return silent
 
 
-def _own(call: RecordedCall, make: Callable[..., Any], values: Values) -> Any:
+def _own(found: Recording, row: int, make: Callable[..., Any]) -> Any:
     """An operation of one's own: its fields are `key` and `value`, or take the values in turn."""
-    value = values.read(call.value, call.line)
-    names = [each.name for each in fields(make)] if is_dataclass(make) else None
+    value = found.values[row]
     given: list[Any] = [] if value is None else [value]
-    if names is not None and len(names) > 1 and isinstance(value, tuple):
+    if is_dataclass(make) and len(fields(make)) > 1 and isinstance(value, tuple):
         given = list(value)
-    if call.key not in (None, ""):
-        given.insert(0, values.read(call.key, call.line))
+    if found.keys is not None:
+        given.insert(0, found.keys[row])
     try:
         return make(*given)
     except TypeError as error:
         raise FileError.at(
-            call.line,
-            f"{call.name!r} with {given!r} is no {getattr(make, '__name__', make)}: {error}",
+            found.lines[row],
+            f"{getattr(make, '__name__', make)} does not take the arguments {given!r:.60} of "
+            f"{str(found.names[row])!r}: {error}",
         ) from None

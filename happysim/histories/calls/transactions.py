@@ -6,101 +6,103 @@ values read are in the completion. A record without a client is a whole, complet
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
+from dataclasses import replace
+from functools import lru_cache
 from typing import Any, NamedTuple
 
-from happysim.histories.fields.outcomes import outcome_of
-from happysim.histories.fields.values import Values
-from happysim.histories.formats.edn import read_edn
-from happysim.histories.formats.json_values import read_json
-from happysim.histories.recording import FileError, RecordedCall, Recording, Records
+from happysim.histories.calls.cells import structure_of
+from happysim.histories.fields.outcomes import outcomes_of
+from happysim.histories.recording import INVOKE, OK, RETURNED, FileError, Recording, Records
+from happysim.spec.linearizability.limits import Limits
 from happysim.spec.transactions.transaction import (
-    ABORTED,
     APPEND,
     COMMITTED,
     OUTCOMES,
     READ,
-    UNKNOWN,
     WRITE,
     Transaction,
 )
 
 _KINDS = {"append": APPEND, "r": READ, "read": READ, "w": WRITE, "write": WRITE}
-_WHOLE = {int}  # the type of values that need no reading: of long lists that is most of the work
+_START = re.compile(r"""[\[(]\s*[\[(]\s*[:"']?(?:append|r|read|w|write)\b""", re.IGNORECASE)
 
 
 class FileTransactions(NamedTuple):
-    """The transactions of a file, and the line on which each begins.
+    """The transactions of a file, each with its first line and its row in the recording.
 
     `is_coarse`: their times are whole seconds.
     """
 
     transactions: list[Transaction]
     lines: list[int]
+    rows: list[int]
     is_coarse: bool = False
 
 
-def is_transaction(value: Any) -> bool:
-    """Whether the value of a call is a list of operations, each a list with its kind."""
-    first = _listed(value)[:1]
-    return bool(first) and isinstance(first[0], list | tuple) and _kind(first[0]) in _KINDS
+def has_transactions(records: Records) -> bool:
+    """Return whether some value is a list of micro-operations."""
+    values = records.column("value")
+    if records.table.is_text:
+        return "value" in records.columns and _START.search("\n".join(values)) is not None
+    return any(
+        isinstance(each[0], tuple) and len(each[0]) == 3 and _kind(each[0][0]) is not None
+        for each in values
+        if type(each) is tuple and each
+    )
 
 
-def transactions_of(recording: Recording) -> FileTransactions:
-    """The calls of a recording as transactions. Raises `FileError` for one that is none."""
-    values = Values(None)
-    timed = [(each, ABORTED) for each in recording.failed]
-    timed += [(each, UNKNOWN if each.returned is None else COMMITTED) for each in recording.calls]
-    timed.sort(key=lambda pair: pair[0].invoked)
-    made = [_transaction(call, status, values) for call, status in timed]
-    return FileTransactions(made, [call.line for call, _ in timed], recording.is_coarse)
+def with_operations(found: Recording, limits: Limits) -> Recording:
+    """Return the calls of a text table with their lists of micro-operations parsed."""
+
+    def parsed(column: Sequence[Any]) -> list[Any]:
+        cells = limits.each(zip(column, found.lines, strict=True))
+        return [structure_of(text, line) if text else None for text, line in cells]
+
+    return replace(found, values=parsed(found.values), results=parsed(found.results))
 
 
-def transactions_without_clients(records: Records) -> FileTransactions:
-    """The entries that say how a transaction ended, of which nobody knows when it began."""
-    values, found = Values(None), FileTransactions([], [])
-    for entry in records.entries:
-        outcome = outcome_of(entry)
-        if outcome != "invoke":
-            operations = _operations(entry.fields.get("value"), entry.line, values)
-            name = f"T{len(found.lines) + 1}"
-            found.transactions.append(Transaction(name, operations, status=OUTCOMES[outcome]))
-            found.lines.append(entry.line)
-    return found
+def calls_without_clients(records: Records) -> Recording:
+    """Return the completions of a file that does not say who invoked them, or when."""
+    outcomes = outcomes_of(records.columns["kind"], records.lines)
+    nothing, values = [None] * len(outcomes), records.columns["value"]
+    names = ["txn"] * len(outcomes)
+    found = Recording(
+        records.lines, names, names, names, None, values, values, nothing, nothing, outcomes
+    ).only([row for row, each in enumerate(outcomes) if each != INVOKE])
+    return replace(found, clients=[f"T{number + 1}" for number in range(len(found.lines))])
 
 
-def _transaction(call: RecordedCall, status: str, values: Values) -> Transaction:
-    given = call.result if status == COMMITTED and _listed(call.result) else call.value
-    operations = _operations(given, call.line, values)
-    return Transaction(call.client, operations, call.invoked, call.returned, status)
-
-
-def _operations(value: Any, line: int, values: Values) -> list[tuple[str, Any, Any]]:
+def transactions_of(recording: Recording, limits: Limits) -> FileTransactions:
+    """Return the calls as transactions, in order of invocation. Raises `FileError`."""
+    found = recording.placed()
+    rows = sorted(range(len(found.lines)), key=lambda row: found.invoked[row] or 0)
     made = []
-    given = _listed(value)
-    if not given and value not in (None, "", (), []):
-        given = (value,)
-    for each in given:
-        if not isinstance(each, list | tuple) or len(each) != 3 or _kind(each) not in _KINDS:
+    for row in limits.each(rows):
+        status = OUTCOMES[OK if found.outcomes[row] == RETURNED else found.outcomes[row]]
+        result = found.results[row]
+        has_result = status == COMMITTED and isinstance(result, tuple) and result
+        operations = _operations(result if has_result else found.values[row], found.lines[row])
+        times = found.invoked[row], found.returned[row]
+        made.append(Transaction(found.clients[row], operations, *times, status))
+    return FileTransactions(made, [found.lines[row] for row in rows], rows, found.is_coarse)
+
+
+def _operations(value: Any, line: int) -> list[tuple[str, Any, Any]]:
+    made = []
+    for each in value if isinstance(value, tuple) else () if value is None else (value,):
+        kind = _kind(each[0]) if isinstance(each, tuple) and len(each) == 3 else None
+        if kind is None:
             raise FileError.at(
                 line,
-                f"{each!r:.60} is no operation of a transaction; write "
+                f"{each!r:.60} is not an operation of a transaction; write "
                 '["append", "x", 1], ["r", "x", [1]] or ["w", "x", 1]',
             )
-        _, key, value = each
-        if not (isinstance(value, tuple) and _WHOLE.issuperset(map(type, value))):
-            value = values.read(value, line)
-        made.append((_KINDS[_kind(each)], values.read(key, line), value))
+        made.append((kind, each[1], each[2]))
     return made
 
 
-def _kind(operation: Sequence[Any]) -> str:
-    return str(operation[0]).strip(" :").lower() if operation else ""
-
-
-def _listed(value: Any) -> Sequence[Any]:
-    """The operations of a value, which is a text in a table."""
-    if isinstance(value, str) and value.lstrip().startswith(("[[", "[ [")):
-        found = (read_json if '"' in value else read_edn)(value)
-        value = found[0] if len(found) == 1 else found
-    return value if isinstance(value, list | tuple) else ()
+@lru_cache(maxsize=64)
+def _kind(name: Any) -> str | None:
+    return _KINDS.get(str(name).strip(" :'").lower())

@@ -6,118 +6,120 @@ A call without an end is indeterminate. Calls of one client may overlap, because
 from __future__ import annotations
 
 from collections.abc import Sequence
-from decimal import Decimal
+from decimal import Decimal, localcontext
 from typing import Any
 
 from happysim.histories.calls.faults import is_fault
-from happysim.histories.fields.outcomes import OUTCOMES, outcome_of, word_of
-from happysim.histories.fields.times import Clock, places
+from happysim.histories.calls.names import arguments, clients_of, kinds_of
+from happysim.histories.fields.numbers import Numbers
+from happysim.histories.fields.outcomes import YES, outcomes_of, word_of
+from happysim.histories.fields.times import read_times
 from happysim.histories.recording import (
+    FAIL,
+    INFO,
+    INVOKE,
+    RETURNED,
     Fault,
     FileError,
-    Record,
-    RecordedCall,
     Recording,
     Records,
 )
 
+SPAN = ("invoked", "returned", "duration")
 # Between units of time lies a factor of 1000 or more.
 _UNITS_APART = 1000
 
 
-def calls_of_wholes(records: Records, clock: Clock) -> Recording:
-    """The calls of entries that have both times."""
-    entries, has_result = records.entries, any("result" in e.fields for e in records.entries)
-    if has_result and not any("kind" in entry.fields for entry in entries):
-        has_result = not _are_outcomes(entries)
-    spans = [(entry, *_span(entry, clock)) for entry in entries]
+def calls_of_wholes(records: Records, numbers: Numbers) -> tuple[Recording, Sequence[int]]:
+    """Return the calls, and for each its row in `records`."""
+    clock, lines = read_times(records, SPAN, numbers), records.lines
+    begins, ends = _spans(records, clock.times)
     if "invoked" not in records.units or "returned" not in records.units:
-        _check_units(spans)
-    order = places(time for _, begin, end in spans for time in (begin, end) if time is not None)
-    calls: list[RecordedCall] = []
-    failed: list[RecordedCall] = []
-    faults = []
-    for number, (entry, begin, end) in enumerate(spans, 1):
-        fields = entry.fields
-        client = entry.client
-        if is_fault(client):
-            name, last = str(fields.get("op") or "fault"), None if end is None else order[end]
-            faults.append(Fault(name, order[begin], last))
-            continue
-        outcome = outcome_of(entry) if word_of(entry) else ""
-        if outcome == "invoke":
-            raise FileError.at(entry.line, "the call has ended, and is said to be invoked")
-        value = fields.get("value")
-        if fields.get("expected") not in (None, ""):
-            value = fields["expected"], fields.get("update")
-        is_known = outcome not in ("info", "fail")
-        returned = order[end] if end is not None and is_known else None
-        result = fields.get("result") if has_result else fields.get("value")
-        if end is None and has_result and is_known and result not in (None, ""):
-            raise FileError.at(entry.line, "the call has a result, but no time of return")
-        name = str(fields.get("op") or "")
-        (failed if outcome == "fail" else calls).append(
-            RecordedCall(
-                entry.line,
-                client or f"call {number}",
-                name,
-                fields.get("key"),
-                value,
-                order[begin],
-                returned,
-                result,
-                outcome == "ok",
-                bool(client),
+        _check_units(lines, begins, ends)
+    records.limits.check()
+    clients, names = clients_of(records), records.column("op")
+    kinds, distinct = kinds_of(names), set(clients)
+    rows: Sequence[int] = range(len(lines))
+    values, faults = arguments(records, rows, kinds), []
+    if nemeses := set(filter(is_fault, distinct)):
+        aside = [row for row in rows if clients[row] in nemeses]
+        faults = [Fault(str(names[row] or "fault"), begins[row], ends[row]) for row in aside]
+        rows = [row for row in rows if clients[row] not in nemeses]
+    outcomes = _outcomes(records, rows, ends)
+    if INFO in outcomes or FAIL in outcomes:
+        ends = [None if x in (INFO, FAIL) else end for x, end in zip(outcomes, ends, strict=True)]
+    anonymous_line = lines[clients.index("")] if "" in distinct else 0
+    if anonymous_line:
+        clients = [each or f"call {number}" for number, each in enumerate(clients, 1)]
+    final = enumerate(records.columns.get("final", ()))
+    recording = Recording(
+        lines=lines,
+        clients=clients,
+        names=names,
+        kinds=kinds,
+        keys=records.columns.get("key"),
+        values=values,
+        results=records.columns.get("result") or records.column("value"),
+        invoked=begins,
+        returned=ends,
+        outcomes=outcomes,
+        faults=tuple(faults),
+        scale=clock.scale,
+        unit=clock.unit,
+        in_places=False,
+        is_coarse=clock.is_coarse,
+        has_results="result" in records.columns,
+        final=frozenset(row for row, cell in final if word_of(cell) in YES),
+        anonymous_line=anonymous_line,
+    ).only(rows)
+    # The native library takes ints and floats only.
+    return recording.placed() if isinstance(begins[0], Decimal) else recording, rows
+
+
+def _outcomes(records: Records, rows: Sequence[int], ends: Sequence[Any]) -> list[str]:
+    """Return the outcome of each row, by its status and its end time."""
+    outcomes = [RETURNED] * len(ends)
+    if "kind" in records.columns:
+        cells, kept = records.columns["kind"], set(rows)
+        cells = [cell if row in kept else None for row, cell in enumerate(cells)]
+        outcomes = outcomes_of(cells, records.lines, blank=RETURNED)
+        if INVOKE in outcomes:
+            line = records.lines[outcomes.index(INVOKE)]
+            raise FileError.at(line, "the row is a whole call, but its type is `invoke`")
+    return outcomes
+
+
+def _spans(records: Records, times: dict[str, list[Any]]) -> tuple[list[Any], list[Any]]:
+    """Return when each call began, and when it ended, if it did."""
+    begins, ends = (times.get(name) or [None] * len(records.lines) for name in SPAN[:2])
+    if "duration" in times:
+        begins, ends = [*begins], [*ends]
+        with localcontext(prec=60):
+            for row, took in enumerate(times["duration"]):
+                if took is not None and begins[row] is None and ends[row] is not None:
+                    begins[row] = ends[row] - took
+                elif took is not None and begins[row] is not None and ends[row] is None:
+                    ends[row] = begins[row] + took
+    for line, begin, end in zip(records.lines, begins, ends, strict=True):
+        if begin is None:
+            raise FileError.at(line, "the call has no start time")
+        if end is not None and end < begin:
+            raise FileError.at(
+                line, f"the call returned before it was invoked: {end} is less than {begin}"
             )
-        )
-    times = tuple(map(float, order))
-    return Recording(tuple(calls), tuple(faults), times, clock.unit, clock.is_coarse, tuple(failed))
+    return begins, ends
 
 
-def _are_outcomes(entries: Sequence[Record]) -> bool:
-    """Whether the results are words such as `ok`: then they are the kind of the entries."""
-    found = {str(entry.fields.get("result") or "").strip().lower() for entry in entries} - {""}
-    if not found or not found <= OUTCOMES.keys():
-        return False
-    for entry in entries:
-        entry.fields["kind"] = entry.fields.pop("result", "")
-    return True
-
-
-def _span(entry: Record, clock: Clock) -> tuple[Decimal, Decimal | None]:
-    """When a call began, and when it ended, if it did."""
-    begin, end, took = (_time(entry, name, clock) for name in ("invoked", "returned", "duration"))
-    if begin is None and end is not None and took is not None:
-        begin = end - took
-    if begin is None:
-        raise FileError.at(entry.line, "the call has no time at which it was invoked")
-    if end is None and took is not None:
-        end = begin + took
-    if end is not None and end < begin:
-        raise FileError.at(
-            entry.line,
-            f"the call returned before it was invoked: "
-            f"{entry.fields.get('returned', entry.fields.get('duration'))} is less than "
-            f"{entry.fields.get('invoked')}",
-        )
-    return begin, end
-
-
-def _time(entry: Record, name: str, clock: Clock) -> Decimal | None:
-    text: Any = entry.fields.get(name)
-    return None if text in (None, "") else clock.times[name, str(text)]
-
-
-def _check_units(spans: Sequence[tuple[Record, Decimal, Decimal | None]]) -> None:
-    """Raise where all ends make sense only in a smaller unit than the beginnings have."""
-    ended = [(entry, begin, end) for entry, begin, end in spans if end is not None]
-    latest = max((begin for _, begin, _ in ended), default=Decimal(0))
-    if len(ended) < 2 or latest <= 0 or any(end <= latest for _, _, end in ended):
+def _check_units(lines: Sequence[int], begins: Sequence[Any], ends: Sequence[Any]) -> None:
+    """Raise if all ends make sense only in a smaller unit than the beginnings have."""
+    if any(end < begin * _UNITS_APART for begin, end in zip(begins, ends, strict=True) if end):
         return
-    if all(end >= begin * _UNITS_APART for _, begin, end in ended):
+    ended = [row for row, end in enumerate(ends) if end is not None]
+    latest = max((begins[row] for row in ended), default=0)
+    if len(ended) > 1 and latest > 0 and all(ends[row] > latest for row in ended):
         raise FileError.at(
-            ended[0][0].line,
-            "no call returned before the last was invoked, and each time "
-            "of return is more than 1000 times that of invocation; if they are in two units, name "
-            "the columns 'invoked_s' and 'returned_ms', and else both with one unit",
+            lines[ended[0]],
+            "no call returned before the last was invoked, and each end time is more than 1000 "
+            "times its start time; if they have different units, name the columns 'invoked_s' and "
+            "'returned_ms'; otherwise put the same unit in both names",
         )

@@ -21,6 +21,7 @@ from happysim.content.freeze import Frozen, freeze
 from happysim.histories.calls.operations import TimedCall
 from happysim.histories.check.free_calls import FreeCalls, TooMuch
 from happysim.spec.linearizability import Linearization, linearize
+from happysim.spec.linearizability.limits import LimitReached, Limits
 from happysim.spec.nondeterministic import Answered, NondeterministicObject, Subsets
 from happysim.spec.objects import SequentialObject, as_object
 from happysim.worlds.history import History
@@ -46,11 +47,11 @@ class WrongPart(NamedTuple):
 
 
 def smallest_part(
-    calls: Sequence[TimedCall], object: SequentialObject, found: Linearization
+    calls: Sequence[TimedCall], object: SequentialObject, found: Linearization, limits: Limits | None = None
 ) -> WrongPart:
-    """The smallest wrong part of a history that `found` says is broken."""
-    object = as_object(object)
-    numbers, cut = _first_wrong(calls, object, found)
+    """The smallest wrong part of a history that `found` says is broken. Raises `LimitReached`."""
+    object, limits = as_object(object), limits or Limits()
+    numbers, cut = _first_wrong(calls, object, found, limits)
     _, last = max((each.returned, at) for at, each in enumerate(cut) if each.returned is not None)
     if isinstance(object, NondeterministicObject):
         object = Subsets(object)
@@ -59,7 +60,7 @@ def smallest_part(
             cut[at] = call._replace(operation=answered)
     free = FreeCalls(cut, object)
     try:
-        held, order = _grown(free, last)
+        held, order = _grown(free, last, limits)
     except TooMuch:
         return WrongPart(tuple(numbers), (), numbers[last], False)
     for at in sorted(held - {last}):
@@ -75,10 +76,11 @@ def smallest_part(
     )
 
 
-def _grown(free: FreeCalls, last: int) -> tuple[set[int], tuple[int, ...]]:
+def _grown(free: FreeCalls, last: int, limits: Limits) -> tuple[set[int], tuple[int, ...]]:
     """Calls with the last one that have no order, and how far one goes."""
     held = {last}
     while len(held) < _CALLS_MAX:
+        limits.check()
         holds, order = free.order(held)
         if not holds:
             return held, order
@@ -107,22 +109,22 @@ def _next(free: FreeCalls, held: set[int], order: Sequence[int]) -> int:
 
 
 def _first_wrong(
-    calls: Sequence[TimedCall], object: SequentialObject, found: Linearization
+    calls: Sequence[TimedCall], object: SequentialObject, found: Linearization, limits: Limits
 ) -> tuple[list[int], list[TimedCall]]:
     """The calls on a broken part of the object, as they were after the first wrong return."""
-    numbers = _broken_part(calls, object, found)
+    numbers = _broken_part(calls, object, found, limits)
     part = [calls[at] for at in numbers]
     returns = sorted(call.returned for call in part if call.returned is not None)
 
     def is_broken(number: int) -> bool:
-        return linearize(History.timed(_until(part, returns[number])), object).broken
+        return _is_broken(_until(part, returns[number]), object, limits)
 
     end = returns[_first(is_broken, bisect_left(returns, _stuck_at(part, found)), len(returns) - 1)]
     return [at for at in numbers if calls[at].invoked <= end], _until(part, end)
 
 
 def _broken_part(
-    calls: Sequence[TimedCall], object: SequentialObject, found: Linearization
+    calls: Sequence[TimedCall], object: SequentialObject, found: Linearization, limits: Limits
 ) -> list[int]:
     parts: dict[Frozen, list[int]] = {}
     for at, call in enumerate(calls):
@@ -133,8 +135,17 @@ def _broken_part(
     return next(
         part
         for part in parts.values()
-        if len(parts) == 1 or linearize(History.timed(calls[at] for at in part), object).broken
+        if len(parts) == 1 or _is_broken([calls[at] for at in part], object, limits)
     )
+
+
+def _is_broken(calls: Sequence[TimedCall], object: SequentialObject, limits: Limits) -> bool:
+    limits.check()
+    history = History.timed(calls)
+    found = linearize(history, object, seconds=limits.seconds_left, memory_mib=limits.memory_mib)
+    if found.unknown:
+        raise LimitReached
+    return found.broken
 
 
 def _until(calls: Sequence[TimedCall], end: int) -> list[TimedCall]:

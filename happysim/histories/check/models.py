@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import Any
 
-from happysim.histories.calls.operations import TimedCall
-from happysim.histories.recording import FileError
+from happysim.histories.files import FileHistory
+from happysim.histories.recording import FileError, Recording
 from happysim.spec.objects import (
     Append,
     Cas,
@@ -33,30 +32,44 @@ _TAKES: dict[str, tuple[type, ...]] = {
 MODELS = tuple(_TAKES)
 
 
-def model_of(name: str | None, calls: Sequence[TimedCall], initial: Any = None) -> SequentialObject:
-    """The object of that name; without one, the first that takes all calls.
+def model_name(name: str | None, found: FileHistory) -> str:
+    """Return `name`, or else the first model that has all operations. Raises `FileError`."""
+    kinds = set(map(type, found.operations))
+    fitting = [each for each, takes in _TAKES.items() if kinds <= set(takes)]
+    name = name or next(iter(fitting), "kv")
+    if name not in fitting:
+        row = next(at for at, each in enumerate(found.operations) if type(each) not in _TAKES[name])
+        hint = f"use --model {fitting[0]}" if fitting else "name another, or split the file"
+        raise FileError.at(
+            found.unplaced.lines[row],
+            f"the model {name} has no operation {found.operations[row]!r:.60}; {hint}",
+        )
+    return name
 
-    A register with keys is one register for each. Raises `FileError` where it does not take a call.
-    """
-    kinds = {type(call.operation) for call in calls}
-    if name is None:
-        name = next((each for each, takes in _TAKES.items() if kinds <= set(takes)), "kv")
-    for number, call in enumerate(calls, 1):
-        if not isinstance(call.operation, _TAKES[name]):
-            fitting = [each for each, takes in _TAKES.items() if kinds <= set(takes)]
-            hint = f"take --model {fitting[0]}" if fitting else "split the file by object"
-            raise FileError(f"a {name} does not take call {number}, {call.operation!r}; {hint}")
+
+def model_of(name: str | None, found: FileHistory, initial: Any = None) -> SequentialObject:
+    """Return the object for `model_name`. A register with keys is one register for each key."""
+    name = model_name(name, found)
     if name in ("queue", "lock"):
         return Queue() if name == "queue" else Lock()
-    if kinds & {Get, Put, PutIf, Append, Delete} or name == "kv":
-        return KeyValue(default=_default(calls) if initial is None else initial)
+    if name == "kv" or found.unplaced.keys is not None:
+        return KeyValue(default=_default(found) if initial is None else initial)
     return Register(initial) if name == "register" else CasRegister(initial)
 
 
-def _default(calls: Sequence[TimedCall]) -> Any:
+def _default(found: FileHistory) -> Any:
     """What a key holds that was never written: nothing, or an empty text or list, as was read."""
-    read = [c.result for c in calls if isinstance(c.operation, Get) and c.returned is not None]
-    appended = [call.operation.value for call in calls if isinstance(call.operation, Append)]
-    if appended:
-        return type(appended[0])()
+    for operation in found.operations:
+        if type(operation) is Append:
+            return type(operation.value)()
+    calls = zip(found.operations, found.unplaced.returned, found.results, strict=True)
+    read = [result for each, end, result in calls if type(each) is Get and end is not None]
     return "" if "" in read and None not in read else None
+
+
+def without_nil_reads(found: Recording) -> Recording:
+    """Return `found` without the reads that returned nil; the same object if there are none."""
+    calls = enumerate(zip(found.kinds, found.returned, found.results, strict=True))
+    return found.only(
+        [row for row, (kind, end, x) in calls if kind != "read" or end is None or x is not None]
+    )

@@ -10,13 +10,13 @@ from dataclasses import dataclass
 from typing import Any
 
 from happysim.content.freeze import freeze
-from happysim.histories.calls.operations import TimedCall, in_lanes
-from happysim.histories.calls.transactions import FileTransactions
+from happysim.histories.calls.transactions import transactions_of
 from happysim.histories.files import FileHistory
-from happysim.histories.recording import FileError, RecordedCall, Recording
+from happysim.histories.recording import FileError, Recording
+from happysim.spec.linearizability.limits import Limits
 from happysim.spec.objects import Get, KeyValue, Put, SequentialObject, UnknownOperation
 from happysim.spec.transactions.isolated import Transact
-from happysim.spec.transactions.transaction import ABORTED, APPEND, READ, UNKNOWN, Transaction
+from happysim.spec.transactions.transaction import APPEND, READ
 
 
 @dataclass(frozen=True)
@@ -61,28 +61,19 @@ class Registers(SequentialObject):
         )
 
 
-def calls_of_registers(found: FileTransactions) -> FileHistory:
-    """The transactions of a file as calls. Raises `FileError` where one has no time, or appends."""
-    recorded, calls = [], []
-    for line, each in zip(found.lines, found.transactions, strict=True):
-        if each.status == ABORTED:
-            continue
-        call = _call(each, line)
-        calls.append(call)
-        recorded.append(
-            RecordedCall(line, call.client, "txn", None, None, call.invoked, call.returned)
-        )
-    return FileHistory(Recording(tuple(recorded), is_coarse=found.is_coarse), in_lanes(calls))
-
-
-def _call(given: Transaction, line: int) -> TimedCall:
-    if given.invoked is None or any(kind == APPEND for kind, _, _ in given.operations):
-        raise FileError.at(
-            line,
-            "registers need the time at which each transaction began, and take reads "
-            "and writes alone; leave --model out for others",
-        )
-    plain = [(kind, key, None if kind == READ else value) for kind, key, value in given.operations]
-    read = tuple(value for kind, _, value in given.operations if kind == READ)
-    returned = None if given.status == UNKNOWN or given.returned is None else int(given.returned)
-    return TimedCall(str(given.client), Transact(tuple(plain)), int(given.invoked), returned, read)
+def calls_of_registers(recording: Recording, limits: Limits) -> FileHistory:
+    """Return the transactions of a file as calls. Raises `FileError` if one cannot be a call."""
+    recording = recording.without_failed()
+    found = transactions_of(recording, limits)
+    operations, results = [], []
+    for row, each in sorted(zip(found.rows, found.transactions, strict=True)):
+        if each.invoked is None or any(kind == APPEND for kind, _, _ in each.operations):
+            raise FileError.at(
+                recording.lines[row],
+                "the model registers needs the start time of each transaction, and has only reads "
+                "and writes; remove --model",
+            )
+        asked = [(kind, key, None if kind == READ else x) for kind, key, x in each.operations]
+        operations.append(Transact(tuple(asked)))
+        results.append(tuple(value for kind, _, value in each.operations if kind == READ))
+    return FileHistory(recording, operations, results)

@@ -7,6 +7,7 @@ from typing import Any
 from happysim.histories.check.minimize import WrongPart, smallest_part
 from happysim.histories.files import FileHistory
 from happysim.spec.linearizability import Linearization, Outcome, linearize
+from happysim.spec.linearizability.limits import Limits
 from happysim.spec.linearizability.numbering import rows_by_key
 from happysim.spec.linearizability.patterns import violation_in
 from happysim.spec.objects import SequentialObject
@@ -15,7 +16,7 @@ from happysim.spec.objects import SequentialObject
 _BUDGET_A_CALL, _BUDGET_LEAST = 20, 1_000_000
 COARSE = (
     "unknown: its times are whole seconds, and the verdict depends on the order within them; "
-    "save the times with their fractions"
+    "record fractions of seconds"
 )
 
 
@@ -32,10 +33,10 @@ def judge(
     """
     limits = limits_for(found, budget, seconds, memory_mib)
     verdict = linearize(found.history, object, **limits)
-    if not (verdict.holds and found.recording.is_coarse):
+    if not (verdict.holds and found.unplaced.is_coarse):
         return verdict
     orders = (found.one_by_one(backwards=each) for each in (False, True))
-    if not any(linearize(each, object, **limits).broken for each in orders):
+    if all(linearize(each, object, **limits).holds for each in orders):
         return verdict
     return Linearization(Outcome.UNKNOWN, (), COARSE, verdict.configurations)
 
@@ -45,16 +46,19 @@ def limits_for(
 ) -> dict[str, Any]:
     """The limits that were named, or else a budget for a file of that length."""
     if budget is None and seconds is None and memory_mib is None:
-        budget = max(_BUDGET_LEAST, _BUDGET_A_CALL * len(found.calls))
+        budget = max(_BUDGET_LEAST, _BUDGET_A_CALL * len(found.operations))
     return {"budget": budget, "seconds": seconds, "memory_mib": memory_mib}
 
 
-def wrong_part(found: FileHistory, object: SequentialObject, verdict: Linearization) -> WrongPart:
-    """The smallest part that is wrong of calls that `judge` has found broken."""
+def wrong_part(found: FileHistory, object: SequentialObject, verdict: Linearization, limits: Limits | None = None) -> WrongPart:
+    """The smallest part that is wrong of calls that `judge` has found broken.
+
+    Raises `LimitReached`.
+    """
     events = found.history.events
     for _, rows in rows_by_key(events, object):
         if violation := violation_in(events, object, rows):
             places = found.places(events)
             wrong = tuple(places[row] for row in violation.calls)
             return WrongPart(tuple(sorted(wrong)), wrong[:-1], wrong[-1], True)
-    return smallest_part(found.calls, object, verdict)
+    return smallest_part(found.calls, object, verdict, limits)

@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
+from functools import lru_cache
 
 from happysim.histories.recording import FileError
 
@@ -14,7 +15,7 @@ from happysim.histories.recording import FileError
 _NAMES = {
     "client": "client process thread worker session connection actor user node host",
     "op": "op operation f function action method command call func verb",
-    "key": "key register object item variable resource",
+    "key": "key register object item variable resource k path",
     "value": "value val arg args argument input written write_value new_value param payload",
     "expected": "expected expect old old_value compare",
     "update": "update new replacement swap",
@@ -28,7 +29,13 @@ _NAMES = {
     "kind": "type kind event event_type phase status call_status outcome state",
     "time": "time timestamp ts datetime date_time date",
     "index": "index",
+    "error": "error err exception error_message error_msg error_code error_type errno failure"
+    " failed timed_out",
+    "ok": "ok success succeeded successful is_ok is_success acked acknowledged",
+    "final": "final",
 }
+FIELDS = tuple(name for name in _NAMES if name != "response_time")
+_UNKNOWN_KEPT = 16
 _ONCE = ("op", "key", "value", "result", "kind", "invoked", "returned")
 _KNOWN = {
     name: (field, at) for field, all_ in _NAMES.items() for at, name in enumerate(all_.split())
@@ -51,6 +58,23 @@ _UNITS = {
 UNITS = {name: unit for unit, names in _UNITS.items() for name in names.split()}
 
 
+class KeptColumns:
+    """Decides which columns a parser keeps: the known and `named` ones, and the first others."""
+
+    def __init__(self, named: Collection[str]) -> None:
+        self._named, self._room = named, _UNKNOWN_KEPT
+        self.headings: dict[str, bool] = {}
+
+    def keeps(self, heading: str) -> bool:
+        """Note a heading, and return whether its cells are needed."""
+        if heading not in self.headings:
+            is_known = heading in self._named or field_of(heading) is not None
+            self._room -= not is_known
+            self.headings[heading] = is_known or self._room >= 0
+        return self.headings[heading]
+
+
+@lru_cache(maxsize=1024)
 def field_of(heading: str) -> tuple[str, int, str] | None:
     """The field that a heading stands for, how far down its list, and its unit ("": none)."""
     name = plain_name(heading)
@@ -101,43 +125,45 @@ def _in_context(headings: Sequence[str]) -> dict[str, str]:
             made[heading] = "result"
         elif name in ("type", "kind") and fields["kind"] > 1 and not fields["op"]:
             made[heading] = "op"
+        elif name in ("status", "outcome") and fields["kind"] > 1 and fields["op"]:
+            made[heading] = "ok"
     return made
 
 
-def fields_of(headings: Iterable[str], line: int) -> tuple[dict[str, str], dict[str, str]]:
-    """The field of each heading that stands for one, and the unit of each field that has one."""
-    best: dict[str, tuple[int, str, str]] = {}
+def fields_of(headings: Iterable[str], line: int, without: Collection[str] = ()) -> dict[str, str]:
+    """Return the heading of each field that has one, except for the fields in `without`."""
+    best: dict[str, tuple[int, str]] = {}
     headings = list(headings)
     meant = _in_context(headings)
     for heading in headings:
         found = field_of(heading)
-        if found is None:
+        if found is None or meant.get(heading, found[0]) in without:
             continue
-        field, rank, unit = found
-        field = meant.get(heading, field)
+        field, rank = meant.get(heading, found[0]), found[1]
         if field in best and (field in _ONCE or best[field][0] == rank):
             raise FileError.at(
                 line,
-                f"{best[field][1]!r} and {heading!r} may both be the {field} of a "
-                "call; give one of them another name",
+                f"{best[field][1]!r} and {heading!r} may both be the {field} of a call; rename "
+                f"one of them, or choose with --column {field}=NAME",
             )
         if field not in best or rank < best[field][0]:
-            best[field] = rank, heading, unit
-    _settle(best, line)
-    names = {heading: field for field, (_, heading, _) in best.items()}
-    return names, {field: unit for field, (_, _, unit) in best.items() if unit}
+            best[field] = rank, heading
+    made = {field: heading for field, (_, heading) in best.items()}
+    _settle(made, line, without)
+    return made
 
 
-def _settle(best: dict[str, tuple[int, str, str]], line: int) -> None:
+def _settle(found: dict[str, str], line: int, without: Collection[str]) -> None:
     """Say what the headings mean that depend on the others."""
-    if "response_time" in best:
-        found = best.pop("response_time")
-        if "returned" not in best and "duration" not in best:
-            if plain_name(best.get("invoked", (0, "", ""))[1]) != "request_time":
-                raise FileError.at(
-                    line,
-                    f"{found[1]!r} may be a moment or a duration; call it 'returned' or 'duration'",
-                )
-            best["returned"] = found
-    if "update" in best and not {"expected", "value"} & best.keys():
-        best["value"] = best.pop("update")
+    fields = {*found, *without}
+    heading = found.pop("response_time", None)
+    if heading is not None and fields.isdisjoint(("returned", "duration")):
+        if plain_name(found.get("invoked", "")) != "request_time":
+            raise FileError.at(
+                line,
+                f"{heading!r} may be a moment or a duration; pass --column returned={heading} or "
+                f"--column duration={heading}",
+            )
+        found["returned"] = heading
+    if "update" in found and fields.isdisjoint(("expected", "value")):
+        found["value"] = found.pop("update")

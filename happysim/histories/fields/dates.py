@@ -7,12 +7,13 @@ possible and the order of calls depends on it, the file is rejected.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from datetime import date
 from decimal import Decimal
 from itertools import pairwise
 
 from happysim.histories.recording import FileError
+from happysim.spec.linearizability.limits import Limits
 
 _DAY = 86_400
 _MONTHS = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"]
@@ -30,20 +31,22 @@ _WHOLE = re.compile(rf"(?:{_DATE})?(?:(?:^|[T ,:]\s*){_CLOCK})?")
 Times = dict[str, Decimal]
 
 
-def dated(texts: Sequence[tuple[int, str]]) -> Times | None:
+def dated(texts: Sequence[tuple[int, str]], limits: Limits) -> Times | None:
     """The seconds that each text stands for, or None where the first is no date and no clock."""
     found: dict[str, re.Match[str]] = {}
-    for line, text in texts:
+    for line, text in limits.each(texts):
         match = _WHOLE.fullmatch(text) if text and text not in found else found.get(text)
         if match is None and not found:
             return None
         if match is None:
-            raise FileError.at(line, f"{text!r} is no date or time of day, as the others are")
+            raise FileError.at(line, f"{text!r:.60} is not a date or time, unlike the others")
         found[text] = match
-    _check_alike(texts, found)
+    if not found:
+        return None
+    _check_alike(texts, found, limits)
     readings = []
-    for day_first in (True, False):
-        made = _read(texts, found, day_first)
+    for day_first in (True, False) if any(each["one"] for each in found.values()) else (True,):
+        made = _read(limits.each(texts), found, day_first)
         if isinstance(made, dict) and made not in readings:
             readings.append(made)
     if not readings:
@@ -53,17 +56,17 @@ def dated(texts: Sequence[tuple[int, str]]) -> Times | None:
         line, text = next(each for each in texts if found[each[1]]["one"])
         raise FileError.at(
             line,
-            f"{text!r} may be two days, with the day or the month first, and the "
+            f"{text!r} may have the day or the month first, and the "
             "order of the calls depends on it; write 2024-12-31",
         )
     _check_wrap(texts, found, readings[0])
     return readings[0]
 
 
-def _check_alike(texts: Sequence[tuple[int, str]], found: dict[str, re.Match[str]]) -> None:
+def _check_alike(texts: Sequence[tuple[int, str]], found: dict[str, re.Match[str]], limits: Limits) -> None:
     """Raise where some have a date, a zone or hours, and others have none."""
     first = found[texts[0][1]]
-    for line, text in texts:
+    for line, text in limits.each(texts):
         each = found[text]
         for part, name in ((0, "date"), ("hour", "time of day"), ("zone", "time zone")):
             if _has(each, part) != _has(first, part):
@@ -79,7 +82,7 @@ def _has(match: re.Match[str], part: int | str) -> bool:
 
 
 def _read(
-    texts: Sequence[tuple[int, str]], found: dict[str, re.Match[str]], day_first: bool
+    texts: Iterable[tuple[int, str]], found: dict[str, re.Match[str]], day_first: bool
 ) -> Times | FileError:
     made: Times = {}
     for line, text in texts:
@@ -143,6 +146,6 @@ def _check_wrap(
         if made[before] - made[text] > turn / 2:
             raise FileError.at(
                 line,
-                f"{text!r} comes after {before!r}; has the clock begun anew? Write "
-                "times with their dates",
+                f"{text!r} comes after {before!r}; if the clock wrapped around, "
+                "write the times with their dates",
             )

@@ -8,24 +8,29 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator
 from decimal import Decimal
+from itertools import chain
 
-from happysim.histories.recording import FileError
+from happysim.histories.recording import FileError, Records
 
 _PLAIN = re.compile(r"[+-]?\d+")
 _NUMBER = re.compile(r"([+-]?)(\d[\d.,' \u00a0\u202f\u2009]*|[.,]\d+)(?:[eE]([+-]?\d+))?")
 _WITH_UNIT = re.compile(rf"{_NUMBER.pattern}\s*[^\W\d_]{{0,12}}")
 _SPACES = re.compile(r"(?<=\d)['\u00a0\u202f\u2009 ](?=\d{3}(?!\d))")
 _GROUPED = re.compile(r"\d{1,3}(?:([.,])\d{3})(?:\1\d{3})*")
+# The groups of fields whose numbers are compared with each other.
+_COMPARED = (("invoked", "returned", "duration", "time"), ("value", "result"))
+# The value `1,2` of a compare-and-set is two numbers.
+_SWAP = re.compile(r"cas|compare|put.?if", re.IGNORECASE)
 _LENGTH_MAX = 400  # what is longer is no number that a client had
 # A spreadsheet shows a long number with so many digits or fewer, and the rest is lost.
 _LONG_EXPONENT, _DIGITS_KEPT = 11, 15
 
 
 LOST = (
-    "has lost its last digits in a spreadsheet; save the column as text there, or take the file "
-    "from before"
+    "has lost its last digits in a spreadsheet; format the column as text there, or use the "
+    "original file"
 )
 
 
@@ -35,30 +40,52 @@ def plain_letters(text: str) -> str:
 
 
 class Numbers:
-    """Reads the numbers of one file, whose texts are given first: groups that are compared."""
+    """Reads the numbers of one file, which have `decimal` as their decimal mark."""
 
-    def __init__(self, groups: Iterable[Sequence[tuple[int, str]]] = ()) -> None:
-        self.decimal = ""
-        open_: list[tuple[int, str]] = []
-        for texts in groups:
-            grouped = [each for each in texts if self._look_at(*each)]
-            plain = any(_PLAIN.fullmatch(text) and len(text) < 7 for _, text in texts)
-            if grouped and (plain or len({_mark(text) for _, text in grouped}) > 1):
-                open_ += grouped
-        if not self.decimal:
-            self.decimal = "."
-            if open_:
-                line, text = open_[0]
-                raise FileError.at(
-                    line,
-                    f"{text!r} may be {re.sub('[.,]', '', text)} or "
-                    f"{text.replace(',', '.')}, and no other number here tells; write it without "
-                    "a mark between thousands",
-                )
+    def __init__(self) -> None:
+        self.decimal = "."
+
+    @classmethod
+    def of(cls, records: Records) -> Numbers:
+        """Return the reader for a text table. Raises `FileError` if its decimal mark is unclear."""
+        made, unclear = cls(), list[tuple[int, str]]()
+        made.decimal = ""
+        for names in _COMPARED:
+            columns = [records.columns[name] for name in names if name in records.columns]
+            grouped = [each for column in columns for each in made._grouped(records, column)]
+            if made.decimal or not grouped:
+                continue
+            texts = map(plain_letters, chain(*columns))
+            has_plain = any(_PLAIN.fullmatch(text) and len(text) < 7 for text in texts)
+            if has_plain or len({_mark(text) for _, text in grouped}) > 1:
+                unclear += grouped
+        if unclear and not made.decimal:
+            line, text = unclear[0]
+            raise FileError.at(
+                line,
+                f"{text!r} may be {re.sub('[.,]', '', text)} or {text.replace(',', '.')}, and no "
+                "other number in the file decides it; write it without a thousands separator",
+            )
+        made.decimal = made.decimal or "."
+        return made
+
+    def _grouped(self, records: Records, column: list[str]) -> Iterator[tuple[int, str]]:
+        """Learn the decimal mark from a column, and yield the cells that have two readings."""
+        joined = plain_letters("".join(column))
+        has_commas = "," in joined
+        if not has_commas and "." not in joined:
+            return
+        cells = zip(records.lines, column, records.column("op"), strict=True)
+        for line, cell, name in records.limits.each(cells):
+            if self.decimal == "." and not has_commas:
+                return
+            is_pair = _SWAP.search(name or "") and column is records.columns.get("value")
+            if not is_pair and self._look_at(line, text := plain_letters(cell)):
+                yield line, text
 
     def _look_at(self, line: int, text: str) -> bool:
         """Learn which mark is the decimal one; whether the text may be read in two ways."""
-        if text.isdecimal() or (self.decimal == "." and "," not in text):
+        if len(text) > _LENGTH_MAX or text.isdecimal() or (self.decimal == "." and "," not in text):
             return False
         match = _WITH_UNIT.fullmatch(text)
         if match is None or not re.search("[.,]", text):
@@ -77,8 +104,8 @@ class Numbers:
         if self.decimal not in ("", decimal):
             raise FileError.at(
                 line,
-                f"{text!r} has another decimal mark than the numbers before it; write "
-                "all of them in one way",
+                f"{text!r} has a different decimal mark than the numbers before it; use "
+                "the same one throughout",
             )
         self.decimal = decimal
 

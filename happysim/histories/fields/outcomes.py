@@ -2,42 +2,73 @@
 
 from __future__ import annotations
 
-from functools import lru_cache
+import re
+from collections.abc import Sequence
+from typing import Any
 
 from happysim.histories.fields.numbers import plain_letters
-from happysim.histories.recording import FileError, Record
+from happysim.histories.recording import FAIL, INFO, INVOKE, OK, FileError, mapped
 
 _WORDS = {
-    "invoke": "invoke invoked invocation call called request begin began start started",
-    "ok": "ok success successful succeeded done return returned response complete completed end",
-    "fail": "fail failed",
-    "info": "info unknown timeout timed_out timedout crash crashed error indeterminate",
+    INVOKE: "invoke invoked invocation call called request begin began start started",
+    OK: "ok success successful succeeded done return returned response complete completed end",
+    FAIL: "fail failed failure aborted rejected",
+    INFO: "info unknown timeout timed_out timedout crash crashed error indeterminate",
 }
 OUTCOMES = {word: outcome for outcome, words in _WORDS.items() for word in words.split()}
+YES = frozenset({"true", "yes", "y", "1", "1.0"})
+NO = frozenset({"false", "no", "n", "0", "0.0"})
+# An error that does not say whether the call took effect.
+UNCLEAR = "unclear"
+_NO_ERROR = NO | {"", "_", "nil", "null", "none", "n/a", "#n/a", "nan", "()", "[]", "{}", "<nil>"}
+_TIMEOUT = re.compile(r"time_?out|timed_?out|deadline")
+_ERROR = re.compile(
+    r"(?:^|[\W_])(?:err|fail|refused|reject|abort|unavailable|denied|reset|cancel|conflict|"
+    r"no_quorum|not_leader|broken|closed|lost)|error|exception"
+)
 
 
-def word_of(entry: Record) -> str:
-    """The word that an entry has for its kind, in small letters."""
-    return _plain(str(entry.fields.get("kind") or ""))
+def word_of(cell: Any) -> str:
+    """Return a cell in lower case, with underscores between its words."""
+    text = "" if cell is None else plain_letters(str(cell))
+    return text.strip(" .:!").lower().replace(" ", "_").replace("-", "_")
 
 
-@lru_cache(maxsize=256)
-def _plain(text: str) -> str:
-    return plain_letters(text).strip(" .:").lower().replace(" ", "_").replace("-", "_")
-
-
-def is_outcome(kind: object) -> bool:
-    """Whether what an entry has as its kind says what became of a call."""
-    return _plain(str(kind or "")) in OUTCOMES
-
-
-def outcome_of(entry: Record) -> str:
-    """`invoke`, `ok`, `fail` or `info`. Raises `FileError` for a word that is none of them."""
-    word = word_of(entry)
-    if word not in OUTCOMES:
+def outcomes_of(cells: Sequence[Any], lines: Sequence[int], blank: str | None = None) -> list[str]:
+    """Return the outcome that each cell names; `blank` for an empty one, if that is allowed."""
+    known = OUTCOMES if blank is None else OUTCOMES | {"": blank}
+    made = mapped(lambda cell: known.get(word_of(cell)), cells)
+    if None in made:
+        row = made.index(None)
         raise FileError.at(
-            entry.line,
-            f"{entry.fields.get('kind')!r} does not say what became of a call; "
-            "write invoke, ok, fail (it did not happen) or info (nobody knows)",
+            lines[row],
+            f"{cells[row]!r:.60} does not say how a call ended; "
+            "write invoke, ok, fail (it had no effect) or info (it may have had one)",
         )
-    return OUTCOMES[word]
+    return made
+
+
+def outcome_of_error(cell: Any) -> str | None:
+    """Return `INFO`, `FAIL` or `UNCLEAR` for a cell of an `error` column; None for no error."""
+    word = word_of(cell)
+    if word in _NO_ERROR or OUTCOMES.get(word) == OK:
+        return None
+    if _TIMEOUT.search(word):
+        return INFO
+    return OUTCOMES[word] if OUTCOMES.get(word) in (FAIL, INFO) and word != "error" else UNCLEAR
+
+
+def outcome_of_flag(cell: Any) -> str | None:
+    """Return the outcome for a cell of an `ok` column; None for an empty cell."""
+    word = word_of(cell)
+    if word in YES or OUTCOMES.get(word) == OK or re.fullmatch(r"2\d\d", word):
+        return OK
+    return UNCLEAR if word in NO else outcome_of_error(cell)
+
+
+def outcome_of_result(text: str) -> str | None:
+    """Return the outcome that a result names, or None if it looks like data."""
+    word = word_of(text)
+    if OUTCOMES.get(word, INVOKE) != INVOKE:
+        return OUTCOMES[word]
+    return outcome_of_error(text) if _TIMEOUT.search(word) or _ERROR.search(word) else None

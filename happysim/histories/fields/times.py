@@ -2,92 +2,156 @@
 
 from __future__ import annotations
 
+import math
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
+from contextlib import suppress
 from decimal import Decimal, localcontext
-from typing import NamedTuple
+from itertools import chain
+from typing import Any, NamedTuple
 
 from happysim.histories.fields.columns import unit_of
 from happysim.histories.fields.dates import dated
-from happysim.histories.fields.numbers import LOST, Numbers, are_rounded, has_lost_digits
-from happysim.histories.recording import FileError
+from happysim.histories.fields.numbers import (
+    LOST,
+    Numbers,
+    are_rounded,
+    has_lost_digits,
+    plain_letters,
+)
+from happysim.histories.fields.typed import Tagged
+from happysim.histories.recording import FileError, Records
 
 # Powers of ten; minutes have none.
 _POWERS = {"": 0, "s": 0, "ms": -3, "us": -6, "ns": -9}
-_SINCE_1970 = 10**9  # seconds; so many had passed in 2001
+_EPOCH_SECONDS = 10**9, 10**10  # from the year 2001 to 2286
 _SIMPLE = re.compile(r"\d{1,40}(?:\.\d{1,40})?")
 _WITH_UNIT = re.compile(r"(.*\d)\s*([a-zµμ]+)", re.IGNORECASE)
-
-
-class TimeText(NamedTuple):
-    """A time as a file has it: its line, the field that it is of, and its text."""
-
-    line: int
-    field: str
-    text: str
+_NO_TIME = {"", "-", "--", "nil", "null", "none", "n/a", "#n/a", "nan", "nat"}
+_FLOAT_DIGITS, _DIGITS_MAX = 15, 40
 
 
 class Clock(NamedTuple):
-    """The time of each text, and the unit of them all ("": not known)."""
+    """The times in each column, None for an empty cell. `scale` converts them to `unit`.
 
-    times: dict[tuple[str, str], Decimal]  # by field and text
+    `unit` is empty if the file does not state one.
+    """
+
+    times: dict[str, list[Any]]
     unit: str
+    scale: float = 1.0
+    are_dates: bool = False
 
     @property
     def is_coarse(self) -> bool:
-        """Whether these are moments of a calendar, and whole seconds: too long for most calls."""
-        return all(time >= _SINCE_1970 and time == int(time) for time in self.times.values())
-
-
-def read_times(texts: Sequence[TimeText], units: dict[str, str], numbers: Numbers) -> Clock:
-    """All times of a file, comparable. Raises `FileError` for what is none, or of another kind."""
-    starts = [(each.line, each.text) for each in texts if each.field != "duration"]
-    by_date = dated(starts)
-    made: dict[tuple[str, str], Decimal] = {}
-    kinds: dict[str, tuple[TimeText, str]] = {}
-    for each in texts:
-        key = each.field, each.text
-        if key in made:
-            continue
-        if by_date is not None and each.field != "duration":
-            made[key], unit = by_date[each.text], "s"
-        else:
-            made[key], unit = _number(each, units, numbers)
-        kinds.setdefault(unit and "s", (each, unit))
-    if len(kinds) > 1:
-        with_unit, without = kinds["s"][0], kinds[""][0]
-        raise FileError.at(
-            without.line,
-            f"{without.text!r} has no unit, and {with_unit.text!r} of line "
-            f"{with_unit.line} has one; name the column '{without.field}_ms', or whichever it is",
+        """Whether these are calendar times in whole seconds, which is longer than most calls."""
+        low, high = _EPOCH_SECONDS
+        if self.scale > 1:
+            return False
+        second = round(1 / self.scale)
+        return all(
+            low * second <= time and (self.are_dates or time < high * second) and not time % second
+            for name, column in self.times.items()
+            for time in column
+            if time is not None and name != "duration"
         )
-    for field in {each.field for each in texts}:
-        if are_rounded(each.text for each in texts if each.field == field):
-            _refuse_lost(next(each for each in texts if each.field == field))
-    return Clock(made, next(iter(kinds), ""))
 
 
-def _number(each: TimeText, units: dict[str, str], numbers: Numbers) -> tuple[Decimal, str]:
-    text, unit = each.text, units.get(each.field, "")
+def read_times(records: Records, names: Sequence[str], numbers: Numbers) -> Clock:
+    """Return the comparable times of the fields `names`. Raises `FileError` for other cells."""
+    columns = {name: records.columns[name] for name in names if name in records.columns}
+    units = {records.units.get(name, "") for name in columns}
+    if len(units) == 1 and (unit := units.pop()) in _POWERS and numbers.decimal == ".":
+        plain = _of_digits(columns) if records.table.is_text else _of_numbers(columns)
+        if plain is not None:
+            return Clock(plain, unit and "s", 10.0 ** _POWERS[unit])
+    texts = {name: [*map(_text, records.limits.each(each))] for name, each in columns.items()}
+    return _of_texts(texts, records, numbers)
+
+
+def _of_numbers(columns: dict[str, list[Any]]) -> dict[str, list[Any]] | None:
+    """Return typed columns as they are if they hold numbers that need no rounding."""
+    kinds = set(map(type, chain(*columns.values()))) - {type(None)}
+    # The sum of a start and a duration would be rounded.
+    if kinds <= {int} or (kinds <= {int, float} and "duration" not in columns):
+        with suppress(OverflowError):
+            if math.isfinite(sum(filter(None, chain(*columns.values())))):
+                return columns
+    return None
+
+
+def _of_digits(columns: dict[str, list[str]]) -> dict[str, list[Any]] | None:
+    """Return columns of plain numerals as ints or floats, if these keep their exact order."""
+    cells = [*chain(*columns.values())]
+    marks = "".join(cells).encode(errors="replace").translate(None, b"0123456789")
+    longest = max(map(len, cells))
+    if marks.strip(b".") or longest > _DIGITS_MAX or (marks and "duration" in columns):
+        return None
+    if longest > _FLOAT_DIGITS and any(map(are_rounded, columns.values())):
+        return None
+    kind = float if marks else int
+    try:
+        made = {name: [kind(x) if x else None for x in each] for name, each in columns.items()}
+    except ValueError:
+        return None
+    if marks and longest > _FLOAT_DIGITS and len({*chain(*made.values())}) < len(set(cells)):
+        return None
+    return made
+
+
+def _text(cell: Any) -> str:
+    text = str(cell.value if isinstance(cell, Tagged) else cell).strip()
+    if text.isascii() and text[:1].isdecimal():
+        return text
+    text = plain_letters(text)
+    return "" if text.lower() in _NO_TIME else text
+
+
+def _of_texts(texts: dict[str, list[str]], records: Records, numbers: Numbers) -> Clock:
+    cells = {
+        name: [cell for cell in zip(records.lines, each, strict=True) if cell[1]]
+        for name, each in texts.items()
+    }
+    moments = [*chain(*(each for name, each in cells.items() if name != "duration"))]
+    by_date = dated(moments, records.limits)
+    times: dict[str, list[Any]] = {}
+    first: dict[str, tuple[str, int, str]] = {}  # cells with a unit, and without
+    for name, column in cells.items():
+        made: dict[str, Decimal] = {}
+        for line, text in records.limits.each(column):
+            if by_date is not None and name != "duration":
+                made[text], unit = by_date[text], "s"
+            else:
+                made[text], unit = _number(name, line, text, records.units.get(name, ""), numbers)
+            first.setdefault(unit and "s", (name, line, text))
+        if records.table.is_text and are_rounded(made):
+            raise _lost(name, *column[0])
+        times[name] = [*map(made.get, texts[name])]
+    if len(first) > 1:
+        (name, line, text), (_, other_line, other) = first[""], first["s"]
+        raise FileError.at(
+            line,
+            f"{text!r} has no unit, but {other!r} on line {other_line} has one; "
+            f"put the unit in the name of the column, as in '{name}_ms'",
+        )
+    return Clock(times, next(iter(first), ""), are_dates=by_date is not None)
+
+
+def _number(name: str, line: int, text: str, unit: str, numbers: Numbers) -> tuple[Decimal, str]:
     if unit in ("", "s") and _SIMPLE.fullmatch(text) and numbers.decimal == ".":
         return Decimal(text), unit
-    match = _WITH_UNIT.fullmatch(text)
-    own = None if match is None else unit_of(match[2])
+    match, digits = _WITH_UNIT.fullmatch(text[:100]), text
+    own = None if match is None or len(text) > 100 else unit_of(match[2])
     if match is not None and own is not None:
-        text, unit = match[1], own
-    if has_lost_digits(text):
-        _refuse_lost(each)
-    number = numbers.read(text)
+        digits, unit = match[1], own
+    if has_lost_digits(digits):
+        raise _lost(name, line, text)
+    number = numbers.read(digits)
     if number is None:
-        raise FileError.at(each.line, f"{each.field} is {each.text!r}, which is no time")
+        raise FileError.at(line, f"{name} is {text!r:.60}, which is not a time")
     with localcontext(prec=60):
         return number * 60 if unit == "min" else number.scaleb(_POWERS[unit]), unit
 
 
-def _refuse_lost(each: TimeText) -> None:
-    raise FileError.at(each.line, f"{each.field} is {each.text!r}, which {LOST}")
-
-
-def places(times: Iterable[Decimal]) -> dict[Decimal, int]:
-    """The place of each time in their order."""
-    return {time: place for place, time in enumerate(sorted(set(times)))}
+def _lost(name: str, line: int, text: str) -> FileError:
+    return FileError.at(line, f"{name} is {text!r}, which {LOST}")

@@ -1,74 +1,91 @@
-"""Normalizes the values that calls wrote and read, so that different spellings are one value.
+"""Guesses the values in the cells of a text table, so that different spellings are one value.
 
-`1.0` and the text "1" are both 1, because a spreadsheet writes a column with an empty cell that
-way. In a history that appends strings, strings are kept as they are.
+`1.0` and `1` are both 1, because a spreadsheet writes a column with an empty cell that way.
 """
 
 from __future__ import annotations
 
 import re
 import unicodedata
+from collections.abc import Callable, Sequence
 from decimal import Decimal
 from typing import Any
 
 from happysim.histories.fields.numbers import LOST, Numbers, has_lost_digits, plain_letters
+from happysim.histories.fields.typed import Simplifier, number_of
 from happysim.histories.recording import FileError
+from happysim.spec.linearizability.limits import Limits
 
 _EMPTY = {"", "nil", "null", "none", "n/a", "#n/a", "nan"}
 _ERRORS = re.compile(r"#(?:DIV/0!|REF!|NAME\?|VALUE!|NUM!|NULL!|##+)", re.IGNORECASE)
-_CANONICAL = re.compile(r"-?(?:0|[1-9]\d*)(?:\.0+|\.\d*[1-9])?")
 _POINTED = re.compile(r"\d+\.\d+")
 _ZEROS = re.compile(r"\.0+$")
+_DIGITS_KEPT = 15  # by a spreadsheet
+# Cells with one possible spelling, each followed by a line end: short whole numbers, or nothing.
+_INTEGERS = re.compile(r"(?:[1-9][0-9]{0,14}+\n|0?\n)*+")
+_FLAT_LIST = re.compile(r"""\[([^\[\](){}"]*)\]|\(([^\[\](){}"]*)\)""")
 
 
 class Values:
-    """Reads the values of one file. `numbers` is None where values have types of their own."""
+    """Reads the cells of one table. `structure` parses a cell with nested brackets or quotes."""
 
-    def __init__(self, numbers: Numbers | None, *, are_texts: bool = False) -> None:
-        self.numbers = numbers
-        self.are_texts = are_texts
+    def __init__(
+        self, numbers: Numbers, structure: Callable[[str, int], Any], limits: Limits
+    ) -> None:
+        self.numbers, self._structure, self._limits = numbers, structure, limits
         self._known: dict[str, Any] = {}
-        self.keys: Values = Values(numbers) if are_texts and numbers is not None else self
         self._spelled: dict[Decimal, tuple[str, int]] = {}
+        # The lines and cells with more digits than a spreadsheet keeps.
+        self.long_numbers: list[tuple[int, str]] = []
 
-    def read(self, value: Any, line: int) -> Any:
-        """A value as one that can be compared and hashed."""
-        if isinstance(value, str):
-            if value not in self._known:
-                self._known[value] = self._text(value, line)
-            return self._known[value]
-        if isinstance(value, float):
-            return int(value) if value.is_integer() else value
-        if isinstance(value, list | tuple):
-            return tuple(self.read(each, line) for each in value)
-        if isinstance(value, dict):
-            pairs = ((str(name), self.read(each, line)) for name, each in value.items())
-            return tuple(sorted(pairs, key=lambda pair: pair[0]))
-        return "" if value is None and self.are_texts else value
+    def read_all(self, lines: Sequence[int], columns: Sequence[Sequence[Any]]) -> list[list[Any]]:
+        """Return the values in columns whose cells are compared with each other."""
+        if all(map(_are_integers, columns)):
+            return [[int(cell) if cell else None for cell in column] for column in columns]
+        made: list[list[Any]] = [[] for _ in columns]
+        for row, line in enumerate(self._limits.each(lines)):
+            for column, values in zip(columns, made, strict=True):
+                values.append(self.read(column[row], line))
+        return made
+
+    def read(self, cell: Any, line: int) -> Any:
+        """Return the value of a cell, or of a tuple of cells."""
+        if isinstance(cell, tuple):
+            return tuple(self.read(each, line) for each in cell)
+        if cell is not None and cell not in self._known:
+            self._known[cell] = self._text(plain_letters(cell), line)
+        return self._known.get(cell)
 
     def _text(self, text: str, line: int) -> Any:
-        if self.are_texts:
-            return text
-        if self.numbers is None:
-            return _number(Decimal(text), text) if _CANONICAL.fullmatch(text) else text
-        text = plain_letters(text)
-        if text.lower() in _EMPTY:
+        word = text.lower()
+        if word in _EMPTY:
             return None
-        if text.lower() in ("true", "false"):
-            return text.lower() == "true"
+        if word in ("true", "false"):
+            return word == "true"
         if _ERRORS.fullmatch(text):
-            raise FileError.at(line, f"{text} is an error of a spreadsheet, and no value")
+            raise FileError.at(line, f"{text} is a spreadsheet error, not a value")
         number = self.numbers.read(text)
         if number is None:
-            return _listed(text, lambda each: self._text(each, line))
+            return self._other(text, line)
         if has_lost_digits(text):
             raise FileError.at(line, f"{text} {LOST}")
+        if len(text) > _DIGITS_KEPT and text.isdecimal():
+            self.long_numbers.append((line, text))
         self._check_spelling(number, text, line)
-        return _number(number, text)
+        return number_of(number)
+
+    def _other(self, text: str, line: int) -> Any:
+        """Return the value of `[1 2]`, `(1, 2)`, a set or a map; any other text as it is."""
+        if match := _FLAT_LIST.fullmatch(text):
+            inner = (match[1] or match[2] or "").strip()
+            return self.read(tuple(re.split(r"[,;\s]+", inner)), line) if inner else ()
+        text = unicodedata.normalize("NFC", text)
+        if text.startswith(("[", "(", "{", "#{")):
+            return Simplifier(numbers=True).all([self._structure(text, line)])[0]
+        return text
 
     def _check_spelling(self, number: Decimal, text: str, line: int) -> None:
         """Raise where one number has two forms that may be two values, as 1.1 and 1.10."""
-        assert self.numbers is not None
         form = text.lstrip("+-").replace(self.numbers.decimal, ".")
         if not form.isdecimal():
             if not _POINTED.fullmatch(form):
@@ -79,25 +96,16 @@ class Values:
             raise FileError.at(
                 line,
                 f"{text!r} and {known!r} of line {where} may be one value or two; "
-                "write both in one way",
+                "spell both the same way",
             )
 
 
-def _number(number: Decimal, text: str) -> Any:
-    """A number as Python has it, or its text where that would round it."""
-    if number == number.to_integral_value():
-        return int(number)
-    made = float(number)
-    return made if Decimal(repr(made)) == number else text
-
-
-def _listed(text: str, read: Any) -> Any:
-    """The values of `[1 2]` or `(1, 2)`; any other text as it is."""
-    match = re.fullmatch(r"\[(.*)\]|\((.*)\)", text)
-    if match is None:
-        return unicodedata.normalize("NFC", text)
-    inner = (match[1] or match[2] or "").strip()
-    return tuple(read(each) for each in re.split(r"\s*[,;\s]\s*", inner)) if inner else ()
+def _are_integers(column: Sequence[Any]) -> bool:
+    try:
+        joined = "\n".join(column) + "\n"
+    except TypeError:  # the column has pairs, or is missing
+        return not any(column)
+    return joined.count("\n") == len(column) and _INTEGERS.fullmatch(joined) is not None
 
 
 def pair_of(value: Any) -> tuple[Any, Any] | None:
@@ -105,6 +113,6 @@ def pair_of(value: Any) -> tuple[Any, Any] | None:
     if isinstance(value, str):
         parts = re.split(r"\s*(?:[-=]?>|→|[,;/|]|\s)\s*", value.strip(" ()[]{}"))
         return (parts[0], parts[1]) if len(parts) == 2 and all(parts) else None
-    if isinstance(value, list | tuple) and len(value) == 2:
+    if isinstance(value, tuple) and len(value) == 2:
         return value[0], value[1]
     return None

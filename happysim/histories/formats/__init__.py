@@ -1,4 +1,4 @@
 """Parsers for history files: EDN, Jepsen logs, JSON, CSV and spreadsheets.
 
-Each gives one `Record` per entry, with its line number. `detect` picks the parser.
+Each gives a `Table` with a row for each entry. `source` loads the text; `detect` picks the parser.
 """

@@ -1,7 +1,8 @@
 """A parser for CSV, TSV and other delimited tables.
 
 The separator is the one that yields the most known column names. The row with those names is the
-header, and anything above it is ignored.
+header, and anything above it is ignored. Blocks of regular rows are converted to columns at once;
+other rows, such as units, totals and repeated headers, are examined one by one.
 """
 
 from __future__ import annotations
@@ -10,82 +11,70 @@ import csv
 import io
 import re
 import unicodedata
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from itertools import accumulate, chain, islice, repeat
 
-from happysim.histories.fields.columns import field_of, fields_of, unit_of
-from happysim.histories.recording import FileError, Record, Records
+from happysim.histories.fields.columns import KeptColumns, field_of, unit_of
+from happysim.histories.formats.encoding import blocks_of
+from happysim.histories.recording import FileError, Table
+from happysim.spec.linearizability.limits import Limits
 
-_SEPARATORS = ",;\t|"
+_FORMATS = {",": "CSV", ";": "CSV with semicolons", "\t": "TSV", "|": "a table with bars"}
 _LOOKED_AT = 40  # lines in which the header must stand
+_BEGINNING = 1 << 16  # characters, likewise
+_ROWS = 2048  # in a block
 _TOTALS = {"total", "totals", "sum", "average", "mean", "count", "min", "max"}
 _RULE = re.compile(r"[\s:=_-]*")
 
-Row = tuple[int, list[str]]
 
-
-def read_table(text: str) -> Records | None:
-    """The rows of a table, or None where no row names the columns of a history."""
-    beginning = "\n".join(text.split("\n", _LOOKED_AT)[:_LOOKED_AT])
-    found = [_header(beginning, separator) for separator in _SEPARATORS]
-    known, at = max(found, key=lambda each: each[0])
+def read_table(text: str, named: Collection[str], limits: Limits) -> Table | None:
+    """Return the rows of a table, or None if no row names the columns of a history."""
+    beginning = "\n".join(text[:_BEGINNING].split("\n")[:_LOOKED_AT])
+    found = {separator: _header(beginning, separator, named) for separator in _FORMATS}
+    separator = max(found, key=lambda each: found[each][0])
+    known, line, headings = found[separator]
     if known < 2:
         return None
-    separator = _SEPARATORS[found.index((known, at))]
-    rows = _rows(text, separator, strict=True)
-    for _ in range(at):
-        next(rows)
-    line, row = next(rows)
-    headings = [_cell(each) for each in row]
-    names, units = fields_of([each for each in headings if each], line)
-    columns = [(place, names[each]) for place, each in enumerate(headings) if each in names]
-    made = Records([], is_table=True, units=units)
-    cut_off = not text.endswith("\n")
-    clean = str.strip if text.isascii() else _cell
-    last: Row | None = None
-    for line, row in rows:
-        cells = list(map(clean, row))
-        if cells == headings or not _is_row(cells, columns, made):
-            continue
-        if any(cells[len(headings) :]):
-            raise FileError.at(
-                line,
-                f"{len(cells)} fields, for {len(headings)} columns; put a text or "
-                f"number that holds {separator!r} in quotes",
-            )
-        last = line, cells
-        fields = {name: cells[place] for place, name in columns if place < len(cells)}
-        made.entries.append(Record(line, fields, cells != row and _has_edges(row, columns)))
-    if cut_off and last is not None and len(last[1]) < len(headings):
+    table = Table(_FORMATS[separator], [*filter(None, headings)], is_text=True, header_line=line)
+    rows = _Rows(table, headings, separator, KeptColumns(named))
+    start = 0
+    for _ in range(line):
+        start = text.find("\n", start) + 1 or len(text)
+    with _long_fields():
+        rows.read(text, start, line + 1, limits)
+    if rows.last_width < len(headings) and not text.endswith("\n"):
         raise FileError.at(
-            last[0],
-            f"{len(last[1])} fields, for {len(headings)} columns, and no end of "
-            "the line; the file may have been cut off",
+            table.lines[-1],
+            f"{rows.last_width} fields for {len(headings)} columns, and the line has no end; "
+            "the file may have been cut off",
         )
-    return made
+    return table
 
 
-def _header(beginning: str, separator: str) -> tuple[int, int]:
-    """How many columns of a history the best row names, and the number of that row."""
-    best = 0, 0
-    for number, (_, row) in enumerate(_rows(beginning, separator, strict=False)):
-        known = len({found[0] for found in map(field_of, map(_cell, row)) if found is not None})
-        if known > best[0]:
-            best = known, number
-    return best
-
-
-def _rows(text: str, separator: str, *, strict: bool) -> Iterator[Row]:
-    """The rows as they are, with the lines on which they end."""
-    skips = f'{separator} "' in text  # a quote counts only at the beginning of a field
-    reader = csv.reader(
-        io.StringIO(text), delimiter=separator, skipinitialspace=skips, strict=strict
-    )
+@contextmanager
+def _long_fields() -> Iterator[None]:
+    """Lift the limit of the csv module, which one read of a large set exceeds."""
+    before = csv.field_size_limit(1 << 30)
     try:
+        yield
+    finally:
+        csv.field_size_limit(before)
+
+
+def _header(beginning: str, separator: str, named: Collection[str]) -> tuple[int, int, list[str]]:
+    """Return how many known columns the best row names, its line, and its cells."""
+    best: tuple[int, int, list[str]] = 0, 0, []
+    skips = f'{separator} "' in beginning
+    reader = csv.reader(io.StringIO(beginning), delimiter=separator, skipinitialspace=skips)
+    with suppress(csv.Error):  # then this is not the separator
         for row in reader:
-            yield reader.line_num, row
-    except csv.Error as error:
-        if strict:
-            raise FileError.at(reader.line_num, f"no row of a table: {error}") from None
+            cells = [*map(_cell, row)]
+            known = len({found[0] for found in map(field_of, cells) if found is not None})
+            known += sum(cell in named for cell in cells if cell)
+            if known > best[0]:
+                best = known, reader.line_num, cells
+    return best
 
 
 def _cell(text: str) -> str:
@@ -93,25 +82,116 @@ def _cell(text: str) -> str:
     return text if text.isascii() else unicodedata.normalize("NFC", text).strip("\u00a0\ufeff ")
 
 
-def _has_edges(row: Sequence[str], columns: Sequence[tuple[int, str]]) -> bool:
-    """Whether a value has blanks around it that its operation has not."""
-    cells = {name: row[place] for place, name in columns if place < len(row)}
-    around = {name for name, cell in cells.items() if 0 < len(cell.strip()) < len(cell)}
-    return not around.isdisjoint(("value", "result")) and "op" not in around
+class _Rows:
+    """Adds the rows below a header to a table."""
 
+    def __init__(self, table: Table, headings: list[str], separator: str, kept: KeptColumns) -> None:
+        self._table, self._headings, self._separator = table, headings, separator
+        self._places = {name: at for at, name in enumerate(headings) if name and kept.keeps(name)}
+        self._fields = {at: found[0] for at, found in enumerate(map(field_of, headings)) if found}
+        self._op = next((at for at, field in self._fields.items() if field == "op"), None)
+        self._values = [at for at, field in self._fields.items() if field in ("value", "result")]
+        self.last_width = len(headings)
+        table.columns = {name: [] for name in self._places}
 
-def _is_row(cells: Sequence[str], columns: Sequence[tuple[int, str]], made: Records) -> bool:
-    """Whether a row is one of a call; a row of units below the header is remembered."""
-    given = {name: cells[place] for place, name in columns if place < len(cells) and cells[place]}
-    if made.entries and given.get("op", "-")[0].isalnum():
-        return True
-    if not any(cells) or all(_RULE.fullmatch(each) for each in cells):
-        return False
-    if not made.entries:
-        units = {name: unit_of(each) for name, each in given.items()}
-        if given and all(units[name] or _RULE.fullmatch(given[name]) for name in given):
-            made.units |= {name: unit for name, unit in units.items() if unit}
+    def read(self, text: str, start: int, line: int, limits: Limits) -> None:
+        """Add the rows from position `start`, which is on `line`."""
+        if text.find('"', start) >= 0:
+            self._read_quoted(text, start, line, limits)
+            return
+        separator, width = self._separator, len(self._headings)
+        for block in blocks_of(text, start):
+            limits.check()
+            rows = block.removesuffix("\n").split("\n")
+            lines = range(line, line + len(rows))
+            line += len(rows)
+            if set(map(str.count, rows, repeat(separator))) == {width - 1}:
+                joined = separator.join(rows)
+                cells, rest = joined.split(separator), joined.replace(separator, "")
+                is_clean = rest.isascii() and " " not in rest and "\t" not in rest
+                if self._add_columns([cells[at::width] for at in range(width)], lines, is_clean):
+                    continue
+            for number, row in zip(lines, rows, strict=True):
+                self._add_row(row.split(separator), number)
+
+    def _read_quoted(self, text: str, start: int, line: int, limits: Limits) -> None:
+        reader = csv.reader(
+            chain.from_iterable(map(io.StringIO, blocks_of(text, start))),
+            delimiter=self._separator,
+            skipinitialspace=f'{self._separator} "' in text,  # a quote must start its field
+            strict=True,
+        )
+        try:
+            done = 0
+            while rows := [*islice(reader, _ROWS)]:
+                limits.check()
+                lines: Sequence[int] = range(line + done, line + reader.line_num)
+                if len(lines) != len(rows):
+                    heights = ("".join(row).count("\n") + 1 for row in rows[:-1])
+                    lines = [*accumulate(heights, initial=line + done)]
+                done = reader.line_num
+                is_regular = set(map(len, rows)) == {len(self._headings)}
+                if not (is_regular and self._add_columns([*zip(*rows, strict=True)], lines, False)):
+                    for number, row in zip(lines, rows, strict=True):
+                        self._add_row(row, number)
+        except csv.Error as error:
+            raise FileError.at(line + reader.line_num - 1, f"invalid row: {error}") from None
+
+    def _add_columns(
+        self, raw: Sequence[Sequence[str]], lines: Sequence[int], is_clean: bool
+    ) -> bool:
+        """Add a block of rows if all of them are plainly calls; return whether they are."""
+        if self._op is None:
             return False
-    first = next(each for each in cells if each)
-    is_aside = first.startswith("#") or first.strip(":").lower() in _TOTALS
-    return not (is_aside and not given.get("op"))
+        columns = raw if is_clean else [[*map(_cell, column)] for column in raw]
+        names = {name: name for name in set(columns[self._op])}
+        if not all(name[:1].isalnum() and not unit_of(name) for name in names):
+            return False
+        if self._headings[self._op] in names:
+            return False
+        if not is_clean and any([*raw[at]] != columns[at] for at in self._values):
+            return False
+        for name, at in self._places.items():
+            # Equal cells share one string in the columns that have few distinct ones.
+            cells = columns[at]
+            self._table.columns[name] += map(names.__getitem__, cells) if at == self._op else cells
+        self._table.lines += lines
+        self.last_width = len(raw)
+        return True
+
+    def _add_row(self, row: list[str], line: int) -> None:
+        table, width = self._table, len(self._headings)
+        cells = [*map(_cell, row)]
+        if cells == self._headings or not self._is_call(cells):
+            return
+        if any(cells[width:]):
+            raise FileError.at(
+                line,
+                f"{len(cells)} fields for {width} columns; put a text or "
+                f"number that contains {self._separator!r} in quotes",
+            )
+        if not table.padded_line and cells != row:
+            padded = {at for at, cell in enumerate(row) if 0 < len(cell.strip()) < len(cell)}
+            if self._op not in padded and not padded.isdisjoint(self._values):
+                table.padded_line = line
+        self.last_width = len(cells)
+        cells += [""] * (width - len(cells))
+        for name, at in self._places.items():
+            table.columns[name].append(cells[at])
+        table.lines.append(line)
+
+    def _is_call(self, cells: Sequence[str]) -> bool:
+        """Return whether a row is a call, and note the units in a row below the header."""
+        given = {at: cells[at] for at in self._fields if at < len(cells) and cells[at]}
+        name = "" if self._op is None else given.get(self._op, "")
+        if self._table.lines and name[:1].isalnum():
+            return True
+        if all(_RULE.fullmatch(each) for each in cells):
+            return False
+        if not self._table.lines and given:
+            units = {at: unit_of(each) for at, each in given.items()}
+            if all(units[at] or _RULE.fullmatch(given[at]) for at in given):
+                self._table.units |= {self._headings[at]: u for at, u in units.items() if u}
+                return False
+        first = next(each for each in cells if each)
+        return bool(name) or not (first.startswith("#") or first.strip(":").lower() in _TOTALS)

@@ -1,79 +1,125 @@
-"""A parser for JSON arrays and JSON lines that keeps the line of each object.
+"""A parser for JSON arrays and JSON lines.
 
-It accepts trailing commas, blank lines and comment lines, and rejects duplicate keys.
+Between entries it accepts trailing commas, blank lines and comment lines. It rejects duplicate
+keys. A number with more digits than a float holds is read exactly.
 """
 
 from __future__ import annotations
 
 import json
 import re
-from bisect import bisect_left
+from collections.abc import Collection
+from decimal import Decimal
 from typing import Any
 
-from happysim.histories.formats.edn import Map
-from happysim.histories.recording import FileError
+from happysim.histories.fields.columns import field_of
+from happysim.histories.fields.typed import NESTING_MAX, MapValue, too_deep
+from happysim.histories.formats.entries import EntryReader, Syntax, line_at
+from happysim.histories.recording import FileError, Table
+from happysim.spec.linearizability.limits import Limits
 
-_BETWEEN = re.compile(r"(?:[\s,]+|//[^\n]*|\#[^\n]*)*")
+_BETWEEN = re.compile(r"(?:[\s,]+|//[^\n]*|\#[^\n]*)*+")
+_KEY = re.compile(r'\s*[{,]\s*"((?:[^"\\]|\\.)*+)"\s*:\s*')
+_LIST_OF_OBJECTS = re.compile(r"\[\s*(?=\{)")
+_CONTAINERS = frozenset({list, dict})
+_LONG = 1 << 20  # characters
+_BYTES_A_CHARACTER = 12  # of parsed short numbers, as a list and as a tuple
 
 
 class _Twice(ValueError):
-    """A key that stands twice in one object."""
+    """A key that occurs twice in one object."""
 
 
-def _object(pairs: list[tuple[str, Any]]) -> Map:
-    made = Map(pairs)
+def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    made = dict(pairs)
     if len(made) != len(pairs):
-        names = [name for name, _ in pairs]
-        raise _Twice(next(name for name in names if names.count(name) > 1))
+        raise _Twice(next(name for name, _ in pairs if made.pop(name, pairs) is pairs))
     return made
+
+
+def _float(text: str) -> float | Decimal:
+    number = float(text)
+    shortest = repr(number)
+    # Adding zero turns -0.0 into 0.0, which it equals.
+    return number + 0.0 if shortest == text or Decimal(shortest) == Decimal(text) else Decimal(text)
+
+
+def _immutable(value: Any, depth: int) -> Any:
+    """Convert a list or dict. Raises RecursionError beyond the limit on nesting."""
+    if depth > NESTING_MAX:
+        raise RecursionError
+    items = value if type(value) is list else [*value.values()]
+    if not _CONTAINERS.isdisjoint(map(type, items)):
+        items = [_immutable(x, depth + 1) if type(x) in _CONTAINERS else x for x in items]
+    return tuple(items) if type(value) is list else MapValue.of([*value], items)
+
+
+class Json(Syntax):
+    """Reads JSON values."""
+
+    name, nil = "JSON", "null"
+    entry_start, key_form, between_keys = r"\{ *+", '"{}": *+', ", *+"
+    _decoder = json.JSONDecoder(object_pairs_hook=_object, parse_float=_float)
+
+    def skip(self, text: str, at: int) -> int:
+        match = _BETWEEN.match(text, at)
+        return match.end() if match else at
+
+    def entry(self, text: str, at: int) -> tuple[Any, int]:
+        if text.find("}", at, at + _LONG) < 0:
+            # The decoder cannot be interrupted, so the memory is checked beforehand.
+            self.limits.check((text.find("}", at) - at) * _BYTES_A_CHARACTER)
+        return self.value(text, at, as_entry=True)
+
+    def value(self, text: str, at: int, *, as_entry: bool = False) -> tuple[Any, int]:
+        try:
+            made, end = self._decoder.raw_decode(text, at)
+            if as_entry and type(made) is dict:
+                for name, each in made.items():
+                    if type(each) in _CONTAINERS:
+                        made[name] = _immutable(each, 2)
+                return made, end
+            return _immutable(made, 1) if type(made) in _CONTAINERS else made, end
+        except _Twice as error:
+            raise FileError.at(line_at(text, at), f"the key {str(error)!r} occurs twice") from None
+        except json.JSONDecodeError as error:
+            what = f"invalid JSON in column {error.colno}: {error.msg}"
+            raise FileError.at(error.lineno, what) from None
+        except (ValueError, ArithmeticError):
+            raise FileError.at(line_at(text, at), "a number has thousands of digits") from None
+        except RecursionError:
+            raise too_deep(line_at(text, at)) from None
 
 
 def read_json(text: str) -> list[Any]:
-    """The values of a text: those of its one array, or of its one object that holds an array."""
-    ends = [match.start() for match in re.finditer("\n", text)]
-    decoder = json.JSONDecoder(object_pairs_hook=_object)
-    made: list[Any] = []
-    at = _after_blanks(text, 0)
-    is_array = text.startswith("[", at)
-    at = _after_blanks(text, at + is_array)
-    while at < len(text):
-        line = bisect_left(ends, at) + 1
-        if is_array and text[at] == "]":
-            rest = _after_blanks(text, at + 1)
-            if rest < len(text):
-                raise FileError.at(bisect_left(ends, rest) + 1, "there is text after the array")
-            return made
-        try:
-            value, at = decoder.raw_decode(text, at)
-        except _Twice as error:
-            raise FileError.at(line, f"the key {str(error)!r} stands twice") from None
-        except json.JSONDecodeError as error:
-            where = f"no JSON: {error.msg} at letter {error.colno}"
-            raise FileError.at(error.lineno, where) from None
-        except ValueError:
-            raise FileError.at(line, "a number with thousands of digits") from None
-        except RecursionError:
-            raise FileError.at(line, "lists in lists, too deep to be a call") from None
-        if isinstance(value, Map):
-            value.line = line
-        made.append(value)
-        at = _after_blanks(text, at)
-    if is_array:
-        raise FileError.at(len(ends) + 1, "the array has no end; the file may have been cut off")
-    return _inner(made)
+    """Return all values in `text`."""
+    return Json(Limits()).values(text)
 
 
-def _inner(made: list[Any]) -> list[Any]:
-    """The calls where they are the one list in an object, beside what describes them."""
-    if len(made) == 1 and isinstance(made[0], Map):
-        lists = [each for each in made[0].values() if isinstance(each, list)]
-        if len(lists) == 1 and lists[0] and all(isinstance(each, Map) for each in lists[0]):
-            for each in lists[0]:
-                each.line = made[0].line
-            return lists[0]
-    return made
+def json_table(text: str, named: Collection[str], limits: Limits) -> Table:
+    """Read JSON lines, an array, or one object that has the array beside a description."""
+    syntax = Json(limits)
+    at, tables = syntax.skip(text, 0), list[Table]()
+    while key := _KEY.match(text, at):
+        at = key.end()
+        if _has_entries(syntax, text, key[1], at):
+            reader = EntryReader(text, syntax, named)
+            at = reader.read(at)
+            tables.append(reader.table)
+        else:
+            _, at = syntax.value(text, at)
+    at = syntax.skip(text, at)
+    if not tables or not text.startswith("}", at) or syntax.skip(text, at + 1) < len(text):
+        return EntryReader(text, syntax, named).read_all()
+    if len(tables) > 1:
+        raise FileError.at(tables[1].lines[0], "there is a second list of calls; keep only one")
+    return tables[0]
 
 
-def _after_blanks(text: str, at: int) -> int:
-    match = _BETWEEN.match(text, at)
-    return match.end() if match else at
+def _has_entries(syntax: Json, text: str, key: str, at: int) -> bool:
+    """Return whether the value at `at` is a list of objects with the fields of calls."""
+    start, field = _LIST_OF_OBJECTS.match(text, at), field_of(key)
+    if start is None or (field is not None and field[0] in ("value", "result")):
+        return False
+    first, _ = syntax.entry(text, start.end())
+    return sum(field_of(name) is not None for name in first) > 2

@@ -21,8 +21,10 @@ def rejoined(text: str) -> Iterator[tuple[str, str]]:
         except csv.Error:
             continue
         log = "\n".join(map("\t".join, rows))
-        found = (_MAPS.search(",".join(row)) for row in rows)
-        yield "\n".join(match[0] if match else "" for match in found), log
+        found = [(_MAPS.search(line), line) for line in map(",".join, rows)]
+        # Dropping a line with keys but no brackets would lose part of an entry.
+        if not any(match is None and _KEYED.match(line.lstrip()) for match, line in found):
+            yield "\n".join(match[0] if match else "" for match, _ in found), log
         # Or the columns were moved, and the braces with them.
         cells = [[cell.strip("{} ") for cell in row] for row in rows]
         if all(_KEYED.match(cell) for row in cells for cell in row):

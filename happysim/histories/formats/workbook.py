@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import csv
 import io
+from collections.abc import Collection
 from datetime import datetime
 from typing import Any
 
 from happysim.histories.formats.delimited import read_table
 from happysim.histories.recording import FileError
+from happysim.spec.linearizability.limits import Limits
 
 # How a file begins that is a workbook: an archive of XML, or what came before that.
 MARKS = (b"PK\3\4", b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1")
 
 
-def text_of_workbook(data: bytes) -> str:
+def text_of_workbook(data: bytes, named: Collection[str]) -> str:
     """The one sheet with a history, as CSV. Raises `FileError` where there is none, or more."""
     try:
         import python_calamine  # noqa: PLC0415 - optional
@@ -29,11 +31,11 @@ def text_of_workbook(data: bytes) -> str:
             for name in workbook.sheet_names
         }
     except python_calamine.CalamineError as error:
-        raise FileError(f"this is no workbook that can be read: {error}") from None
-    found = [name for name, text in sheets.items() if read_table(text) is not None]
+        raise FileError(f"the workbook cannot be read: {error}") from None
+    found = [name for name, text in sheets.items() if read_table(text, named, Limits())]
     if len(found) != 1:
-        where = f"there are some in {' and '.join(map(repr, found))}" if found else "none has any"
-        raise FileError(f"one sheet has to have the calls, and {where}; save that sheet as CSV")
+        where = f"{' and '.join(map(repr, found))} have calls" if found else "no sheet has calls"
+        raise FileError(f"{where}; save the one sheet to check as CSV")
     return sheets[found[0]]
 
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from dataclasses import fields, is_dataclass
 
-from happysim.histories.calls.operations import TimedCall
+from happysim.histories.calls.names import READS
+from happysim.histories.calls.operations import TimedCall, WorkloadOperation
 from happysim.histories.recording import Recording
 from happysim.spec.objects import Get, Read
 from happysim.spec.queue_and_lock import Dequeue
@@ -19,7 +20,10 @@ def brief(call: TimedCall, arrow: str = "→") -> str:
     operation = call.operation
     if isinstance(operation, Transact):
         return _transaction(operation, call, arrow)
-    if is_dataclass(operation):
+    if isinstance(operation, WorkloadOperation):
+        given = [repr(each) for each in (operation.key, operation.value) if each is not None]
+        text = " ".join([operation.name, *given])
+    elif is_dataclass(operation):
         values = [getattr(operation, each.name) for each in fields(operation)]
         if type(operation).__module__.startswith("happysim.") and values[-1:] == [None]:
             values.pop()  # the key of a queue or a lock that has none
@@ -27,6 +31,7 @@ def brief(call: TimedCall, arrow: str = "→") -> str:
     else:
         text = repr(operation)
     reads = isinstance(operation, Read | Get | Dequeue)
+    reads |= isinstance(operation, WorkloadOperation) and operation.name in READS
     shows = call.returned is not None and (reads or call.result not in (None, True))
     return f"{text} {arrow} {call.result!r}" if shows else text
 
@@ -60,5 +65,5 @@ def span_of(call: TimedCall, recording: Recording) -> str:
     begin, end = time_at(recording, call.invoked), time_at(recording, call.returned)
     unit = f" {recording.unit}" if recording.unit else ""
     if call.returned is None:
-        return f"from {begin}{unit} on, without a result" if begin else "without a result"
+        return f"from {begin}{unit} on, indeterminate" if begin else "indeterminate"
     return f"{begin} to {end}{unit}" if begin else ""

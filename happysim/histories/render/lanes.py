@@ -180,7 +180,7 @@ class _Picture:
         for at, call in self.calls.items():
             mark = self.marks[at].rjust(2)
             place = [
-                f"line {self.found.recording.calls[at].line}",
+                f"line {self.found.recording.lines[at]}",
                 span_of(call, self.found.recording),
             ]
             text = clip(texts[at], room, self.glyphs.dots).ljust(room)

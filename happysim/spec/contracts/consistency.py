@@ -10,11 +10,11 @@ from typing import Any
 from happysim.spec.contracts.contract import Contract, Finding, contract_of, overlapping
 from happysim.spec.contracts.sequential import judge_sequential
 from happysim.spec.contracts.sessions import judge_sessions
-from happysim.spec.contracts.sources import LimitReached, Sources, obstacle
+from happysim.spec.contracts.sources import Sources, obstacle
 from happysim.spec.linearizability import events_in, witness_within
 from happysim.spec.linearizability.dead_ends import call_text
 from happysim.spec.linearizability.frontier import Frontiers
-from happysim.spec.linearizability.limits import Limits
+from happysim.spec.linearizability.limits import LimitReached, Limits
 from happysim.spec.nondeterministic import determinized
 from happysim.spec.objects import Get, Read, SequentialObject, as_object
 from happysim.spec.property import Property, Sort

@@ -28,14 +28,9 @@ Source = tuple[int, ...]
 _SEQUENCES = str, bytes, tuple
 
 
-class LimitReached(Exception):
-    """The budget, the time or the memory is used up."""
-
-
 def spend(limits: Limits, work: int) -> None:
     """Count work that is about to be done. Raises `LimitReached`."""
-    if limits.over():
-        raise LimitReached
+    limits.check()
     limits.entered += work
 
 

@@ -10,11 +10,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from happysim.spec.linearizability.limits import LimitReached, Limits
 from happysim.spec.transactions.anomaly import Anomaly
 from happysim.spec.transactions.cycles import Graph, Step, Times
 from happysim.spec.transactions.dependencies import Choice, Dependencies
 from happysim.spec.transactions.explained import explained
-from happysim.spec.transactions.level import LEVELS, Level, Order, Rules, level_of
+from happysim.spec.transactions.level import LEVELS, Level, Order, Rules, bounds_of
 from happysim.spec.transactions.likely import likely_places
 from happysim.spec.transactions.observed import Observed
 from happysim.spec.transactions.transaction import COMMITTED, Transaction, checked
@@ -62,35 +63,69 @@ def isolation(
     transactions: Iterable[Transaction],
     level: str = "serializable",
     budget: int | None = _BUDGET,
+    *,
+    seconds: float | None = None,
+    memory_mib: float | None = None,
 ) -> Isolation:
-    """Judge recorded transactions by a level of isolation.
+    """Check recorded transactions against an isolation level, by Elle's method of finding cycles.
 
-    `transactions` are `Transaction`s, or tuples with the same. `level` is "read committed",
-    "snapshot isolation", "serializable" or "strict serializable"; `docs/transactions.md` has more.
-    `budget` is how many orders of writes may be tried, where reads do not tell it, before the
-    answer is unknown; None: no limit.
+    Args:
+        transactions: `Transaction` objects, or tuples with the same fields.
+        level: "read uncommitted", "read committed", "repeatable read", "snapshot isolation",
+            "serializable" or "strict serializable", with spaces or hyphens. The prefix "strong"
+            adds real-time order, and "strong session" the order of each client. Elle's other
+            names, such as "read atomic", are accepted too: they hold if a stronger level holds,
+            are violated if read committed is, and are otherwise unknown.
+        budget: How many write orders to try if the reads leave the order open. None is no limit.
+        seconds: A limit on wall-clock time.
+        memory_mib: A limit on the memory of this process.
 
-    Raises `HistoryError` for what is no transaction, and for a read that does not say whose write
-    it saw, as two wrote the same value.
+    Returns:
+        The verdict, which is unknown if a limit was reached.
+
+    Raises:
+        HistoryError: If a transaction is malformed, the level is unknown, or a read is ambiguous
+            because two transactions wrote the same value to its key.
     """
-    asked = level_of(level)
+    name, weaker, stronger = bounds_of(level)
     if budget is not None and budget < 0:
         raise HistoryError(f"a budget is a number of orders, not {budget}; None is no limit")
-    with without_collecting():
-        history = checked(transactions)
-        if asked.order is Order.REAL:
-            _check_times(history, asked)
-        return _judged(Observed(history), asked, budget)
+    limits = Limits(None, seconds, memory_mib)
+    try:
+        with without_collecting():
+            history = checked(limits.each(transactions))
+            if stronger.order is Order.REAL:
+                _check_times(history, stronger)
+            seen = Observed(history, limits, dirty=stronger.rules is Rules.WRITES)
+            found = _judged(seen, stronger, budget, limits)
+            if weaker is stronger:
+                return found
+            return _between(name, found, found if found.holds else _judged(seen, weaker, budget, limits))
+    except LimitReached:
+        return Isolation(name, (), (), (), f"unknown: {limits.over()}")
 
 
-def _judged(seen: Observed, asked: Level, budget: int | None) -> Isolation:
+def _between(name: str, stronger: Isolation, weaker: Isolation) -> Isolation:
+    """Return the verdict on a level from those on a stronger and a weaker one."""
+    if stronger.holds:
+        text = f"{name}, because {stronger.level} holds"
+        return Isolation(name, (), (*stronger.levels, name), stronger.order, text)
+    if weaker.broken:
+        return _broken(name, weaker.anomalies, [])
+    verdict = stronger.explanation.partition("\n")[0]
+    text = f"unknown: {name} is only decided if {stronger.level} holds or {weaker.level} does not"
+    return Isolation(name, (), weaker.levels, (), f"{text}; the history is {verdict}")
+
+
+def _judged(seen: Observed, asked: Level, budget: int | None, limits: Limits) -> Isolation:
     if seen.anomalies:
-        return _broken(asked, seen.anomalies, [])
-    found = _search(seen, asked, budget)
+        return _broken(asked.name, seen.anomalies, [])
+    found = _search(seen, asked, budget, limits)
     if found.holds:
         order = found.order if asked.rules is Rules.SERIAL else ()
         happened = tuple(each for each in order if seen.happened[each])
-        return Isolation(asked.name, (), _implied([asked]), happened, asked.name)
+        levels = tuple(dict.fromkeys((*_implied([asked]), asked.name)))
+        return Isolation(asked.name, (), levels, happened, asked.name)
     if found.anomaly is None:
         why = (
             "unknown: reads do not tell in which order some keys were written, and the budget of "
@@ -100,16 +135,16 @@ def _judged(seen: Observed, asked: Level, budget: int | None) -> Isolation:
     # The worst that is wrong breaks the weakest level.
     held: list[Level] = []
     for weaker in asked.weaker:
-        other = _search(seen, weaker, budget)
+        other = _search(seen, weaker, budget, limits)
         if other.anomaly is not None:
-            return _broken(asked, (other.anomaly,), held)
+            return _broken(asked.name, (other.anomaly,), held)
         if other.holds and weaker in LEVELS:
             held.append(weaker)
-    return _broken(asked, (found.anomaly,), held)
+    return _broken(asked.name, (found.anomaly,), held)
 
 
-def _broken(asked: Level, anomalies: tuple[Anomaly, ...], held: list[Level]) -> Isolation:
-    text = [f"not {asked.name}: {anomalies[0].name}"]
+def _broken(name: str, anomalies: tuple[Anomaly, ...], held: list[Level]) -> Isolation:
+    text = [f"not {name}: {anomalies[0].name}"]
     for each in anomalies:
         text += [each.name] * (each is not anomalies[0])
         text.append(each.explanation if "\n" in each.explanation else f"  {each.explanation}")
@@ -117,7 +152,7 @@ def _broken(asked: Level, anomalies: tuple[Anomaly, ...], held: list[Level]) -> 
     if levels:
         most = [each.name for each in held if not any(other > each for other in held)]
         text.append(f"What holds is {' and '.join(most)}.")
-    return Isolation(asked.name, anomalies, levels, (), "\n".join(text))
+    return Isolation(name, anomalies, levels, (), "\n".join(text))
 
 
 def _implied(held: list[Level]) -> tuple[str, ...]:
@@ -145,23 +180,27 @@ class _Found:
     anomaly: Anomaly | None = None
 
 
-def _search(seen: Observed, level: Level, budget: int | None) -> _Found:
+def _search(seen: Observed, level: Level, budget: int | None, limits: Limits) -> _Found:
     """Look for an order of all writes in which dependencies form no cycle."""
     if seen.unrepeatable is not None and level.rules >= Rules.SNAPSHOT:
         return _Found(False, anomaly=seen.unrepeatable)
+    limits.check()
     known = Dependencies(seen, level)
+    limits.check()
     times = Times(seen.transactions, level.order is Order.REAL)
     is_snapshot = level.rules is Rules.SNAPSHOT
     graph = Graph(known.arrows, times, is_snapshot)
     order, left = graph.arrange()
+    limits.check()
     if left:
         return _Found(False, anomaly=explained(seen, graph.cycle(left)))
     if not known.blocks:
         return _Found(True, tuple(order))
-    places = likely_places(seen)
+    places = likely_places(seen, limits)
     cycle: list[Step] = []
     waiting: list[tuple[Choice, ...]] = [()]
     while waiting:
+        limits.check()
         if budget is not None:
             if not budget:
                 return _Found(False)

@@ -50,11 +50,12 @@ class Level:
         return tuple(
             each
             for each in (_WRITES, *LEVELS)
-            if self > each and each.order in (Order.NONE, self.order)
+            if self > each and not each > self and each.order in (Order.NONE, self.order)
         )
 
 
 _WRITES = Level("read uncommitted", Rules.WRITES)
+# The levels that a verdict lists as holding.
 LEVELS = (
     Level("read committed", Rules.COMMITTED),
     Level("snapshot isolation", Rules.SNAPSHOT),
@@ -64,15 +65,78 @@ LEVELS = (
     Level("strong snapshot isolation", Rules.SNAPSHOT, Order.REAL),
     Level("strict serializable", Rules.SERIAL, Order.REAL),
 )
-_SHORT = {"snapshot": "snapshot isolation", "strict": "strict serializable"}
+_OTHERS = (
+    _WRITES,
+    # Adya's PL-2.99 differs from serializability only for predicates, which histories lack.
+    Level("repeatable read", Rules.SERIAL),
+    Level("strong session read uncommitted", Rules.WRITES, Order.CLIENT),
+    Level("strong session read committed", Rules.COMMITTED, Order.CLIENT),
+    Level("strong read uncommitted", Rules.WRITES, Order.REAL),
+    Level("strong read committed", Rules.COMMITTED, Order.REAL),
+)
+_BY_NAME = {each.name: each for each in (*LEVELS, *_OTHERS)}
+_ALIASES = {
+    "snapshot": "snapshot isolation",
+    "strict": "strict serializable",
+    "strong serializable": "strict serializable",
+    "linearizable": "strict serializable",
+    "conflict serializable": "serializable",
+    "pl 1": "read uncommitted",
+    "pl 2": "read committed",
+    "pl 2.99": "repeatable read",
+    "pl si": "snapshot isolation",
+    "pl 3": "serializable",
+    "pl ss": "strict serializable",
+    "strong session pl 1": "strong session read uncommitted",
+    "strong session pl 2": "strong session read committed",
+    "strong pl 1": "strong read uncommitted",
+    "strong pl 2": "strong read committed",
+    "pl cs": "cursor stability",
+    "pl 2l": "monotonic view",
+    "pl msr": "monotonic snapshot read",
+    "pl 2+": "consistent view",
+    "pl fcv": "forward consistent view",
+    "pl 3u": "update serializable",
+}
+# Elle's other levels, which have no check here. All imply read committed, and each is implied by
+# the level given for it.
+_IMPLIED_BY = {
+    "cursor stability": "snapshot isolation",
+    "monotonic view": "snapshot isolation",
+    "monotonic atomic view": "snapshot isolation",
+    "monotonic snapshot read": "snapshot isolation",
+    "consistent view": "snapshot isolation",
+    "forward consistent view": "snapshot isolation",
+    "read atomic": "snapshot isolation",
+    "rola": "snapshot isolation",
+    "causal cerone": "snapshot isolation",
+    "prefix": "snapshot isolation",
+    "parallel snapshot isolation": "snapshot isolation",
+    "update serializable": "serializable",
+    "view serializable": "serializable",
+    "1sr": "serializable",
+    "session serializable": "strict serializable",
+}
+
+
+def bounds_of(name: str) -> tuple[str, Level, Level]:
+    """Return the full name of a level, a checkable level that it implies, and one that implies it.
+
+    Both are the level itself if it can be checked. Raises `HistoryError` for an unknown name.
+    """
+    plain = str(name).strip(" :").lower().replace("-", " ").replace("_", " ")
+    plain = plain.replace("serializability", "serializable")
+    plain = _ALIASES.get(plain, plain)
+    if plain in _BY_NAME:
+        return plain, _BY_NAME[plain], _BY_NAME[plain]
+    if plain in _IMPLIED_BY:
+        return plain, _BY_NAME["read committed"], _BY_NAME[_IMPLIED_BY[plain]]
+    raise HistoryError(f"{name!r} is not an isolation level; use one of {', '.join(_BY_NAME)}")
 
 
 def level_of(name: str) -> Level:
-    """The level of that name, or of a short one: "strict", "snapshot". Raises `HistoryError`."""
-    plain = str(name).strip().lower().replace("-", " ").replace("_", " ")
-    for each in LEVELS:
-        if each.name == _SHORT.get(plain, plain):
-            return each
-    raise HistoryError(
-        f"{name!r} is no level of isolation; write one of {', '.join(each.name for each in LEVELS)}"
-    )
+    """Return the level called `name`. Raises `HistoryError` unless it can always be decided."""
+    plain, weaker, stronger = bounds_of(name)
+    if weaker is not stronger:
+        raise HistoryError(f"{plain} cannot be checked exactly; use {weaker.name} or {stronger.name}")
+    return weaker

@@ -13,10 +13,12 @@ import math
 from bisect import bisect_right
 from itertools import accumulate
 
+from happysim.spec.linearizability.limits import Limits
 from happysim.spec.transactions.observed import INITIAL, Observed, Versions
 
 _NEAR = 50  # transactions without times are taken to overlap with so many after them
 _BACK, _TRIES = 100, 300  # how many steps are taken back, and how many orders of these are tried
+_CHECKED_EVERY = 256  # transactions between two checks of the limits
 _SHARE = 10  # of all transactions one in so many may be tried again
 
 
@@ -132,12 +134,14 @@ class _Run:
             for writer, readers in versions.readers.items()
         }
 
-    def all(self) -> list[int]:
+    def all(self, limits: Limits) -> list[int]:
         """Run all; returns their order."""
         floor = tries = farthest = 0
         left = _TRIES + self.count // _SHARE
         stuck: list[int] = []  # what had run since `floor` when no other could
         while len(self.order) < self.count:
+            if len(self.order) % _CHECKED_EVERY == 0:
+                limits.check()
             able = self._able()
             if able:
                 self._do(able.pop(), able)
@@ -204,9 +208,9 @@ class _Run:
         return self.others.pop()
 
 
-def likely_places(seen: Observed) -> list[int]:
+def likely_places(seen: Observed, limits: Limits) -> list[int]:
     """The place of each transaction in an order in which all may well have run."""
     places = [0] * len(seen.transactions)
-    for place, each in enumerate(_Run(seen).all()):
+    for place, each in enumerate(_Run(seen).all(limits)):
         places[each] = place
     return places

@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from happysim.content.freeze import Frozen
+from happysim.spec.linearizability.limits import Limits
 from happysim.spec.transactions.anomaly import WORDS, Anomaly, shown
 from happysim.spec.transactions.transaction import (
     ABORTED,
@@ -85,19 +86,23 @@ class Observed:
     `happened` says which transactions took effect, as far as anybody saw.
     """
 
-    def __init__(self, transactions: Sequence[Transaction]) -> None:
+    def __init__(
+        self, transactions: Sequence[Transaction], limits: Limits, *, dirty: bool = False
+    ) -> None:
+        """With `dirty`, reads may show uncommitted writes, so they only order committed ones."""
+        self._dirty = dirty
         self.transactions, self.names = transactions, names(transactions)
         self.happened = [each.status == COMMITTED for each in transactions]
         self._anomalies: dict[str, Anomaly] = {}
         self._keys: dict[Frozen, _Key] = {}
-        for number, each in enumerate(transactions):
+        for number, each in enumerate(limits.each(transactions)):
             self._note_writes(number, each)
-        for number, each in enumerate(transactions):
+        for number, each in enumerate(limits.each(transactions)):
             if each.status == COMMITTED:
                 self._note_reads(number, each)
         self.versions = [
             self._versions_of_list(key) if key.kind == APPEND else self._versions_of_register(key)
-            for key in self._keys.values()
+            for key in limits.each(self._keys.values())
         ]
         # Only now is it known which of the unknown transactions happened.
         for key, versions in zip(self._keys.values(), self.versions, strict=True):
@@ -132,7 +137,7 @@ class Observed:
                     f"{self.names[number]} writes None to {shown(at)}, which is what a key holds "
                     "before any write; write another value"
                 )
-            if transaction.status == ABORTED:
+            if transaction.status == ABORTED or (self._dirty and transaction.status != COMMITTED):
                 key.aborted.setdefault(value, number)
                 continue
             if value in key.writers:
@@ -161,9 +166,13 @@ class Observed:
         if value is not None and not isinstance(value, list | tuple):
             raise HistoryError(
                 f"{self.names[number]} read {value!r:.60} from {shown(key.name)}, which others "
-                "append to; write all that it read, as a list"
+                "append to; record the whole list that it read"
             )
         found = contents(value or ())
+        if self._dirty:
+            found = [each for each in found if each in key.writers or each not in key.aborted]
+            key.reads.append((number, found, 0))
+            return
         size = len(found) - len(held.own)
         if held.own and (size < 0 or found[size:] != held.own):
             name = "internal inconsistency"
@@ -177,6 +186,10 @@ class Observed:
     def _note_register(self, number: int, key: _Key, value: Any, held: _Held) -> None:
         # Nobody changed a key without a kind, so it may hold a list as well.
         found = None if not key.kind and value in ([], ()) else content(value)
+        if self._dirty:
+            if found is not None and found not in key.writers and found not in key.aborted:
+                self._report("garbage read", key, (number,), value=found)
+            return
         if held.own:
             if found != held.own[-1]:
                 name = "internal inconsistency"
@@ -206,9 +219,9 @@ class Observed:
                 self._report("garbage read", key, (reader,), value=value)
         elif value in key.again:
             raise HistoryError(
-                f"{self.names[reader]} read {shown(value)} from {shown(key.name)}, and both "
-                f"{self.names[writer]} and {self.names[key.again[value]]} wrote that, so it does "
-                "not say whose it saw; let each write to a key have a value of its own"
+                f"{self.names[reader]} read {shown(value)} from {shown(key.name)}, but both "
+                f"{self.names[writer]} and {self.names[key.again[value]]} wrote that value, so the "
+                "read is ambiguous; write each value to a key only once"
             )
         else:
             self.happened[writer] = True

@@ -1,180 +1,257 @@
-"""The options and main flow of `happysim history check`, and its linearizability check."""
+"""The options and main flow of `happysim history check`."""
 
 from __future__ import annotations
 
 import argparse
-import importlib
-import re
 import sys
-from collections.abc import Callable
 from pathlib import Path
-from types import ModuleType
-from typing import Any
+from typing import Any, Literal
 
 from rich.console import Console
 
+from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
-from happysim.front.commands.history.consistency import Judged, judge_contract
-from happysim.front.commands.history.transactions import TRANSACTIONS, check_transactions, counted
-from happysim.front.discovery.property_files import import_file
+from happysim.front.commands.history.judged import Judged, Proof
+from happysim.front.commands.history.models import ALIASES, NAMES, OwnModel, own_model
+from happysim.front.commands.history.readings import judge_table, reading_of
+from happysim.front.commands.history.report import (
+    call_records,
+    counts_of,
+    details_of,
+    reading_lines,
+    size_text,
+)
 from happysim.front.options import BAD_INPUT, UsageError, count, positive
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
+from happysim.front.reporting.json_output import add_json, verdict_record
 from happysim.front.reporting.results import ResultStatus
 from happysim.front.reporting.terminal import diagram_options, print_picture
 from happysim.front.web.history_page import save_history_page
-from happysim.histories.calls.transactions import FileTransactions
-from happysim.histories.check.models import MODELS, model_of
-from happysim.histories.check.registers import Registers, calls_of_registers
-from happysim.histories.check.verdict import judge, wrong_part
-from happysim.histories.fields.values import Values
-from happysim.histories.files import FileHistory, read_file, read_history
-from happysim.histories.recording import FileError
+from happysim.histories.calls.cells import value_of
+from happysim.histories.fields.columns import FIELDS
+from happysim.histories.fields.typed import NESTING_MAX
+from happysim.histories.files import Contents, in_file, read_table
+from happysim.histories.formats.source import SIZE_MAX, history_file
+from happysim.histories.recording import FAIL, INFO
 from happysim.histories.render.lanes import lanes
-from happysim.spec.objects import SequentialObject, as_object
+from happysim.spec.linearizability.limits import LimitReached, Limits
+from happysim.worlds.events import without_collecting
 
 _WIDTH = 100
-_REGISTERS = "registers"
-_NAMES = (*MODELS, *TRANSACTIONS, _REGISTERS)
+_RESULTS: dict[bool | None, tuple[ResultStatus, Literal["holds", "broken", "unknown"]]] = {
+    True: (ResultStatus.PASSED, "holds"),
+    False: (ResultStatus.FAILED, "broken"),
+    None: (ResultStatus.UNDECIDED, "unknown"),
+}
 
 
 def add_history(commands: Any) -> None:
-    """The command `history`, with its commands."""
-    history = commands.add_parser("history", help="judge recorded calls of clients")
+    """Add the command `history` and its subcommands."""
+    history = commands.add_parser(
+        "history",
+        help="check recorded client histories",
+        description="Work with histories of client operations that were recorded on a real system.",
+    )
     own = history.add_subparsers(metavar="COMMAND", required=True)
-    check = own.add_parser("check", help="is there an order in which one copy answers the same?")
-    check.add_argument("files", nargs="+", type=Path, metavar="FILE")
-    check.add_argument(
-        "--model",
-        metavar="|".join([*_NAMES, "module:Object"]),
-        help="what the calls were made on; default: the first that takes them all",
+    check = own.add_parser(
+        "check",
+        help="check linearizability, transaction isolation or a Jepsen workload",
+        description="Check recorded histories for linearizability, a weaker consistency model, an "
+        "isolation level, or the invariant of a Jepsen or Maelstrom workload. Exit codes: 0 valid, "
+        "1 violated, 2 unreadable or ambiguous input, 3 unknown.",
     )
     check.add_argument(
+        "files",
+        nargs="+",
+        type=Path,
+        metavar="FILE",
+        help="EDN, JSON, CSV, a workbook, a Jepsen log, or the folder of a run; optionally "
+        f"gzipped; up to {SIZE_MAX >> 30} GiB uncompressed and {NESTING_MAX} levels of nesting",
+    )
+    _add_checking(check.add_argument_group("what to check"))
+    _add_reading(check.add_argument_group("how to read ambiguous files"))
+    check.add_argument(
+        "--budget",
+        type=count,
+        metavar="N",
+        help="search configurations to try before the verdict is unknown (default without other "
+        "limits: 20 per call, at least 1,000,000); for transactions, write orders (default: 100)",
+    )
+    check.add_argument(
+        "--seconds", type=positive, metavar="S", help="time limit for reading and checking each file"
+    )
+    check.add_argument(
+        "--memory-mib", type=positive, metavar="M", help="memory limit for this process, in MiB"
+    )
+    check.add_argument(
+        "--html", type=Path, metavar="FILE", help="write a timeline of all calls as a web page"
+    )
+    add_json(check)
+    check.set_defaults(run=_check)
+
+
+def _add_checking(group: Any) -> None:
+    group.add_argument(
+        "--model",
+        type=lambda name: ALIASES.get(name, name),
+        metavar="NAME",
+        help=f"the object or workload: {', '.join(NAMES)}, or your own as module:Object; also "
+        f"{', '.join(ALIASES)} (default: detected from the operations)",
+    )
+    group.add_argument(
         "--contract",
         metavar="NAME",
-        help="of calls: linearizable (default), sequential, session, or some of read-your-writes, "
-        "monotonic-reads, monotonic-writes, writes-follow-reads; of transactions: serializable "
-        "(default), strict, snapshot, or another level",
+        help="the consistency model. For calls: linearizable (default), sequential, session, or a "
+        "comma-separated list of read-your-writes, monotonic-reads, monotonic-writes and "
+        "writes-follow-reads. For transactions: an isolation level as Elle names it (default: "
+        "serializable). For sets and broadcast: linearizable, which rejects stale reads",
     )
-    check.add_argument("--initial", metavar="VALUE", help="what a register holds at first")
-    check.add_argument(
-        "--budget", type=count, metavar="N", help="configurations to try before giving up"
+    group.add_argument(
+        "--initial",
+        type=value_of,
+        metavar="VALUE",
+        help="the initial value of a register (default: nil) or a counter (default: 0), as EDN or "
+        "plain text",
     )
-    check.add_argument("--seconds", type=positive, metavar="S", help="for each file")
-    check.add_argument("--memory-mib", type=positive, metavar="M", help="of this process")
-    check.add_argument("--html", type=Path, metavar="FILE", help="draw all calls, as a page")
-    check.set_defaults(run=_check)
+    group.add_argument(
+        "--total",
+        type=_amount,
+        metavar="N",
+        help="the sum of all accounts of a bank (default: the sum that most reads show)",
+    )
+    group.add_argument(
+        "--negative-balances",
+        dest="overdrafts",
+        action="store_true",
+        help="allow the accounts of a bank to be negative",
+    )
+
+
+def _add_reading(group: Any) -> None:
+    group.add_argument(
+        "--column",
+        dest="columns",
+        action="append",
+        default=[],
+        type=_column,
+        metavar="FIELD=NAME",
+        help="read FIELD from the column or key NAME, or from none if NAME is empty; repeatable. "
+        f"The fields are {', '.join(FIELDS)}",
+    )
+    group.add_argument(
+        "--keys",
+        choices=("pairs", "none"),
+        help="whether values are [key value] pairs, as with jepsen.independent (default: detected)",
+    )
+    group.add_argument(
+        "--errors",
+        choices=(INFO, FAIL),
+        help="whether a call with an unspecific error may have had an effect (info) or had none "
+        "(fail); by default the file is rejected if that changes the verdict",
+    )
+    group.add_argument(
+        "--values",
+        choices=("strict", "loose"),
+        help='loose makes 4, 4.0 and "4" in EDN and JSON one value, and likewise keywords and '
+        "strings (default: strict)",
+    )
+    group.add_argument(
+        "--nil-reads",
+        choices=("empty", "any"),
+        help="whether a read of nil saw an empty register (default) or matches any value, as in "
+        "Knossos",
+    )
+
+
+def _column(text: str) -> tuple[str, str]:
+    field, equals, heading = text.partition("=")
+    if not equals or field not in FIELDS:
+        raise argparse.ArgumentTypeError(
+            f"{text!r}: write FIELD=NAME, with one of the fields {', '.join(FIELDS)}"
+        )
+    return field, heading
+
+
+def _amount(text: str) -> Any:
+    value = value_of(text)
+    if type(value) not in (int, float) or not abs(value) < float("inf"):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a number")
+    return value
 
 
 def _check(options: argparse.Namespace, console: Console) -> int:
     if options.html is not None and len(options.files) > 1:
         raise UsageError("--html draws one history; name one file")
-    read = _reader(options)
+    own = None if options.model is None or options.model in NAMES else own_model(options.model)
+    if own is not None and options.initial is not None:
+        raise UsageError("--initial is for the built-in models; set `initial` in your own")
     codes = set()
     for path in options.files:
         try:
-            codes.add(_check_file(path, read, options, console))
+            with without_collecting():
+                codes.add(_check_file(path, own, options, console).value)
         except HappysimError as error:
-            # The others are judged all the same.
-            print(f"happysim: {error_as_text(error)}", file=sys.stderr)
+            # The other files are still checked.
+            print(f"happysim: {plain(error_as_text(error))}", file=sys.stderr)
+            options.document.error(error, path)
             codes.add(BAD_INPUT)
     return next((code for code in (1, BAD_INPUT, 3) if code in codes), 0)
 
 
-Reader = Callable[[Path], tuple[FileHistory, SequentialObject] | FileTransactions]
-
-
-def _check_file(path: Path, read: Reader, options: argparse.Namespace, console: Console) -> int:
-    given = read(path)
-    if isinstance(given, FileTransactions):
-        return check_transactions(path, given, options, console)
-    found, object = given
-    if options.contract is None or options.contract.lower() in ("linearizable", "linearizability"):
-        judged = _judge_linearizable(found, object, options)
+def _check_file(
+    path: Path, own: OwnModel | None, options: argparse.Namespace, console: Console
+) -> ResultStatus:
+    limits = Limits(None, options.seconds, options.memory_mib)
+    with in_file(path):
+        path = history_file(path)
+    try:
+        with in_file(path):
+            table = read_table(path, reading_of(options, own), limits)
+            contents, judged = judge_table(table, own, options, limits)
+    except (LimitReached, MemoryError):
+        reason = limits.over() or "the system ran out of memory"
     else:
-        judged = judge_contract(path, found, object, options)
-    clients = len({call.client for call in found.recording.calls})
-    size = f"{counted(len(found.calls), 'call')} of {counted(clients, 'client')}"
-    console.out(f"{path}: {judged.text} ({size})", highlight=False)
-    if judged.part is not None:
+        return _report(path, contents, judged, options, console)
+    console.out(plain(f"{path}: unknown: {reason}"), highlight=False)
+    verdict = verdict_record("unknown", reason=reason)
+    status = ResultStatus.UNDECIDED
+    options.document.add(str(path), status, f"unknown: {reason}", file=path, verdict=verdict)
+    return status
+
+
+def _report(
+    path: Path, contents: Contents, judged: Judged, options: argparse.Namespace, console: Console
+) -> ResultStatus:
+    counts = counts_of(contents)
+    lines = [f"{path}: {judged.text} ({size_text(contents, counts)})"]
+    lines += [f"  {each}" for each in reading_lines(contents, judged, counts)]
+    lines += [f"  note: {each}" for each in judged.notes]
+    console.out(plain("\n".join(lines)), highlight=False)
+    if judged.holds and not counts["ok"]:
+        judged.notes.append("no call succeeded, so this verdict says nothing about the system")
+        print(plain(f"happysim: warning: {path}: {judged.notes[-1]}"), file=sys.stderr)
+    proof = judged.prove() if judged.prove else Proof("")
+    recording = contents.recording
+    if judged.history is not None and proof.part is not None:
         drawing = diagram_options(console)
         drawing["width"] = drawing["width"] or _WIDTH
-        print_picture(console, lanes(found, judged.part, **drawing))
-        console.out(f"\n{judged.why}", highlight=False)
-    if options.html is not None:
+        print_picture(console, lanes(judged.history(), proof.part, **drawing))
+        recording = judged.history().recording
+    if proof.why:
+        console.out(plain(f"\n{proof.why}"), highlight=False)
+    status, kind = _RESULTS[judged.holds]
+    reason = "" if judged.holds else proof.why or judged.text
+    options.document.add(
+        str(path),
+        status,
+        judged.text,
+        file=path,
+        verdict=verdict_record(kind, exhaustive=kind == "holds", reason=reason, notes=judged.notes),
+        counts=counts,
+        details=details_of(contents, judged, call_records(recording, proof.rows)),
+    )
+    if options.html is not None and judged.history is not None:
         verdict = "unknown" if judged.holds is None else judged.text
-        save_history_page(found, verdict, judged.part, options.html, title=str(path))
+        save_history_page(judged.history(), plain(verdict), proof.part, options.html, title=str(path))
         console.out(f"written: {short_path(options.html)}; open it in a browser", highlight=False)
-    return int(ResultStatus.UNDECIDED.value if judged.holds is None else not judged.holds)
-
-
-def _judge_linearizable(
-    found: FileHistory, object: SequentialObject, options: argparse.Namespace
-) -> Judged:
-    verdict = judge(found, object, options.budget, options.seconds, options.memory_mib)
-    if not verdict.broken:
-        return Judged(verdict.holds or None, verdict.explanation)
-    part = wrong_part(found, object, verdict)
-    count = len(part.calls)
-    if part.is_smallest:
-        these = "This call is" if count == 1 else f"These {count} calls are"
-        text = f"{these} wrong whenever the others took effect, if they did"
-    else:
-        text = f"The first {count:,} calls are wrong; the last of them are shown"
-    return Judged(False, "not linearizable", part, f"{text}.")
-
-
-# -- the object -----------------------------------------------------------------------------------
-
-
-def _reader(options: argparse.Namespace) -> Reader:
-    """What reads a file and finds the object for it."""
-    name = options.model
-    if name is None or name in _NAMES:
-        initial = None if options.initial is None else Values(None).read(options.initial, 1)
-
-        def by_name(path: Path) -> tuple[FileHistory, SequentialObject] | FileTransactions:
-            found = read_file(path)
-            if isinstance(found, FileTransactions):
-                if name != _REGISTERS:
-                    return found
-                return calls_of_registers(found), Registers(initial)
-            if name in (_REGISTERS, *TRANSACTIONS):
-                raise FileError(f"{path}: its calls are no transactions; leave --model {name} out")
-            return found, model_of(name, found.calls, initial)
-
-        return by_name
-    if options.initial is not None:
-        raise UsageError("--initial is for registers; an object of your own has `initial`")
-    object, module = _own_object(name)
-    operations = _operations_of(object, module)
-    return lambda path: (read_history(path, operations), object)
-
-
-def _own_object(text: str) -> tuple[SequentialObject, ModuleType]:
-    """The object `module:Object`, or `file.py:Object`, and the module that has it."""
-    home, colon, name = text.rpartition(":")
-    if not colon or not home or not name:
-        raise UsageError(
-            f"--model {text}: there is no such model; take {', '.join(_NAMES)}, "
-            "or your own object as module:Object"
-        )
-    path = Path(home if home.endswith(".py") else f"{home.replace('.', '/')}.py")
-    try:
-        module = import_file(path, Path.cwd()) if path.exists() else importlib.import_module(home)
-    except ImportError as error:
-        raise UsageError(f"--model {text}: {home} cannot be imported: {error}") from error
-    if not hasattr(module, name):
-        raise UsageError(f"--model {text}: {home} has no {name}")
-    made = getattr(module, name)
-    return as_object(made() if isinstance(made, type) else made), module
-
-
-def _operations_of(object: SequentialObject, module: ModuleType) -> dict[str, type]:
-    """The classes beside an object, by the names that a file may have for them."""
-    homes = [module, sys.modules.get(type(object).__module__, module)]
-    return {
-        re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "_", name).lower(): each
-        for home in homes
-        for name, each in vars(home).items()
-        if isinstance(each, type) and not each.__module__.startswith("happysim.")
-    }
+    return status

@@ -1,65 +1,97 @@
-"""`happysim history check --contract`: sequential consistency and session guarantees."""
+"""`happysim history check` for calls on an object: linearizability and weaker consistency."""
 
 from __future__ import annotations
 
 import argparse
-from pathlib import Path
-from typing import NamedTuple
+from dataclasses import replace
+from functools import partial
 
+from happysim.front.commands.history.judged import Judged, Proof
 from happysim.front.options import UsageError
 from happysim.histories.check.minimize import WrongPart
-from happysim.histories.check.verdict import COARSE, limits_for
+from happysim.histories.check.verdict import COARSE, judge, limits_for, wrong_part
 from happysim.histories.files import FileHistory
 from happysim.histories.recording import FileError
-from happysim.spec.contracts.consistency import consistency
+from happysim.spec.contracts.consistency import Consistency, consistency
 from happysim.spec.contracts.contract import contract_of
+from happysim.spec.linearizability import Linearization
+from happysim.spec.linearizability.limits import LimitReached, Limits
 from happysim.spec.objects import SequentialObject
 from happysim.worlds.events import HistoryError
+from happysim.worlds.history import History
+
+LINEARIZABLE = ("linearizable", "linearizability")
 
 
-class Judged(NamedTuple):
-    """The verdict on a file; where it is broken, what to draw and what to say below that."""
-
-    holds: bool | None
-    text: str
-    part: WrongPart | None = None
-    why: str = ""
-
-
-def judge_contract(
-    path: Path, found: FileHistory, object: SequentialObject, options: argparse.Namespace
+def judge_calls(
+    found: FileHistory, object: SequentialObject, options: argparse.Namespace, limits: Limits
 ) -> Judged:
-    """Judge the calls of a file by the contract of the options."""
+    """Check the calls of a file against the consistency model of the options."""
+    if options.contract is None or options.contract.lower() in LINEARIZABLE:
+        verdict = judge(found, object, options.budget, limits.seconds_left, limits.memory_mib)
+        made = Judged(verdict.holds or None, verdict.explanation, "", LINEARIZABLE[0])
+        if verdict.broken:
+            prove = partial(_minimized, found, object, verdict, limits)
+            made = replace(made, holds=False, text="not linearizable", prove=prove)
+    else:
+        made = _judge_contract(found, object, options, limits)
+    return replace(made, history=lambda: found)
+
+
+def _minimized(
+    found: FileHistory, object: SequentialObject, verdict: Linearization, limits: Limits
+) -> Proof:
+    try:
+        part = wrong_part(found, object, verdict, limits)
+    except LimitReached:
+        return Proof(f"{verdict.explanation}\nThe limits did not allow minimizing this.")
+    count = len(part.calls)
+    if not part.is_smallest:
+        why = f"The first {count:,} calls have no valid order; the last of them are shown."
+        return Proof(why, (part.last,), part)
+    these = "This call cannot" if count == 1 else f"These {count} calls cannot"
+    return Proof(f"{these} be linearized, whatever the other calls did.", part.calls, part)
+
+
+def _judge_contract(
+    found: FileHistory, object: SequentialObject, options: argparse.Namespace, limits: Limits
+) -> Judged:
     try:
         contract = contract_of(options.contract)
     except HistoryError as error:
-        raise UsageError(f"--contract: {path} has no transactions, and {error}") from None
-    for call in found.recording.calls:
-        if not call.has_client:
-            raise FileError(
-                f"{path}, line {call.line}: the call has no client, which {contract.name} cannot "
-                "do without; name it in a column 'client'"
-            )
-    limits = limits_for(found, options.budget, options.seconds, options.memory_mib)
-    try:
-        verdict = consistency(found.history, object, contract.name, **limits)
-    except HistoryError as error:
-        raise FileError(f"{path}: {error}") from None
-    if verdict.holds and found.recording.is_coarse:
+        raise UsageError(f"--contract: the file has no transactions, and {error}") from None
+    if found.unplaced.anonymous_line:
+        raise FileError.at(
+            found.unplaced.anonymous_line,
+            f"the call has no client, but checking {contract.name} needs one; add a column 'client'",
+        )
+
+    def check(history: History) -> Consistency:
+        bounds = limits_for(found, options.budget, limits.seconds_left, limits.memory_mib)
+        try:
+            return consistency(history, object, contract.name, **bounds)
+        except HistoryError as error:
+            raise FileError(str(error)) from None
+
+    verdict = check(found.history)
+    if verdict.broken:
+        prove = partial(_reasons, found, verdict)
+        return Judged(False, contract.verdict(False), "", contract.name, prove=prove)
+    if verdict.holds and found.unplaced.is_coarse:
         orders = (found.one_by_one(backwards=each) for each in (False, True))
-        if not all(consistency(each, object, contract.name, **limits).holds for each in orders):
-            return Judged(None, COARSE)
-    finding = verdict.finding
-    if not verdict.broken:
-        return Judged(finding.holds, verdict.explanation)
-    places = found.places(verdict.history.events)
+        if not all(check(each).holds for each in orders):
+            return Judged(None, COARSE, "", contract.name)
+    return Judged(verdict.finding.holds, verdict.explanation, "", contract.name)
+
+
+def _reasons(found: FileHistory, verdict: Consistency) -> Proof:
+    finding, places = verdict.finding, found.places(verdict.history.events)
     calls, order, wrong = (
         tuple(places[row] for row in rows) for rows in (finding.calls, finding.order, finding.wrong)
     )
     reasons = [
-        reason.said(lambda row: f"line {found.recording.calls[places[row]].line}")
+        reason.said(lambda row: f"line {found.recording.lines[places[row]]}")
         for reason in finding.reasons
     ]
     why = "\n".join(each[0].upper() + each[1:] for each in reasons)
-    part = WrongPart(calls, order, wrong[-1], True, wrong)
-    return Judged(False, contract.verdict(False), part, why)
+    return Proof(why, calls, WrongPart(calls, order, wrong[-1], True, wrong))

@@ -3,70 +3,81 @@
 from __future__ import annotations
 
 import argparse
-from pathlib import Path
+from functools import partial
 
-from rich.console import Console
-
+from happysim.front.commands.history.judged import Judged, Proof
 from happysim.front.options import UsageError
-from happysim.front.reporting.results import ResultStatus
-from happysim.histories.calls.transactions import FileTransactions
-from happysim.histories.recording import FileError
-from happysim.spec.transactions.isolation import isolation
-from happysim.spec.transactions.level import Order, level_of
-from happysim.spec.transactions.transaction import APPEND, WRITE, names
+from happysim.histories.calls.transactions import FileTransactions, transactions_of
+from happysim.histories.recording import FileError, Recording
+from happysim.spec.linearizability.limits import Limits
+from happysim.spec.transactions.isolation import Isolation, isolation
+from happysim.spec.transactions.level import Order, bounds_of
+from happysim.spec.transactions.transaction import APPEND, COMMITTED, WRITE, names
+from happysim.worlds.events import HistoryError
 
 # What `--model` calls transactions, with the operation that changes their keys.
 TRANSACTIONS = {"append": APPEND, "rw": WRITE}
 _SERIALIZABLE = "serializable"
+_COARSE = (
+    "unknown: its times are whole seconds, and the verdict may depend on the order within them; "
+    "record fractions of seconds"
+)
 
 
-def check_transactions(
-    path: Path, found: FileTransactions, options: argparse.Namespace, console: Console
-) -> int:
-    """Print the verdict on a file; returns the exit code."""
+def judge_transactions(recording: Recording, options: argparse.Namespace, limits: Limits) -> Judged:
+    """Check the transactions of a file against the isolation level of the options."""
     if options.html is not None:
-        raise UsageError("--html draws calls of one object, and no transactions")
+        raise UsageError("--html draws calls on one object; it cannot draw transactions")
     if options.initial is not None:
-        raise UsageError("--initial is for registers; let a first transaction write what was there")
-    if options.seconds is not None or options.memory_mib is not None:
-        raise UsageError("--seconds and --memory-mib are for calls of one object; take --budget")
-    level = level_of(options.contract or _SERIALIZABLE)
-    _check_model(options.model, found)
-    budget = {} if options.budget is None else {"budget": options.budget}
-    verdict = isolation(found.transactions, level.name, **budget)
-    said, _, drawn = verdict.explanation.partition("\n")
-    is_unknown = verdict.unknown
-    if verdict.holds and found.is_coarse and level.order is not Order.NONE:
-        is_unknown = True
-        said = (
-            "unknown: its times are whole seconds, and the verdict may depend on the order within "
-            "them; save the times with their fractions"
-        )
-    clients = len({each.client for each in found.transactions})
-    size = f"{counted(len(found.transactions), 'transaction')} of {counted(clients, 'client')}"
-    console.out(f"{path}: {said} ({size})", highlight=False)
-    if drawn:
-        told = names(found.transactions)
-        numbers = sorted({each for one in verdict.anomalies for each in one.transactions})
-        places = ", ".join(f"{told[each]} on line {found.lines[each]}" for each in numbers)
-        console.out(f"{drawn}\n{places}", highlight=False)
-    return int(ResultStatus.UNDECIDED.value) if is_unknown else int(verdict.broken)
-
-
-def counted(count: int, name: str) -> str:
-    """So many things of a name."""
-    return f"{count:,} {name}{'s' * (count != 1)}"
-
-
-def _check_model(model: str | None, found: FileTransactions) -> None:
-    """Raise where a file changes its keys in another way than the model that was named."""
-    if model is None:
-        return
-    if model not in TRANSACTIONS:
         raise UsageError(
-            f"--model {model}: the file has transactions; take {' or '.join(TRANSACTIONS)}, or none"
+            "--initial is for registers; pass --model registers, or let a first transaction write "
+            "the initial values"
         )
+    level, _, stronger = bounds_of(options.contract or _SERIALIZABLE)
+    found = transactions_of(recording, limits)
+    model = _model(options.model, found)
+    if all(each.status != COMMITTED for each in found.transactions):
+        return Judged(None, "unknown: no transaction committed", model, level)
+    budget = {} if options.budget is None else {"budget": options.budget}
+    try:
+        verdict = isolation(
+            found.transactions,
+            level,
+            seconds=limits.seconds_left,
+            memory_mib=limits.memory_mib,
+            **budget,
+        )
+    except HistoryError as error:
+        raise FileError(str(error)) from None
+    if verdict.holds and found.is_coarse and stronger.order is not Order.NONE:
+        return Judged(None, _COARSE, model, level)
+    made = Judged(verdict.holds or None, verdict.explanation.partition("\n")[0], model, level)
+    if verdict.broken:
+        made.holds, made.prove = False, partial(_proof, found, verdict)
+        made.anomalies = tuple(each.name for each in verdict.anomalies)
+    return made
+
+
+def _proof(found: FileTransactions, verdict: Isolation) -> Proof:
+    told, drawn = names(found.transactions), verdict.explanation.partition("\n")[2]
+    numbers = sorted({each for one in verdict.anomalies for each in one.transactions})
+    places = ", ".join(f"{told[each]} on line {found.lines[each]}" for each in numbers)
+    return Proof(f"{drawn}\n{places}", tuple(found.rows[each] for each in numbers))
+
+
+def _model(model: str | None, found: FileTransactions) -> str:
+    """Return the name of the model. Raise if the file changes keys in another way than `model`."""
+    if model is not None and model not in TRANSACTIONS:
+        raise UsageError(
+            f"--model {model}: the file has transactions; use {', '.join(TRANSACTIONS)} or registers"
+        )
+    used: dict[str, int] = {}
     for line, each in zip(found.lines, found.transactions, strict=True):
-        for name, kind in TRANSACTIONS.items():
-            if name != model and any(operation[0] == kind for operation in each.operations):
-                raise FileError.at(line, f"{kind!r} is none of {model}; take --model {name}")
+        for kind, _, _ in each.operations:
+            used.setdefault(kind, line)
+    present = [name for name, kind in TRANSACTIONS.items() if kind in used]
+    for name in present:
+        if model not in (None, name):
+            kind = TRANSACTIONS[name]
+            raise FileError.at(used[kind], f"the model {model} has no {kind!r}; use --model {name}")
+    return model or " and ".join(present) or "rw"

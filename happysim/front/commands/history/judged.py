@@ -1,0 +1,42 @@
+"""The result of checking one reading of a history file."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from happysim.histories.check.minimize import WrongPart
+from happysim.histories.files import FileHistory
+
+
+class Proof(NamedTuple):
+    """The evidence for a violation: an explanation, and the calls to draw, if any.
+
+    `rows` are calls of the recording that was checked, for machine-readable output.
+    """
+
+    why: str
+    rows: tuple[int, ...] = ()
+    part: WrongPart | None = None
+
+
+@dataclass
+class Judged:
+    """A verdict. `holds` is None if it is unknown.
+
+    Attributes:
+        model: The name of the model, and `initial` its initial value as text, if it has one.
+        history: The calls to draw. It is a function because most verdicts need none.
+        prove: Finds the evidence for a violation, which can take longer than the verdict.
+    """
+
+    holds: bool | None
+    text: str
+    model: str
+    contract: str = ""
+    initial: str = ""
+    history: Callable[[], FileHistory] | None = None
+    prove: Callable[[], Proof] | None = None
+    anomalies: tuple[str, ...] = ()
+    notes: list[str] = field(default_factory=list)

@@ -1,0 +1,106 @@
+"""`--model`: finds the model for a history, and checks the history against it."""
+
+from __future__ import annotations
+
+import argparse
+import importlib
+import re
+import sys
+from pathlib import Path
+from types import ModuleType
+from typing import NamedTuple
+
+from happysim.front.commands.history.consistency import judge_calls
+from happysim.front.commands.history.judged import Judged
+from happysim.front.commands.history.transactions import TRANSACTIONS, judge_transactions
+from happysim.front.commands.history.workloads import judge_workload
+from happysim.front.discovery.property_files import import_file
+from happysim.front.options import UsageError
+from happysim.histories.check.models import MODELS, model_name, model_of, without_nil_reads
+from happysim.histories.check.registers import Registers, calls_of_registers
+from happysim.histories.check.workloads import WORKLOADS, workload_of
+from happysim.histories.files import Contents, FileHistory
+from happysim.histories.recording import FileError, Operations
+from happysim.spec.linearizability.limits import Limits
+from happysim.spec.objects import SequentialObject, as_object
+
+_REGISTERS = "registers"
+NAMES = (*MODELS, *WORKLOADS, *TRANSACTIONS, _REGISTERS)
+# The names that Knossos, Elle and Maelstrom use.
+ALIASES = {
+    "cas-register": "cas", "lin-kv": "cas", "mutex": "lock", "fifo-queue": "queue",
+    "multi-register": _REGISTERS, "g-set": "set-full", "g-counter": "pn-counter",
+    "list-append": "append", "txn-list-append": "append",
+    "rw-register": "rw", "txn-rw-register": "rw",
+}  # fmt: skip
+
+
+class OwnModel(NamedTuple):
+    """A user's sequential specification, and the classes of its operations by name."""
+
+    object: SequentialObject
+    operations: Operations
+
+
+def judge_contents(
+    contents: Contents, own: OwnModel | None, options: argparse.Namespace, limits: Limits
+) -> Judged:
+    """Check one reading of a file against the model of the options, or the one that fits."""
+    recording, name = contents.recording, options.model
+    if contents.are_transactions and name != _REGISTERS:
+        return judge_transactions(recording, options, limits)
+    if not contents.are_transactions and name in (_REGISTERS, *TRANSACTIONS):
+        raise FileError(f"its calls are not transactions; remove --model {name}")
+    name = name or workload_of(recording)
+    if name != "bank" and (options.total is not None or options.overdrafts):
+        raise UsageError("--total and --negative-balances are for the bank workload")
+    if name in WORKLOADS:
+        return judge_workload(name, recording, options, limits)
+    if options.nil_reads == "any":
+        recording = without_nil_reads(recording)
+    object: SequentialObject
+    if own is not None:
+        found, object = FileHistory.of(recording, own.operations), own.object
+    elif name == _REGISTERS:
+        found, object = calls_of_registers(recording, limits), Registers(options.initial)
+    else:
+        found = FileHistory.of(recording)
+        name = model_name(name, found)
+        object = model_of(name, found, options.initial)
+    limits.check()
+    made = judge_calls(found, object, options, limits)
+    made.model = name
+    if own is None and name not in ("queue", "lock"):
+        made.initial = repr(getattr(object, "default", object.initial))
+    return made
+
+
+def own_model(text: str) -> OwnModel:
+    """Return the model `module:Object`, or `file.py:Object`."""
+    home, colon, name = text.rpartition(":")
+    if not colon or not home or not name:
+        raise UsageError(
+            f"--model {text}: there is no such model; use {', '.join(NAMES)}, "
+            "or your own as module:Object"
+        )
+    path = Path(home if home.endswith(".py") else f"{home.replace('.', '/')}.py")
+    try:
+        module = import_file(path, Path.cwd()) if path.exists() else importlib.import_module(home)
+    except ImportError as error:
+        raise UsageError(f"--model {text}: {home} cannot be imported: {error}") from error
+    if not hasattr(module, name):
+        raise UsageError(f"--model {text}: {home} has no {name}")
+    made = getattr(module, name)
+    object = as_object(made() if isinstance(made, type) else made)
+    return OwnModel(object, _operations_of(object, module))
+
+
+def _operations_of(object: SequentialObject, module: ModuleType) -> dict[str, type]:
+    """The classes beside an object, by the names that a file may have for them."""
+    homes = [module, sys.modules.get(type(object).__module__, module)]
+    return {
+        re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "_", name).lower(): each
+        for home in homes
+        for name, each in vars(home).items()
+        if isinstance(each, type) and not each.__module__.startswith("happysim.")
+    }

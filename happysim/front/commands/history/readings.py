@@ -1,0 +1,102 @@
+"""Checks a file under other plausible readings, to find out if the verdict depends on one.
+
+If the file leaves the reading open and the verdict changes, the file is rejected. If the format
+defines the reading but other tools differ, the verdict stands and gets a note.
+"""
+
+from __future__ import annotations
+
+import argparse
+import shlex
+from collections.abc import Iterator
+from typing import Any, NamedTuple
+
+from happysim.front.commands.history.judged import Judged
+from happysim.front.commands.history.models import OwnModel, judge_contents
+from happysim.histories.calls.cells import has_lookalikes
+from happysim.histories.check.models import without_nil_reads
+from happysim.histories.fields.records import possible_keys
+from happysim.histories.files import Contents, contents_of
+from happysim.histories.recording import FAIL, INFO, FileError, Reading, Table
+from happysim.spec.linearizability.limits import LimitReached, Limits
+from happysim.spec.objects import UnknownOperation
+
+
+class _Alternative(NamedTuple):
+    """Another reading: why it is plausible, the options that it changes, and their spelling.
+
+    `otherwise` is the option for the reading that was used, if the file leaves the choice open.
+    """
+
+    cause: str
+    changes: dict[str, Any]
+    option: str
+    otherwise: str = ""
+
+
+def reading_of(options: argparse.Namespace, own: OwnModel | None) -> Reading:
+    """Return the decisions that the options make about reading."""
+    return Reading(
+        dict(options.columns),
+        None if options.keys is None else options.keys == "pairs",
+        options.errors,
+        options.values == "loose",
+        own and own.operations,
+    )
+
+
+def judge_table(
+    table: Table, own: OwnModel | None, options: argparse.Namespace, limits: Limits
+) -> tuple[Contents, Judged]:
+    """Read and check a parsed file. Raises `FileError` if it is ambiguous, or `LimitReached`."""
+    contents = contents_of(table, reading_of(options, own), limits)
+    judged = judge_contents(contents, own, options, limits)
+    for each in () if judged.holds is None else _alternatives(contents, judged, options):
+        changed = argparse.Namespace(**vars(options) | each.changes)
+        try:
+            other = contents_of(table, reading_of(changed, own), limits)
+            verdict = judge_contents(other, own, changed, limits)
+        except (FileError, UnknownOperation):
+            continue  # the file cannot be read that way
+        except LimitReached:
+            verdict = Judged(None, "", "")
+        if verdict.holds is None and each.otherwise:
+            judged.notes.append(f"{each.cause}; the verdict with {each.option} is unknown")
+        elif verdict.holds is (not judged.holds):
+            if each.otherwise:
+                raise FileError(
+                    f"the verdict depends on how the file is read: {each.cause}; it is "
+                    f'"{judged.text}" with {each.otherwise}, but "{verdict.text}" with {each.option}'
+                )
+            judged.notes.append(f'{each.cause}; with {each.option} the verdict is "{verdict.text}"')
+    return contents, judged
+
+
+def _alternatives(
+    contents: Contents, judged: Judged, options: argparse.Namespace
+) -> Iterator[_Alternative]:
+    found = contents.recording
+    if found.unclear_line:
+        cause = f"the error on line {found.unclear_line} does not say if the call had an effect"
+        yield _Alternative(cause, {"errors": FAIL}, f"--errors {FAIL}", f"--errors {INFO}")
+    if found.may_be_pairs:
+        cause = "every value has two elements, so the first may be a key"
+        yield _Alternative(cause, {"keys": "pairs"}, "--keys pairs", "--keys none")
+    if judged.holds:
+        return
+    if found.keys is None and not contents.are_transactions and "key" not in dict(options.columns):
+        for heading in possible_keys(contents.records):
+            yield _Alternative(
+                f"the column {heading!r} may be a key",
+                {"columns": [*options.columns, ("key", heading)]},
+                f"--column {shlex.quote(f'key={heading}')}",
+                "--column key=",
+            )
+    if options.values is None and not found.is_text and has_lookalikes(found):
+        cause = 'values of different types, such as 4 and "4", are not equal'
+        yield _Alternative(cause, {"values": "loose"}, "--values loose")
+    if judged.initial == repr(None) and options.initial is None:
+        yield _Alternative("the initial value is taken to be nil", {"initial": 0}, "--initial 0")
+    if judged.initial and options.nil_reads is None and without_nil_reads(found) is not found:
+        cause = "the verdict depends on a read of nil, which Knossos treats as matching any value"
+        yield _Alternative(cause, {"nil_reads": "any"}, "--nil-reads any")

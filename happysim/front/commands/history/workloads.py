@@ -1,0 +1,52 @@
+"""`happysim history check` for sets, counters, banks, broadcast and unique ids."""
+
+from __future__ import annotations
+
+import argparse
+from functools import cache, partial
+
+from happysim.front.commands.history.consistency import LINEARIZABLE
+from happysim.front.commands.history.judged import Judged, Proof
+from happysim.front.options import UsageError
+from happysim.histories.check.minimize import WrongPart
+from happysim.histories.check.workloads import check_workload
+from happysim.histories.check.workloads.finding import Finding, Settings
+from happysim.histories.files import FileHistory
+from happysim.histories.recording import FAIL, Recording
+from happysim.spec.linearizability.limits import Limits
+
+_SETS, _COUNTERS = ("set", "set-full", "broadcast"), ("counter", "pn-counter")
+
+
+def judge_workload(
+    name: str, found: Recording, options: argparse.Namespace, limits: Limits
+) -> Judged:
+    """Check the calls of a file as the workload `name`."""
+    is_strict = options.contract is not None
+    if is_strict and (name not in _SETS or options.contract.lower() not in LINEARIZABLE):
+        takes = "only --contract linearizable" if name in _SETS else "no --contract"
+        raise UsageError(f"the {name} workload takes {takes}")
+    if options.initial is not None and (name not in _COUNTERS or type(options.initial) is not int):
+        raise UsageError("--initial takes the value of a register, or a whole number for a counter")
+    if is_strict and name == "set":
+        name = "set-full"
+    total = options.initial if name in _COUNTERS else options.total
+    finding = check_workload(name, found, Settings(limits, is_strict, total, options.overdrafts))
+    text = {True: "valid", False: "invalid", None: "unknown"}[finding.holds]
+    made = Judged(
+        finding.holds,
+        f"{text}: {finding.summary}" if finding.summary else text,
+        name,
+        "no stale reads" * is_strict,
+        history=cache(partial(FileHistory.of, found)),
+        notes=[*finding.notes],
+    )
+    if finding.holds is False:
+        made.prove = partial(_proof, found, finding)
+    return made
+
+
+def _proof(found: Recording, finding: Finding) -> Proof:
+    # The picture does not have the calls that failed.
+    calls = tuple(row - found.outcomes[:row].count(FAIL) for row in finding.rows)
+    return Proof(finding.why, calls, WrongPart(calls, (), calls[-1], True, calls[-1:]))

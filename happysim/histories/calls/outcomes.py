@@ -1,0 +1,124 @@
+"""Decides how each call ended, from its status, its `error` and `ok` cells, and its result.
+
+A timeout is indeterminate, and a failure had no effect. Any other error may be either. A word such
+as `failed` in the result of a read is data if some call wrote it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Any
+
+from happysim.histories.calls.names import ATTEMPTS, READS, STANDARD
+from happysim.histories.fields.outcomes import (
+    OUTCOMES,
+    UNCLEAR,
+    outcome_of_error,
+    outcome_of_flag,
+    outcome_of_result,
+    word_of,
+)
+from happysim.histories.fields.values import pair_of
+from happysim.histories.recording import (
+    FAIL,
+    INFO,
+    OK,
+    RETURNED,
+    FileError,
+    Recording,
+    Records,
+    mapped,
+    picked,
+)
+
+# If cells disagree, the later one here counts.
+_PRECEDENCE = (None, RETURNED, OK, UNCLEAR, FAIL, INFO)
+_ERROR_MESSAGE = re.compile(r"err(?:or)?[:_]|timed?_?out")
+_NO_RESULT = ("", "nil", "null", "none", "nan", "n/a", "_")
+
+
+def with_outcomes(
+    found: Recording, records: Records, rows: Sequence[int], errors: str | None
+) -> Recording:
+    """Return `found` with the outcomes that its cells state.
+
+    `rows` has the row of `records` in which each call ends. `errors` is the outcome of an unclear
+    error; without it, such a call is indeterminate and `unclear_line` is set.
+    """
+    outcomes, results = [*found.outcomes], [*found.results]
+    stated = [*_of_results(found, results, is_whole="invoked" in records.columns)]
+    for field, meaning in (("error", outcome_of_error), ("ok", outcome_of_flag)):
+        if field in records.columns:
+            stated += enumerate(mapped(meaning, picked(records.columns[field], rows)))
+    if not stated and None not in found.returned:
+        return found
+    for row, outcome in stated:
+        if found.outcomes[row] in (OK, RETURNED):
+            outcomes[row] = max(outcomes[row], outcome or RETURNED, key=_PRECEDENCE.index)
+    returned, unclear_line = [*found.returned], 0
+    for row, outcome in enumerate(outcomes):
+        if outcome == UNCLEAR:
+            outcomes[row] = errors or INFO
+            if errors is None and not unclear_line and found.kinds[row] != "read":
+                unclear_line = found.lines[row]
+        if outcome not in (OK, RETURNED):
+            returned[row] = None
+        elif returned[row] is None:
+            if found.has_results and word_of(results[row]) not in _NO_RESULT:
+                raise FileError.at(found.lines[row], "the call has a result, but no end time")
+            outcomes[row] = INFO
+    return replace(
+        found, outcomes=outcomes, returned=returned, results=results, unclear_line=unclear_line
+    )
+
+
+def _of_results(found: Recording, results: list[Any], is_whole: bool) -> Iterator[tuple[int, str]]:
+    """Yield the rows whose result is an outcome, with that outcome, and correct `results`."""
+    texts = {each for each in results if isinstance(each, str) and not each.isdecimal()} - {""}
+    meanings = {text: outcome_of_result(text) for text in texts}
+    if not any(meanings.values()) and not any(map(_is_false, texts)) and False not in results:
+        return
+    written = set(_written(found))
+    only_outcomes = all(
+        isinstance(each, str) and word_of(each) in OUTCOMES and str(each) not in written
+        for each in set(results) - {None, ""}
+    )
+    for row, (kind, value, result) in enumerate(
+        zip(found.kinds, found.values, found.results, strict=True)
+    ):
+        outcome = meanings.get(result) if isinstance(result, str) else None
+        if kind in STANDARD and kind not in READS:
+            # A result that repeats the argument says nothing.
+            if outcome is None and kind not in (*ATTEMPTS, "delete") and _is_false(result):
+                outcome = UNCLEAR
+            if outcome is not None and result != value:
+                yield row, outcome
+        elif outcome is None or str(result) in written:
+            continue
+        elif only_outcomes or (outcome == OK and kind in READS and value not in (None, "")):
+            results[row] = value if found.has_results else None
+            yield row, outcome
+        elif _is_error(kind, result, outcome) and not (is_whole and found.outcomes[row] == OK):
+            yield row, outcome
+
+
+def _is_false(result: Any) -> bool:
+    return result is False or (isinstance(result, str) and word_of(result) in ("false", "no"))
+
+
+def _is_error(kind: str, result: str, outcome: str) -> bool:
+    """Return whether the result of an operation that returns data is an error instead."""
+    word = word_of(result)
+    if kind not in READS:  # a user's own model may answer "failed"
+        return outcome == INFO and word in OUTCOMES
+    return outcome != OK and (word in OUTCOMES or bool(_ERROR_MESSAGE.match(word)))
+
+
+def _written(found: Recording) -> Iterator[str]:
+    """Yield the strings that calls wrote."""
+    for kind, value in zip(found.kinds, found.values, strict=True):
+        if kind not in READS:
+            parts = (pair_of(value) or ()) if kind == "cas" or isinstance(value, tuple) else [value]
+            yield from (str(each) for each in parts if isinstance(each, str))

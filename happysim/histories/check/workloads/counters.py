@@ -1,0 +1,117 @@
+"""Counters: Jepsen's bounds on every read, and Maelstrom's check of the final reads.
+
+**Deviates** from Jepsen's `counter` by allowing negative adds, which widen the bounds downwards.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from itertools import accumulate
+from math import inf
+from typing import Any
+
+from happysim.histories.check.workloads.finding import Finding, Settings, completed, counted
+from happysim.histories.recording import FAIL, FileError, Recording
+
+_SHOWN = 3  # adds
+_SUMS_MAX = 1_000_000
+
+
+def _adds(found: Recording) -> list[int]:
+    """Return the rows of the adds that may have had an effect."""
+    rows = [row for row, kind in enumerate(found.kinds) if kind == "add"]
+    for row in rows:
+        if type(found.values[row]) is not int:
+            raise FileError.at(
+                found.lines[row], f"a counter adds whole numbers, not {found.values[row]!r:.60}"
+            )
+    return [row for row in rows if found.outcomes[row] != FAIL]
+
+
+def _value(found: Recording, read: int) -> Any:
+    """Return the number that a read returned, or None. Nil is a counter that does not exist."""
+    result = found.results[read]
+    return 0 if result is None else result if type(result) is int else None
+
+
+def _sums(found: Recording, rows: Sequence[int], is_certain: bool) -> Callable[[int], int]:
+    """Return the function from a read to the sum of the adds that it must see, or may see."""
+    times = found.returned if is_certain else found.invoked
+    ordered = sorted((row for row in rows if times[row] is not None), key=times.__getitem__)
+    moments = [times[row] for row in ordered]
+    sums = [*accumulate((found.values[row] for row in ordered), initial=0)]
+    if is_certain:
+        return lambda read: sums[bisect_left(moments, found.invoked[read])]
+    return lambda read: sums[bisect_right(moments, found.returned[read])]
+
+
+def check_bounds(found: Recording, settings: Settings) -> Finding:
+    """Check that each read lies between the adds that it must see and those that it may see."""
+    adds, reads, initial = _adds(found), completed(found, "read"), settings.total or 0
+    ups = [row for row in adds if found.values[row] > 0]
+    downs = [row for row in adds if found.values[row] < 0]
+    must_up, may_up = _sums(found, ups, True), _sums(found, ups, False)
+    must_down, may_down = _sums(found, downs, True), _sums(found, downs, False)
+    wrong = []
+    for read in settings.limits.each(reads):
+        low = initial + must_up(read) + may_down(read)
+        high = initial + may_up(read) + must_down(read)
+        value = _value(found, read)
+        if value is None or not low <= value <= high:
+            wrong.append((read, low, high))
+    if not wrong:
+        return Finding(True, notes=() if reads else ("no read succeeded, so nothing was checked",))
+    read, low, high = wrong[0]
+    before = [row for row in adds if found.invoked[row] <= found.returned[read]]
+    allowed = f"{low}" if low == high else f"between {low} and {high}"
+    why = (
+        f"The read on line {found.lines[read]} returned {found.results[read]!r:.40}, but after "
+        f"{counted(len(before), 'add')} the counter must be {allowed}."
+    )
+    made = _violation(f"{counted(len(wrong), 'read')} out of bounds", before, read, why)
+    if check_final_reads(found, settings).holds:
+        note = "the final reads are right; --model pn-counter allows the others to be stale"
+        return replace(made, notes=(note,))
+    return made
+
+
+def check_final_reads(found: Recording, settings: Settings) -> Finding:
+    """Check that each final read is the sum of the acknowledged and some indeterminate adds.
+
+    If no read is marked, the last read of each client counts if it began after all adds.
+    """
+    adds, reads = _adds(found), completed(found, "read")
+    final = [read for read in reads if read in found.final]
+    if not found.final:
+        ends = (found.returned[row] or found.invoked[row] for row in adds)
+        quiet = max(ends, default=-inf)
+        final = [*{found.clients[row]: row for row in reads if found.invoked[row] > quiet}.values()]
+    if not final:
+        return Finding(None, "no final read succeeded; end the run with a read on every node")
+    certain = [row for row in adds if found.returned[row] is not None]
+    total = (settings.total or 0) + sum(found.values[row] for row in certain)
+    sums = {total}
+    for row in adds:
+        if found.returned[row] is None:
+            settings.limits.check()
+            sums |= {each + found.values[row] for each in sums}
+            if len(sums) > _SUMS_MAX:
+                return Finding(None, f"the indeterminate adds have over {_SUMS_MAX:,} possible sums")
+    wrong = [read for read in final if _value(found, read) not in sums]
+    if not wrong:
+        return Finding(True)
+    why = (
+        f"The final read on line {found.lines[wrong[0]]} returned {found.results[wrong[0]]!r:.40}, "
+        f"but the sum of {counted(len(certain), 'acknowledged add')} is {total}"
+    )
+    if len(certain) < len(adds):
+        why += f", and no choice of {counted(len(adds) - len(certain), 'indeterminate add')} fits"
+    return _violation(counted(len(wrong), "wrong final read"), adds, wrong[0], f"{why}.")
+
+
+def _violation(summary: str, adds: Sequence[int], read: int, why: str) -> Finding:
+    if len(adds) > _SHOWN:
+        why += f" The last {_SHOWN} adds are shown."
+    return Finding(False, summary, (*adds[-_SHOWN:], read), why)

@@ -1,0 +1,182 @@
+"""Grow-only sets: Jepsen's `set` and `set-full`, and Maelstrom's `broadcast`.
+
+An element is *known* once its add is acknowledged or, in `set-full`, a read returns it. A read
+that begins later and lacks it is *stale*. The element is *lost* if that is the last read.
+
+**Deviates** from Jepsen in three ways. `set` does not count an add as lost if it overlaps the last
+read; the verdict is unknown. `set-full` also rejects an element that nobody tried to add. It also
+treats every read that Maelstrom marks as final as a last read.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from functools import partial
+
+from happysim.content.freeze import Frozen, thaw
+from happysim.histories.check.workloads.finding import (
+    Finding,
+    Settings,
+    completed,
+    counted,
+    listed,
+)
+from happysim.histories.fields.typed import SetValue
+from happysim.histories.recording import FAIL, FileError, Recording
+from happysim.spec.transactions.transaction import content, contents
+
+_NEVER_READ = Finding(None, "the set was never read")
+
+
+class _Set:
+    """The adds and reads of one set. `known` has the first call that proves each element."""
+
+    def __init__(self, found: Recording, settings: Settings) -> None:
+        self.found, self.limits = found, settings.limits
+        self.reads = completed(found, "read")
+        self.attempted = {
+            content(found.values[row]): row for row, kind in enumerate(found.kinds) if kind != "read"
+        }
+        self.known: dict[Frozen, int] = {}
+        for row in completed(found, "add") + completed(found, "broadcast"):
+            self.known.setdefault(content(found.values[row]), row)
+
+    def elements(self, read: int) -> list[Frozen]:
+        """Return the elements that a read returned."""
+        self.limits.check()
+        result = self.found.results[read]
+        if result is not None and not isinstance(result, tuple | SetValue):
+            raise FileError.at(
+                self.found.lines[read], f"a read of a set returned {result!r:.60}, not a collection"
+            )
+        return contents(result or ())
+
+    def is_before(self, first: int, second: int) -> bool:
+        """Return whether one call returned before another was invoked."""
+        return bool(self.found.returned[first] < self.found.invoked[second])
+
+    def missing(self, read: int, present: set[Frozen]) -> list[Frozen]:
+        """Return the elements that were known before a read began, and are not `present`."""
+        rows = self.known.items()
+        return [each for each, row in rows if each not in present and self.is_before(row, read)]
+
+    def absence(self, kind: str, read: int, missing: Sequence[Frozen]) -> Finding:
+        """Return the violation that a read lacks known elements, which are `kind`."""
+        lines, proof = self.found.lines, self.known[missing[0]]
+        verb = "read" if self.found.kinds[proof] == "read" else "added"
+        why = (
+            f"Line {lines[proof]} {verb} {thaw(missing[0])!r:.40}, but the later read on line "
+            f"{lines[read]} does not contain it."
+        )
+        if len(missing) > 1:
+            why += f" That read lacks {listed([*map(thaw, missing)])}."
+        return Finding(False, counted(len(missing), f"{kind} element"), (proof, read), why)
+
+    def unexpected(self, read: int, elements: Sequence[Frozen]) -> Finding | None:
+        """Return the violation that a read has elements that nobody tried to add, if it has."""
+        extra = [thaw(each) for each in dict.fromkeys(elements) if each not in self.attempted]
+        if not extra:
+            return None
+        why = f"The read on line {self.found.lines[read]} has {listed(extra)}, which nobody added."
+        return Finding(False, counted(len(extra), "unexpected element"), (read,), why)
+
+    def failed_notes(self, present: set[Frozen]) -> tuple[str, ...]:
+        """Return a note on elements that were read although every add of them failed."""
+        found = self.found
+        rows = (row for row, kind in enumerate(found.kinds) if kind != "read")
+        possible = {content(found.values[row]) for row in rows if found.outcomes[row] != FAIL}
+        failed = [thaw(each) for each in self.attempted if each in present and each not in possible]
+        if not failed:
+            return ()
+        return (f"reads contain {listed(failed)}, whose add failed; Jepsen allows this",)
+
+
+def check_final_set(found: Recording, settings: Settings) -> Finding:
+    """Check that the last read has every acknowledged element, and only attempted ones."""
+    calls = _Set(found, settings)
+    if not calls.reads:
+        return _NEVER_READ
+    last = calls.reads[-1]
+    elements = calls.elements(last)
+    present = set(elements)
+    if lost := calls.missing(last, present):
+        return calls.absence("lost", last, lost)
+    if wrong := calls.unexpected(last, elements):
+        return wrong
+    if late := len(calls.known.keys() - present):
+        why = f"no read began after the add of {counted(late, 'element')} was acknowledged"
+        return Finding(None, f"{why}; end the run with a read")
+    return Finding(True, notes=calls.failed_notes(present))
+
+
+def check_full_set(
+    found: Recording, settings: Settings, *, allows_duplicates: bool = False
+) -> Finding:
+    """Check that no known element is lost, and optionally that no read is stale."""
+    calls = _Set(found, settings)
+    if not calls.reads:
+        return _NEVER_READ
+    seen, odd, notes = set[Frozen](), list[Finding](), dict[str, None]()
+    for read in calls.reads:
+        elements = calls.elements(read)
+        present = set(elements)
+        if len(present) < len(elements) and allows_duplicates:
+            notes["some reads contain an element more than once"] = None
+        elif len(present) < len(elements) and not odd:
+            odd.append(_duplicates(found, read, elements))
+        if new := present - seen:
+            seen |= new
+            odd += filter(None, [None if odd else calls.unexpected(read, elements)])
+            _note_known(calls, read, [*filter(new.__contains__, elements)])
+    for wrong in (*_lost(calls), *odd):
+        return wrong
+    if stale := _stale(calls):
+        if settings.no_stale_reads:
+            return stale
+        line = found.lines[stale.rows[-1]]
+        note = f"some reads are stale, first on line {line}; --contract linearizable rejects that"
+        notes[note] = None
+    made = Finding(True, notes=(*notes, *calls.failed_notes(seen)))
+    return made if seen else replace(made, holds=None, summary="no read returned an element")
+
+
+def _duplicates(found: Recording, read: int, elements: Sequence[Frozen]) -> Finding:
+    twice = [thaw(each) for each, count in Counter(elements).items() if count > 1]
+    why = f"The read on line {found.lines[read]} has {listed(twice)} more than once."
+    return Finding(False, counted(len(twice), "duplicate element"), (read,), why)
+
+
+def _note_known(calls: _Set, read: int, new: Sequence[Frozen]) -> None:
+    """Note that a read is the first to return some elements."""
+    returned = calls.found.returned
+    for each in filter(calls.attempted.__contains__, new):
+        if each not in calls.known or returned[read] < returned[calls.known[each]]:
+            calls.known[each] = read
+
+
+def _lost(calls: _Set) -> Iterator[Finding]:
+    """Yield a violation for each last read that lacks a known element."""
+    invoked = calls.found.invoked
+    latest = max(invoked[read] for read in calls.reads)
+    last = [read for read in calls.reads if invoked[read] == latest]
+    absence = partial(calls.absence, "lost")
+    if lost := calls.missing(last[0], {each for read in last for each in calls.elements(read)}):
+        yield absence(last[0], lost)
+    for read in calls.reads:
+        if read in calls.found.final and (lost := calls.missing(read, set(calls.elements(read)))):
+            yield absence(read, lost)
+
+
+def _stale(calls: _Set) -> Finding | None:
+    """Return the first read that lacks an element which was known before it began."""
+    returned = calls.found.returned
+    waiting = sorted(calls.known, key=lambda each: -returned[calls.known[each]])
+    required = set[Frozen]()
+    for read in sorted(calls.reads, key=calls.found.invoked.__getitem__):
+        while waiting and calls.is_before(calls.known[waiting[-1]], read):
+            required.add(waiting.pop())
+        if not required <= (present := set(calls.elements(read))):
+            return calls.absence("stale", read, calls.missing(read, present))
+    return None

@@ -1,0 +1,71 @@
+"""Finds the history in a run's folder, and loads a file within the limits on size and memory."""
+
+from __future__ import annotations
+
+import gzip
+import io
+import zipfile
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import BinaryIO
+
+from happysim.histories.recording import FileError, TooLarge
+from happysim.spec.linearizability.limits import Limits
+
+SIZE_MAX = 1 << 30  # bytes, after decompression
+_GZIP = b"\x1f\x8b"
+_CHUNK = 1 << 20
+_COPIES = 3  # the bytes, the text, and the text with its line ends converted
+# In order of preference: the first ones keep the most information.
+_NAMES = ("history.edn", "history.jsonl", "history.json", "history.csv", "history.txt", "jepsen.log")
+
+
+def history_file(path: Path) -> Path:
+    """Return `path`, or the history in it if it is the folder of a run or a Jepsen `store`."""
+    if not path.is_dir():
+        return path
+    for folder in (path, path / "latest", path / "store" / "latest"):
+        for name in _NAMES:
+            for each in (folder / name, folder / f"{name}.gz"):
+                if each.is_file():
+                    return each
+    runs = sorted(each.parent for each in path.glob(f"*/{_NAMES[0]}*"))
+    hint = f"name one run, such as {runs[-1]}" if runs else "name the file with the history"
+    raise FileError(f"this folder has none of {', '.join(_NAMES)}; {hint}")
+
+
+def load(path: Path, limits: Limits) -> bytes:
+    """Return the bytes of a file, decompressed. Raises `TooLarge` or `LimitReached`."""
+    _admit(path.stat().st_size, limits)
+    with path.open("rb") as file:
+        # A pipe has no size, so it is measured as it is read.
+        data = b"".join(_chunks(file, limits))
+    if data.startswith(_GZIP):
+        # Measure first, so that a file beyond the limit takes no memory.
+        with gzip.open(io.BytesIO(data)) as unpacked:
+            _admit(sum(map(len, _chunks(unpacked, limits))), limits)
+        with gzip.open(io.BytesIO(data)) as unpacked:
+            data = unpacked.read()
+    if data.startswith(b"PK"):
+        # The reader of workbooks reports an archive that is damaged.
+        with suppress(zipfile.BadZipFile), zipfile.ZipFile(io.BytesIO(data)) as archive:
+            _admit(sum(each.file_size for each in archive.infolist()), limits)
+    return data
+
+
+def _chunks(file: BinaryIO | gzip.GzipFile, limits: Limits) -> Iterator[bytes]:
+    size = 0
+    while chunk := file.read(_CHUNK):
+        size += len(chunk)
+        _admit(size, limits, copies=1)
+        yield chunk
+
+
+def _admit(size: int, limits: Limits, copies: int = _COPIES) -> None:
+    if size > SIZE_MAX:
+        raise TooLarge(
+            f"the file has more than {SIZE_MAX >> 20:,} MiB uncompressed, which is the limit; "
+            "split it by key, or record a shorter run"
+        )
+    limits.check(size * copies)
