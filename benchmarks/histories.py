@@ -95,7 +95,7 @@ def cases_of(group: str, folder: Path | None) -> Iterator[Case]:
         assert folder is not None
         for name, verdict in recorded(folder)[group]:
             file = read_history(folder / name)
-            yield [tuple(call) for call in file.calls], model_of(None, file.calls), verdict
+            yield [tuple(call) for call in file.calls], model_of(None, file), verdict
         return
     object, clients, count, operation, wrong, copies = GROUPS[group]
     for seed in range(copies):

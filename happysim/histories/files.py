@@ -100,7 +100,7 @@ class FileHistory:
 def read_history(path: str | Path, operations: Operations | None = None) -> FileHistory:
     """Read the calls in a file. Raises `FileError`, which names the file, line and cause."""
     reading = Reading(operations=operations, plain_names=True)
-    with in_file(path):
+    with in_file(path), without_collecting():
         return _history(read_table(history_file(Path(path)), reading, Limits()), reading)
 
 

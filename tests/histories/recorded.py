@@ -29,4 +29,4 @@ def verdict(folder: Path, text: str | bytes) -> str:
     path = folder / "history"
     path.write_bytes(text if isinstance(text, bytes) else text.encode())
     found = read_history(path)
-    return linearize(found.history, model_of(None, found.calls)).outcome.value.split()[0]
+    return linearize(found.history, model_of(None, found)).outcome.value.split()[0]

@@ -12,9 +12,10 @@ from hypothesis import strategies as st
 
 from happysim.histories.files import history_of
 from happysim.histories.formats.edn import read_edn
-from happysim.histories.formats.json_values import read_json
+from happysim.histories.formats.json_values import json_table
 from happysim.histories.recording import FileError
 from happysim.spec.linearizability import linearize
+from happysim.spec.linearizability.limits import Limits
 from happysim.spec.objects import Read, Register, Write
 from happysim.worlds.history import History
 from properties.sizes import sized
@@ -87,10 +88,10 @@ def test_a_table_has_the_verdict_of_its_calls(
     )
 
 
-@pytest.mark.parametrize("text", ["[1, 2", '{"a": }', '{"a": 1, "a": 2}', "[1] 2", "[" * 9999])
+@pytest.mark.parametrize("text", ["[1, 2", '{"a": }', '{"a": 1, "a": 2}', "[{}] 2", "[" * 9999])
 def test_what_is_no_json_is_refused(text: str) -> None:
     with pytest.raises(FileError, match="line 1"):
-        read_json(text)
+        json_table(text, (), Limits())
 
 
 @pytest.mark.parametrize(

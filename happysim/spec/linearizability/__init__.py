@@ -37,6 +37,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import TYPE_CHECKING, Any
 
+from happysim.spec.linearizability.commands import as_commands
 from happysim.spec.linearizability.dead_ends import progress, refutation, violation_text
 from happysim.spec.linearizability.limits import Limits
 from happysim.spec.linearizability.parts import Part, parts_of
@@ -141,7 +142,11 @@ def linearize(
     limits = Limits(budget, seconds, memory_mib)
     object = as_object(object)
     with without_collecting():
-        events, object = determinized(events_in(history), object)
+        events = events_in(history)
+        if commands := as_commands(events, object):
+            history, object = commands
+            events = history.events
+        events, object = determinized(events, object)
         moments = None if late_effects else LastMoments(history)
         ends = moments.ends(history.spans()) if moments else None
         parts = _first_turns(parts_of(events, object, ends), limits)

@@ -24,6 +24,8 @@ STALE = f"{GOOD}ann,write,2,0.5,0.6,\neve,read,,0.55,0.75,1\nbob,read,,0.8,0.9,1
 
 PICTURE = """\
 stale.csv: not linearizable (5 calls of 3 clients)
+  read as CSV: model register, initially None, no keys; 5 ok, 0 failed, 0 indeterminate
+  used: client, op, value, start (s) (as invoked), end (s) (as returned), result; ignored: nothing
 
 ann  ├1 write 1┤ ├2 write 2┤
 bob                          ├× read → 1┤
@@ -33,7 +35,7 @@ s    0.1       0.2         0.6          0.9
  2  write 2   ann, line 4, 0.5 to 0.6 s
  ×  read → 1  bob, line 6, 0.8 to 0.9 s
 
-These 3 calls are wrong whenever the others took effect, if they did.
+These 3 calls cannot be linearized, whatever the other calls did.
 """  # noqa: RUF001
 
 
@@ -47,10 +49,11 @@ def test_the_worst_of_several_files_is_the_exit_code(project: Project) -> None:
     project.write("stale.csv", STALE)
     project.write("odd.csv", GOOD.replace("read", "peek"))
     said = project.run("history", "check", "good.csv")
-    assert said == (0, "good.csv: linearizable (2 calls of 2 clients)\n", "")
+    assert (said.code, said.err) == (0, "")
+    assert said.out.startswith("good.csv: linearizable (2 calls of 2 clients)\n")
     said = project.run("history", "check", "good.csv", "odd.csv", "missing.csv")
     assert said.code == 2
-    assert said.err.startswith("happysim: odd.csv, line 3: no operation 'peek' is known")
+    assert said.err.startswith("happysim: odd.csv, line 3: unknown operation 'peek'")
     assert "missing.csv: cannot be read: No such file or directory" in said.err
     assert project.run("history", "check", "odd.csv", "stale.csv", "good.csv").code == 1
     said = project.run("history", "check", "stale.csv", "--budget", "1")
@@ -67,8 +70,9 @@ def test_limits_reach_the_search(project: Project, monkeypatch: pytest.MonkeyPat
         return linearize(history, object)
 
     monkeypatch.setattr("happysim.histories.check.verdict.linearize", search)
-    project.run("history", "check", "good.csv", "--seconds", "5", "--memory-mib", "900")
-    assert limits == {"budget": None, "seconds": 5, "memory_mib": 900}
+    project.run("history", "check", "good.csv", "--seconds", "500", "--memory-mib", "9000")
+    assert 0 < limits.pop("seconds") < 500  # reading has used some
+    assert limits == {"budget": None, "memory_mib": 9000}
     project.run("history", "check", "good.csv")
     assert limits == {"budget": 1_000_000, "seconds": None, "memory_mib": None}
 
@@ -133,7 +137,7 @@ def test_transactions_on_registers_are_judged_by_trying_orders(project: Project)
     assert said.code == 1
     assert "× r 'x' → 1, r 'y' → 1" in said.out  # noqa: RUF001
     project.write("calls.jsonl", lines[0].replace('"w", "x"', '"append", "x"'))
-    assert "leave --model out" in project.run(*check).err
+    assert "remove --model" in project.run(*check).err
 
 
 COUNTER = """
@@ -178,7 +182,7 @@ def test_an_object_of_ones_own_takes_the_operations_beside_it(project: Project, 
 @pytest.mark.parametrize(
     ("model", "message"),
     [
-        ("counter", "--model counter: there is no such model; take register, cas, kv, queue, lock"),
+        ("tally", "--model tally: there is no such model; use register, cas, kv, queue, lock"),
         ("nowhere:Counter", "nowhere cannot be imported"),
         ("counter:Missing", "counter has no Missing"),
         ("counter:Total", "Total is not a sequential specification"),
@@ -254,10 +258,13 @@ TRANSACTIONS = """\
 
 STALE_READ = """\
 stale.edn: not strict serializable: stale read (G-single-realtime) (2 transactions of 2 clients)
-  +-> 1[0]: read 'x' = []
-  |     | 1[0] read 'x' without the 1 that 0[0] appended
+  read as EDN: model append; 2 ok, 0 failed, 0 indeterminate
+  used: type, f, process, value; ignored: nothing
+
+  +-> 1[0]: read :x = []
+  |     | 1[0] read :x without the 1 that 0[0] appended
   |     v
-  |   0[0]: append 1 to 'x'
+  |   0[0]: append 1 to :x
   |     | 0[0] had returned before 1[0] was invoked
   +-----+
 What holds is serializable.
@@ -268,7 +275,8 @@ What holds is serializable.
 def test_transactions_are_judged_by_a_contract(project: Project) -> None:
     project.write("stale.edn", TRANSACTIONS)
     said = project.run("history", "check", "stale.edn")
-    assert said == (0, "stale.edn: serializable (2 transactions of 2 clients)\n", "")
+    assert (said.code, said.err) == (0, "")
+    assert said.out.startswith("stale.edn: serializable (2 transactions of 2 clients)\n")
     strict = project.run("history", "check", "stale.edn", "--contract", "strict")
     assert strict == (1, STALE_READ, "")
     same = project.run("history", "check", "stale.edn", "--contract", "strict", "--model", "append")
@@ -279,12 +287,12 @@ def test_what_does_not_go_with_transactions_is_refused(project: Project) -> None
     project.write("stale.edn", TRANSACTIONS)
     project.write("good.csv", GOOD)
     for options, said in [
-        (["stale.edn", "--model", "rw"], "line 1: 'append' is none of rw; take --model append"),
-        (["stale.edn", "--model", "kv"], "has transactions; take append or rw, or none"),
-        (["stale.edn", "--html", "a.html"], "--html draws calls of one object"),
-        (["stale.edn", "--contract", "best"], "'best' is no level of isolation"),
-        (["good.csv", "--contract", "strict"], "good.csv has no transactions, and 'strict' is no"),
-        (["good.csv", "--model", "rw"], "its calls are no transactions; leave --model rw out"),
+        (["stale.edn", "--model", "rw"], "line 1: the model rw has no 'append'; use --model append"),
+        (["stale.edn", "--model", "kv"], "has transactions; use append, rw or registers"),
+        (["stale.edn", "--html", "a.html"], "--html draws calls on one object"),
+        (["stale.edn", "--contract", "best"], "'best' is not an isolation level"),
+        (["good.csv", "--contract", "strict"], "the file has no transactions, and 'strict' is"),
+        (["good.csv", "--model", "rw"], "its calls are not transactions; remove --model rw"),
     ]:
         code, _, err = project.run("history", "check", *options)
         assert code == 2, options
@@ -307,7 +315,8 @@ def test_whole_seconds_do_not_tell_what_is_strict(project: Project) -> None:
 def test_calls_are_judged_by_a_weaker_contract(project: Project) -> None:
     project.write("stale.csv", STALE)
     said = project.run("history", "check", "stale.csv", "--contract", "sequential")
-    assert said == (0, "stale.csv: sequentially consistent (5 calls of 3 clients)\n", "")
+    assert (said.code, said.err) == (0, "")
+    assert said.out.startswith("stale.csv: sequentially consistent (5 calls of 3 clients)\n")
     assert project.run("history", "check", "stale.csv", "--contract", "linearizable").out == PICTURE
     # The lines are not in the order of time.
     project.write("own.csv", f"{TOP}ann,read,,0.3,0.4,\nann,write,1,0.1,0.2,\n")

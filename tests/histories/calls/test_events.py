@@ -15,6 +15,7 @@ from happysim import Append, Cas, Get, History, Put, Read, Write
 from happysim.histories.fields.dates import dated
 from happysim.histories.files import read_history
 from happysim.histories.recording import FileError
+from happysim.spec.linearizability.limits import Limits
 from tests.histories.recorded import verdict
 
 # Two writes, of which one failed, one whose end nobody knows, and a read that overlaps it.
@@ -121,7 +122,7 @@ def test_faults_and_times_are_kept_for_pictures(tmp_path: Path) -> None:
     (fault,) = found.recording.faults
     assert (fault.name, fault.begin, fault.end) == ("start", 4, None)
     assert found.recording.clock[4] == pytest.approx(45e-9)
-    assert [call.line for call in found.recording.calls] == [1, 6, 7]
+    assert found.recording.lines == [1, 6, 7]
 
 
 def test_keys_stand_beside_values_or_in_a_field_of_their_own(tmp_path: Path) -> None:
@@ -158,14 +159,14 @@ WRONG = {
     ),
     "an unknown type": (
         [MAPS[0].replace(":invoke", ":maybe")],
-        "line 1: 'maybe' does not say what became of a call",
+        "line 1: :maybe does not say how a call ended",
     ),
     "cut off": ([*MAPS[:2], MAPS[2][:30]], "line 3: '{' is never closed"),
     "a key twice": (["{:process 0 :process 1}"], "line 1: a map needs a value for each key"),
     "a bracket too many": ([MAPS[0], "]"], "line 2: ']' closes nothing"),
     "a transaction": (
         [MAPS[0].replace(":write", ":txn")],
-        "line 1: no operation 'txn' is known",
+        "line 1: unknown operation 'txn'",
     ),
 }
 
@@ -199,6 +200,6 @@ def test_lines_that_were_sorted_otherwise_are_refused(tmp_path: Path) -> None:
 def test_times_of_several_zones_are_one_order() -> None:
     """Delhi is five and a half hours ahead."""
     texts = ["2024-03-04T10:00:00+05:30", "2024-03-04T04:20:00+00:00", "2024-03-04T04:45:00Z"]
-    found = dated([*enumerate(texts, 1)])
+    found = dated([*enumerate(texts, 1)], Limits())
     assert found is not None
     assert sorted(texts, key=found.__getitem__) == [texts[1], texts[0], texts[2]]

@@ -63,14 +63,14 @@ def test_transactions_without_clients_have_no_times(tmp_path: Path) -> None:
 
 def test_what_is_no_transaction_is_refused_with_its_line(tmp_path: Path) -> None:
     odd = EVENTS.replace("[:r :x [1]]", "[:add :x [1]]")
-    with pytest.raises(HistoryError, match=r"odd\.edn, line 1: \('add', 'x', \(1,\)\) is no oper"):
+    with pytest.raises(HistoryError, match=r"odd\.edn, line 1: \('add', 'x', \(1,\)\) is not an"):
         read(tmp_path, "odd.edn", odd)
     table = "client,value,start,end\n0,[[:w :x 1]],1,2\n0,seven,3,4\n"
-    with pytest.raises(HistoryError, match=r"line 3: 'seven' is no operation of a transaction"):
+    with pytest.raises(HistoryError, match=r"line 3: 'seven is not an operation of a transaction"):
         read(tmp_path, "table.csv", table)
     calls = "client,op,value,start,end,result\nann,write,1,0.1,0.2,\n"
-    with pytest.raises(HistoryError, match=r"no transactions; judge them with linearize\("):
+    with pytest.raises(HistoryError, match=r"not transactions; check them with linearize\("):
         read(tmp_path, "calls.csv", calls)
     (tmp_path / "history.edn").write_text(EVENTS)
-    with pytest.raises(HistoryError, match=r"are transactions; judge them with isolation\("):
+    with pytest.raises(HistoryError, match=r"are transactions; check them with isolation\("):
         History.read(tmp_path / "history.edn")

@@ -98,7 +98,7 @@ def test_dates_and_long_numbers_are_times(tmp_path: Path, kind: str) -> None:
 REFUSED = {
     "decimal commas between commas": (
         f"{TOP}\nann,write,1,0,1,0,25,\n",
-        "line 2: 8 fields, for 6 columns; put a text or number that holds ',' in quotes",
+        "line 2: 8 fields for 6 columns; put a text or number that contains ',' in quotes",
     ),
     "two readings of a number": (
         table(";")
@@ -110,11 +110,11 @@ REFUSED = {
     ),
     "two decimal marks": (
         table(";").replace("0.61", "0,61"),
-        "has another decimal mark than the numbers before it",
+        "has a different decimal mark than the numbers before it",
     ),
     "two readings of a date": (
         "op,value,start,end\nwrite,1,01/02/2024,01/02/2024\nwrite,2,02/01/2024,03/01/2024\n",
-        "line 2: '01/02/2024' may be two days",
+        "line 2: '01/02/2024' may have the day or the month first",
     ),
     "no such date": (
         f"{TOP}\nann,write,1,2024-02-30,2024-02-31,\n",
@@ -163,7 +163,7 @@ REFUSED = {
     ),
     "zeros that a spreadsheet took": (
         "op,key,value,start,end,result\nappend,x,0,1,2,\nappend,x,1,3,4,\nget,x,,5,6,1\n",
-        "line 4: a spreadsheet may have taken the zeros from the beginning of '1'",
+        "line 4: a spreadsheet may have removed leading zeros from '1'",
     ),
     "units not named": (
         "op,value,invoked,returned\nwrite,1,0.1,250\nwrite,2,0.5,580\n",
@@ -171,11 +171,11 @@ REFUSED = {
     ),
     "one unit of two": (
         TABLE.replace("invoked", "invoked_ms"),
-        "line 2: '0.25' has no unit, and '0.1' of line 2 has one; name the column 'returned_ms'",
+        "line 2: '0.25' has no unit, but '0.1' on line 2 has one",
     ),
     "a time that is begin or end": (
         "op,value,timestamp,duration_ms\nwrite,1,0.1,250\n",
-        "'time' may be when a call began or when it ended",
+        "'timestamp' may be when a call began or when it ended",
     ),
     "a response time": ("op,value,start,response_time\n", "may be a moment or a duration"),
     "two columns for one": ("op,value,arg,start,end\n", "'value' and 'arg' may both be the value"),
@@ -185,33 +185,33 @@ REFUSED = {
     ),
     "a result without a time": (
         TABLE.replace("0.61,0.7,", "0.61,,"),
-        "line 4: the call has a result, but no time of return",
+        "line 4: the call has a result, but no end time",
     ),
-    "a word as a time": (TABLE.replace("0.61", "soon"), "line 4: invoked is 'soon', which is no"),
+    "a word as a time": (TABLE.replace("0.61", "soon"), "line 4: invoked is 'soon', which is not"),
     "no column of values": (
         "op,start,end\nwrite,1,2\n",
-        "line 2: a call is 'write', and no field or column has the values; name it 'value'",
+        "line 2: a call is 'write', but no column has the values; name it 'value'",
     ),
-    "no column of results": ("op,start,end\nread,1,2\n", "line 2: a call is 'read', and no field"),
+    "no column of results": ("op,start,end\nread,1,2\n", "line 2: a call is 'read', but no"),
     "a write of nothing": (TABLE.replace("write,1", "write,"), "line 2: the write has no value"),
-    "an unknown operation": (TABLE.replace("read", "peek", 1), "line 4: no operation 'peek' is"),
+    "an unknown operation": (TABLE.replace("read", "peek", 1), "line 4: unknown operation 'peek'"),
     "a compare-and-set that says nothing": (
         f'{TOP}\nann,cas,"1,2",1,2,\n',
-        "line 2: the result of 'cas' is '', which does not say whether",
+        "line 2: the result of 'cas' is None, which does not say whether",
     ),
     "a status of the web": (
         "op,value,start,end,status\nwrite,1,1,2,503\n",
-        "line 2: '503' does not say what became of a call",
+        "line 2: '503' does not say how a call ended",
     ),
-    "a quote without end": (TABLE.replace("write,1", 'write,"1'), "no row of a table"),
+    "a quote without end": (TABLE.replace("write,1", 'write,"1'), "invalid row"),
     "cut off": (TABLE[:-12], "the file may have been cut off"),
     "a stray byte": (
         TABLE.encode().replace(b"ann", b"Zo\xc3\xab", 1).replace(b"ann", b"Zo\xeb"),
-        "line 3: a letter is no UTF-8",
+        "line 3: a character is not valid UTF-8",
     ),
     "no rows": (f"{TOP}\n", "there is nothing below the names of the columns"),
     "nothing": ("\n \n", "the file is empty"),
-    "no history": ("dear all,\nsee below\n", "no history that is known here"),
+    "no history": ("dear all,\nsee below\n", "unknown format"),
 }
 
 

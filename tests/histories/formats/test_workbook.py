@@ -69,10 +69,10 @@ def test_the_sheet_with_the_calls_is_found(tmp_path: Path) -> None:
     calls = History.read(path).calls
     assert [(each.operation, each.result) for each in calls] == [(Write(1), None), (Read(), 1)]
     save(path, One=CALLS, Two=CALLS)
-    with pytest.raises(FileError, match="there are some in 'One' and 'Two'; save that sheet"):
+    with pytest.raises(FileError, match="'One' and 'Two' have calls; save the one sheet"):
         History.read(path)
     path.write_bytes(b"PK\3\4 and nothing else")
-    with pytest.raises(FileError, match=r"calls.xlsx: this is no workbook that can be read"):
+    with pytest.raises(FileError, match=r"calls.xlsx: this the workbook cannot be read"):
         History.read(path)
 
 

@@ -253,7 +253,7 @@ def recorded() -> list[Any]:
 def test_recorded_histories_have_their_known_outcomes(name: str, linearizable: bool) -> None:
     assert RECORDED is not None
     file = read_history(RECORDED / name)
-    object = model_of(None, file.calls)
+    object = model_of(None, file)
 
     # The bound is a tenth or less of what the search needs without the object's hints.
     found = linearize(file.history, object, budget=10_000)

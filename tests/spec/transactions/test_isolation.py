@@ -390,14 +390,14 @@ READ = ("r", "x", [1])
         ([("a", [READ], 3, 1)], "serializable", "returned at 1 and was invoked at 3"),
         ([("a", [READ], "1", "2")], "serializable", "'1' is no time; write a number"),
         ([("a", [READ])], "strict", "has no times, and strict serializable depends on them; give"),
-        ([("a", [READ])], "perfect", "'perfect' is no level of isolation; write one of read com"),
+        ([("a", [READ])], "perfect", "'perfect' is not an isolation level; use one of read com"),
         (transactions("append x 1", "w x 2"), "serializable", "append to a key, or write it, but"),
         (
             transactions("append x 1", "r x = 1"),
             "serializable",
-            "write all that it read, as a list",
+            "record the whole list that it read",
         ),
-        (transactions("w x 1", "w x 1", "r x = 1"), "serializable", "let each write to a key have"),
+        (transactions("w x 1", "w x 1", "r x = 1"), "serializable", "write each value to a key only once"),
         ([("a", [("w", "x", None)])], "serializable", "a key holds before any write; write anoth"),
     ],
 )
