@@ -12,6 +12,7 @@ from happysim.spec.contracts.sequential import judge_sequential
 from happysim.spec.contracts.sessions import judge_sessions
 from happysim.spec.contracts.sources import Sources, obstacle
 from happysim.spec.linearizability import events_in, witness_within
+from happysim.spec.linearizability.commands import as_commands
 from happysim.spec.linearizability.dead_ends import call_text
 from happysim.spec.linearizability.frontier import Frontiers
 from happysim.spec.linearizability.limits import LimitReached, Limits
@@ -89,6 +90,9 @@ def consistency(
     object = as_object(object)
     with without_collecting():
         events = events_in(history)
+        if commands := as_commands(events, object, drop_rejected=bool(promised.guarantees)):
+            history, object = commands
+            events = history.events
         _check_fit(events, object, promised)
         try:
             found = _judge(*determinized(events, object), promised, limits)

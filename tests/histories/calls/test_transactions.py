@@ -66,7 +66,7 @@ def test_what_is_no_transaction_is_refused_with_its_line(tmp_path: Path) -> None
     with pytest.raises(HistoryError, match=r"odd\.edn, line 1: \('add', 'x', \(1,\)\) is not an"):
         read(tmp_path, "odd.edn", odd)
     table = "client,value,start,end\n0,[[:w :x 1]],1,2\n0,seven,3,4\n"
-    with pytest.raises(HistoryError, match=r"line 3: 'seven is not an operation of a transaction"):
+    with pytest.raises(HistoryError, match=r"line 3: 'seven' is not an operation of a transaction"):
         read(tmp_path, "table.csv", table)
     calls = "client,op,value,start,end,result\nann,write,1,0.1,0.2,\n"
     with pytest.raises(HistoryError, match=r"not transactions; check them with linearize\("):

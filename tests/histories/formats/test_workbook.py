@@ -72,7 +72,7 @@ def test_the_sheet_with_the_calls_is_found(tmp_path: Path) -> None:
     with pytest.raises(FileError, match="'One' and 'Two' have calls; save the one sheet"):
         History.read(path)
     path.write_bytes(b"PK\3\4 and nothing else")
-    with pytest.raises(FileError, match=r"calls.xlsx: this the workbook cannot be read"):
+    with pytest.raises(FileError, match=r"calls.xlsx: the workbook cannot be read"):
         History.read(path)
 
 
