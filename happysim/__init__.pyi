@@ -16,7 +16,7 @@ from happysim.errors import (
     ScenarioError,
     ScheduleError,
 )
-from happysim.front.hypothesis_strategies import runs
+from happysim.front.hypothesis_strategies import DrawnRun, runs
 from happysim.front.reporting.counterexamples import show
 from happysim.histories.files import read_transactions
 from happysim.model.adopted import adopt
@@ -221,6 +221,7 @@ __all__ = [
     "Disk",
     "DiskFull",
     "DistributedLock",
+    "DrawnRun",
     "Drift",
     "Echo",
     "Enqueue",

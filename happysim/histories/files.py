@@ -112,7 +112,9 @@ def history_of(text: str, operations: Operations | None = None) -> FileHistory:
 def _history(table: Table, reading: Reading) -> FileHistory:
     found = contents_of(table, reading, Limits())
     if found.are_transactions:
-        raise FileError("these are transactions; check them with isolation(read_transactions(path))")
+        raise FileError(
+            "these are transactions; check them with isolation(read_transactions(path))"
+        )
     return FileHistory.of(found.recording, reading.operations)
 
 
@@ -191,7 +193,9 @@ def contents_of(table: Table, reading: Reading, limits: Limits) -> Contents:
         if are_transactions:
             found = with_operations(found, limits) if table.is_text else found
         else:
-            found = with_keys(with_types(found, records, numbers) if table.is_text else found, reading)
+            found = with_keys(
+                with_types(found, records, numbers) if table.is_text else found, reading
+            )
         found = simplified(found, reading)
         limits.check()
         return Contents(found, records, are_transactions, are_events)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections import deque
 from collections.abc import Sequence
-from itertools import takewhile, zip_longest
+from itertools import accumulate, takewhile, zip_longest
 from typing import NamedTuple
 
 from happysim.content.describe import describe
@@ -236,14 +236,28 @@ def replaced(before: str, after: str, becomes: str = "->", dots: str = "...") ->
     head = _common(was, now)
     tail = _common(was[head:][::-1], now[head:][::-1])
     for sign, longer, shorter in (("+", now, was), ("-", was, now)):
-        if head + tail == len(shorter):
-            return f"{sign} {''.join(longer[head : len(longer) - tail]).strip(', ')}"
+        if head + tail == len(shorter) and (part := _inserted(longer, head, len(longer) - tail)):
+            return f"{sign} {''.join(part).strip(', ')}"
     # Back to where the element begins, so that `'n2': 1` is not cut down to `1`.
     while head and was[head - 1] not in _OPENERS:
         head -= 1
     left, right = dots if head else "", dots if tail else ""
     parts = ("".join(text[head : len(text) - tail]).strip() for text in (was, now))
     return f" {becomes} ".join(f"{left}{part}{right}" for part in parts)
+
+
+def _inserted(tokens: list[str], start: int, stop: int) -> list[str]:
+    """Return `tokens[start:stop]`, or an equivalent span further left, whose brackets match."""
+    while True:
+        part = tokens[start:stop]
+        depths = [0, *accumulate((each in "[({") - (each in "])}") for each in part)]
+        # A class name belongs to the bracket after it.
+        is_cut = start > 0 and part[:1] == ["("] and tokens[start - 1].isidentifier()
+        if min(depths) == depths[-1] == 0 and not is_cut:
+            return part
+        if start == 0 or tokens[start - 1] != tokens[stop - 1]:
+            return []
+        start, stop = start - 1, stop - 1
 
 
 def _tokens(text: str) -> list[str]:

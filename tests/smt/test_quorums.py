@@ -179,7 +179,7 @@ def test_byzantine_quorums_need_3f_and_4f_more(count: int, byzantine: int) -> No
     ],
 )
 def test_a_system_that_makes_no_sense_is_refused(wrong: object) -> None:
-    with pytest.raises(QuorumError, match="give|pass|expected|at least"):
+    with pytest.raises(QuorumError, match=r"give|pass|expected|at least"):
         wrong()  # type: ignore[operator]
 
 

@@ -153,7 +153,9 @@ def _succeeded(found: Recording, row: int) -> bool:
     # Outside a column of results, 0 and 1 are arguments, such as the owner of a lock.
     is_answer = isinstance(result, bool | str) or (found.has_results and not is_echo)
     if is_answer and not (is_ok and is_echo) and word_of(result) in YES | NO:
-        return word_of(result) in YES if found.has_results else word_of(result) not in ("false", "no")
+        return (
+            word_of(result) in YES if found.has_results else word_of(result) not in ("false", "no")
+        )
     if is_ok or (is_echo and found.has_results and result is not None):
         return True
     raise FileError.at(

@@ -47,7 +47,10 @@ class WrongPart(NamedTuple):
 
 
 def smallest_part(
-    calls: Sequence[TimedCall], object: SequentialObject, found: Linearization, limits: Limits | None = None
+    calls: Sequence[TimedCall],
+    object: SequentialObject,
+    found: Linearization,
+    limits: Limits | None = None,
 ) -> WrongPart:
     """The smallest wrong part of a history that `found` says is broken. Raises `LimitReached`."""
     object, limits = as_object(object), limits or Limits()

@@ -50,7 +50,12 @@ def limits_for(
     return {"budget": budget, "seconds": seconds, "memory_mib": memory_mib}
 
 
-def wrong_part(found: FileHistory, object: SequentialObject, verdict: Linearization, limits: Limits | None = None) -> WrongPart:
+def wrong_part(
+    found: FileHistory,
+    object: SequentialObject,
+    verdict: Linearization,
+    limits: Limits | None = None,
+) -> WrongPart:
     """The smallest part that is wrong of calls that `judge` has found broken.
 
     Raises `LimitReached`.

@@ -63,7 +63,9 @@ def dated(texts: Sequence[tuple[int, str]], limits: Limits) -> Times | None:
     return readings[0]
 
 
-def _check_alike(texts: Sequence[tuple[int, str]], found: dict[str, re.Match[str]], limits: Limits) -> None:
+def _check_alike(
+    texts: Sequence[tuple[int, str]], found: dict[str, re.Match[str]], limits: Limits
+) -> None:
     """Raise where some have a date, a zone or hours, and others have none."""
     first = found[texts[0][1]]
     for line, text in limits.each(texts):

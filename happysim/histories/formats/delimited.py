@@ -85,7 +85,9 @@ def _cell(text: str) -> str:
 class _Rows:
     """Adds the rows below a header to a table."""
 
-    def __init__(self, table: Table, headings: list[str], separator: str, kept: KeptColumns) -> None:
+    def __init__(
+        self, table: Table, headings: list[str], separator: str, kept: KeptColumns
+    ) -> None:
         self._table, self._headings, self._separator = table, headings, separator
         self._places = {name: at for at, name in enumerate(headings) if name and kept.keeps(name)}
         self._fields = {at: found[0] for at, found in enumerate(map(field_of, headings)) if found}

@@ -169,7 +169,9 @@ class EntryReader:
         for keys, _ in Counter(map(tuple, entries)).most_common(1):
             if 0 < len(keys) <= 32 and all(map(_SIMPLE_KEY.fullmatch, keys)):
                 pairs = (syntax.key_form.format(re.escape(key)) + _VALUE for key in keys)
-                pattern = rf"^ *+{syntax.entry_start}{syntax.between_keys.join(pairs)} *+\}}[ ,]*+\n"
+                pattern = (
+                    rf"^ *+{syntax.entry_start}{syntax.between_keys.join(pairs)} *+\}}[ ,]*+\n"
+                )
                 self._layout = keys, re.compile(pattern, re.MULTILINE | re.ASCII)
 
     def _add_block(self, block: str, line: int) -> bool:

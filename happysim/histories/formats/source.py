@@ -18,7 +18,14 @@ _GZIP = b"\x1f\x8b"
 _CHUNK = 1 << 20
 _COPIES = 3  # the bytes, the text, and the text with its line ends converted
 # In order of preference: the first ones keep the most information.
-_NAMES = ("history.edn", "history.jsonl", "history.json", "history.csv", "history.txt", "jepsen.log")
+_NAMES = (
+    "history.edn",
+    "history.jsonl",
+    "history.json",
+    "history.csv",
+    "history.txt",
+    "jepsen.log",
+)
 
 
 def history_file(path: Path) -> Path:

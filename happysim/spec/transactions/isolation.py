@@ -100,7 +100,9 @@ def isolation(
             found = _judged(seen, stronger, budget, limits)
             if weaker is stronger:
                 return found
-            return _between(name, found, found if found.holds else _judged(seen, weaker, budget, limits))
+            return _between(
+                name, found, found if found.holds else _judged(seen, weaker, budget, limits)
+            )
     except LimitReached:
         return Isolation(name, (), (), (), f"unknown: {limits.over()}")
 

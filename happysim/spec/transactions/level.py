@@ -138,5 +138,7 @@ def level_of(name: str) -> Level:
     """Return the level called `name`. Raises `HistoryError` unless it can always be decided."""
     plain, weaker, stronger = bounds_of(name)
     if weaker is not stronger:
-        raise HistoryError(f"{plain} cannot be checked exactly; use {weaker.name} or {stronger.name}")
+        raise HistoryError(
+            f"{plain} cannot be checked exactly; use {weaker.name} or {stronger.name}"
+        )
     return weaker

@@ -94,7 +94,7 @@ def _reason(word: str, reason: str) -> str:
 
 
 def _label(texts: Iterable[str]) -> str:
-    """Return a DOT string in ASCII that shows `texts` literally, as left-aligned lines."""
+    """Return a DOT string that shows `texts` literally, as left-aligned lines."""
     lines = [line for text in texts for line in plain(text).split("\n")]
     parts = [part for line in lines for part in textwrap.wrap(line, _LINE_MAX)]
     return " + ".join(f'"{_escaped(part)}\\l"' for part in parts) or '""'
@@ -102,5 +102,5 @@ def _label(texts: Iterable[str]) -> str:
 
 def _escaped(text: str) -> str:
     # Graphviz reads HTML entities in every label.
-    text = text.replace("\\", "\\\\").replace('"', '\\"').replace("&", "&amp;")
-    return text.encode("ascii", "xmlcharrefreplace").decode()
+    # It mangles those of emoji, so other characters stay as they are, in DOT's default of UTF-8.
+    return text.replace("\\", "\\\\").replace('"', '\\"').replace("&", "&amp;")

@@ -13,19 +13,13 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from happysim.spec import liveness
-from happysim.spec import property as makers
-
 FOLDER = "properties"
 _US = "happysim"
 # Every function that returns a property or a decorator that makes one, and the class itself.
 _MAKERS = frozenset(
-    {"Property", "over", "assuming"}
-    | {
-        name
-        for name, each in (vars(makers) | vars(liveness)).items()
-        if "Property" in str(getattr(each, "__annotations__", {}).get("return", ""))
-    }
+    """Property over assuming always step_always reachable quiescent together must_break
+    monitor eventually leads_to recovers every_call_is_answered no_deadlock linearizable
+    consistent isolated""".split()  # noqa: SIM905 - a list would take a line for each
 )
 
 

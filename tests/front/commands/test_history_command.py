@@ -287,7 +287,10 @@ def test_what_does_not_go_with_transactions_is_refused(project: Project) -> None
     project.write("stale.edn", TRANSACTIONS)
     project.write("good.csv", GOOD)
     for options, said in [
-        (["stale.edn", "--model", "rw"], "line 1: the model rw has no 'append'; use --model append"),
+        (
+            ["stale.edn", "--model", "rw"],
+            "line 1: the model rw has no 'append'; use --model append",
+        ),
         (["stale.edn", "--model", "kv"], "has transactions; use append, rw or registers"),
         (["stale.edn", "--html", "a.html"], "--html draws calls on one object"),
         (["stale.edn", "--contract", "best"], "'best' is not an isolation level"),

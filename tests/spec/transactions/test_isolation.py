@@ -397,7 +397,11 @@ READ = ("r", "x", [1])
             "serializable",
             "record the whole list that it read",
         ),
-        (transactions("w x 1", "w x 1", "r x = 1"), "serializable", "write each value to a key only once"),
+        (
+            transactions("w x 1", "w x 1", "r x = 1"),
+            "serializable",
+            "write each value to a key only once",
+        ),
         ([("a", [("w", "x", None)])], "serializable", "a key holds before any write; write anoth"),
     ],
 )

@@ -185,5 +185,5 @@ def test_dot_shows_the_users_text_literally() -> None:
     text = dot(state_graph(nothing_is_heard.scenario, nothing_is_heard, 10))
     strings = re.findall(r'"((?:[^"\\\n]|\\.)*)\\l"', text)
     shown = [html.unescape(re.sub(r"\\(.)", r"\1", each)) for each in strings]
-    assert text.isascii()
+    assert "&#" not in text.replace("&amp;#", "")  # Graphviz mangles the entity of an emoji
     assert f"violated: {plain(TEXT)}" in "\n".join(shown)

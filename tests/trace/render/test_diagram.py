@@ -526,7 +526,7 @@ def renumbered(world: World) -> World:
 
 
 def test_changes_between_worlds_of_other_nodes_are_refused() -> None:
-    with pytest.raises(ScenarioError, match="not of lock, store, c1, c2 and of s, a"):
+    with pytest.raises(ScenarioError, match="got lock, store, c1, c2 and s, a"):
         changes(two_clients(), splitters())
 
 
@@ -583,3 +583,15 @@ def test_messages_are_matched_to_the_step_that_sent_them(
 def test_what_a_run_raised_is_known_without_a_property() -> None:
     assert raised(lock_run()) is None
     assert str(raised(follow(splitters(), RAISING))).startswith("Asker.share on a raised Value")
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "text"),
+    [
+        ("{('A',), ('D',)}", "{('A',), ('C',), ('D',)}", "+ ('C',)"),
+        ("[P(n=1), P(n=2), P(n=3)]", "[P(n=1), P(n=3)]", "- P(n=2)"),
+        ("[[1], [3]]", "[[2], [1], [3]]", "+ [2]"),
+    ],
+)
+def test_an_inserted_element_is_shown_whole(before: str, after: str, text: str) -> None:
+    assert replaced(before, after) == text

@@ -78,7 +78,10 @@ def add_history(commands: Any) -> None:
         "limits: 20 per call, at least 1,000,000); for transactions, write orders (default: 100)",
     )
     check.add_argument(
-        "--seconds", type=positive, metavar="S", help="time limit for reading and checking each file"
+        "--seconds",
+        type=positive,
+        metavar="S",
+        help="time limit for reading and checking each file",
     )
     check.add_argument(
         "--memory-mib", type=positive, metavar="M", help="memory limit for this process, in MiB"
@@ -252,6 +255,8 @@ def _report(
     )
     if options.html is not None and judged.history is not None:
         verdict = "unknown" if judged.holds is None else judged.text
-        save_history_page(judged.history(), plain(verdict), proof.part, options.html, title=str(path))
+        save_history_page(
+            judged.history(), plain(verdict), proof.part, options.html, title=str(path)
+        )
         console.out(f"written: {short_path(options.html)}; open it in a browser", highlight=False)
     return status

@@ -67,7 +67,9 @@ def _malformed(found: Recording, reads: dict[int, dict[str, Any]]) -> Finding | 
     for row, balances in reads.items():
         start = f"The read on line {found.lines[row]}"
         if extra := [each for each in balances if each not in accounts]:
-            why = f"{start} has the account {listed(extra)}, unlike the first read and all transfers."
+            why = (
+                f"{start} has the account {listed(extra)}, unlike the first read and all transfers."
+            )
             return Finding(False, "unexpected account", (row,), why)
         for account, balance in balances.items():
             if not _is_amount(balance):

@@ -98,7 +98,9 @@ def check_final_reads(found: Recording, settings: Settings) -> Finding:
             settings.limits.check()
             sums |= {each + found.values[row] for each in sums}
             if len(sums) > _SUMS_MAX:
-                return Finding(None, f"the indeterminate adds have over {_SUMS_MAX:,} possible sums")
+                return Finding(
+                    None, f"the indeterminate adds have over {_SUMS_MAX:,} possible sums"
+                )
     wrong = [read for read in final if _value(found, read) not in sums]
     if not wrong:
         return Finding(True)

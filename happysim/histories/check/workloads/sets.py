@@ -37,7 +37,9 @@ class _Set:
         self.found, self.limits = found, settings.limits
         self.reads = completed(found, "read")
         self.attempted = {
-            content(found.values[row]): row for row, kind in enumerate(found.kinds) if kind != "read"
+            content(found.values[row]): row
+            for row, kind in enumerate(found.kinds)
+            if kind != "read"
         }
         self.known: dict[Frozen, int] = {}
         for row in completed(found, "add") + completed(found, "broadcast"):
