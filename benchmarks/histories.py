@@ -1,6 +1,7 @@
 """Histories judged here and by Porcupine, in one run: processor seconds for each group of them.
 
 Usage: PYTHONPATH=. python benchmarks/histories.py [--recorded FOLDER] [--seconds LIMIT] [TEXT ...]
+       PYTHONPATH=. python benchmarks/histories.py --files [--calls N] [--baseline CHECKOUT]
 
 With texts, the groups that have each in their name are judged; one text five times gives five rows.
 
@@ -10,6 +11,10 @@ history the fastest of three runs counts. Both sides are given calls that are re
 takes to make a `History` of them stands in a column of its own. A group is judged in a process of
 its own, whose peak of memory is shown, calls included.
 
+With --files, one history is written in each format, and `happysim history check` reads and checks
+it in a process of its own. The CPU time and peak memory are those of the whole process, imports
+included. CHECKOUT is another version to compare with: a checkout, or a Python that has it.
+
 Porcupine is a Go module: without `go`, or where the module cannot be had, its column says so. It
 may take LIMIT seconds (3) for a history, and counts with those where it does not end.
 """
@@ -18,6 +23,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import os
 import resource
 import shutil
 import subprocess
@@ -34,6 +40,7 @@ from happysim.content.prng import Random
 from happysim.histories.check.models import model_of
 from happysim.histories.files import read_history
 from happysim.spec.linearizability import linearize
+from tests.histories import written
 from tests.support.histories import RECORDED, Timed
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -220,6 +227,58 @@ def judged_by_peer(peer: str, group: str, folder: Path | None, seconds: float) -
     return text + (f"  gave up {lost} of {len(found)}" if lost else "")
 
 
+FILES = {
+    "events.jsonl": written.json_lines,
+    "events.edn": written.edn,
+    "calls.jsonl": written.json_calls,
+    "calls.csv": written.csv_calls,
+}
+
+
+def write_files(folder: Path, count: int) -> None:
+    """Write the calls of five clients on a register, with unique values, in each format."""
+    calls = []
+    for client, asked, begin, end, result in made(Register(), 5, count, unique_values, 0):
+        number, value = int(client[1:]), getattr(asked, "value", None)
+        times = 10 * begin + number, 10 * end + 5 + number  # no two are equal
+        calls.append(
+            written.Op(number, "read" if value is None else "write", value, *times, result)
+        )
+    for name, write in FILES.items():
+        (folder / name).write_text(write(calls), encoding="utf-8")
+
+
+def cost_of(version: Path, file: Path) -> tuple[float, float]:
+    """Return the CPU seconds and peak MiB of checking `file` with a checkout or an interpreter."""
+    python, path = (version / ".venv/bin/python", version) if version.is_dir() else (version, "")
+    python = python if python.exists() and version != ROOT else Path(sys.executable)
+    command = [str(python), "-m", "happysim", "history", "check", str(file)]
+    environment = os.environ | {"PYTHONPATH": str(path)}
+    with subprocess.Popen(command, cwd=file.parent, env=environment, stdout=subprocess.PIPE) as run:
+        assert run.stdout is not None
+        said = run.stdout.read()
+        _, status, used = os.wait4(run.pid, 0)
+        run.returncode = os.waitstatus_to_exitcode(status)
+    assert run.returncode == 0, said
+    return used.ru_utime + used.ru_stime, used.ru_maxrss / 1024
+
+
+def compare_files(count: int, baseline: Path | None) -> None:
+    """Print a line for each format."""
+    print(f"{f'{count:,} calls':<16}{'CPU s':>8}{'MiB':>6}{'baseline s':>12}{'MiB':>6}{'ratio':>7}")
+    with tempfile.TemporaryDirectory() as place:
+        # A child's peak memory starts at that of its parent, so another process writes the files.
+        script = [sys.executable, str(Path(__file__).resolve())]
+        subprocess.run([*script, "--write", place, "--calls", str(count)], check=True)
+        for name in FILES:
+            seconds, mib = cost_of(ROOT, Path(place, name))
+            line = f"{name:<16}{seconds:>8.2f}{mib:>6.0f}"
+            if baseline is not None:
+                theirs, their_mib = cost_of(baseline.absolute(), Path(place, name))
+                line += f"{theirs:>12.2f}{their_mib:>6.0f}{theirs / seconds:>7.1f}"
+            print(line, flush=True)
+
+
 def main(folder: Path | None, seconds: float, texts: list[str]) -> None:
     """A line for each group."""
     print(f"{'group':<32}{'calls read':>12}{'judged':>10}{'MiB':>6}{'Porcupine':>12}{'MiB':>9}")
@@ -242,10 +301,18 @@ if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=str(__doc__).splitlines()[0])
     parser.add_argument("--recorded", type=Path, default=RECORDED, help="files with their verdicts")
     parser.add_argument("--seconds", type=float, default=3.0, help="for a history, by the peer")
+    parser.add_argument("--files", action="store_true", help="measure reading and checking files")
+    parser.add_argument("--calls", type=int, default=200_000, help="in each of those files")
+    parser.add_argument("--baseline", type=Path, help="a checkout or interpreter to compare with")
+    parser.add_argument("--write", type=Path, help=argparse.SUPPRESS)
     parser.add_argument("--one", help=argparse.SUPPRESS)
     parser.add_argument("texts", nargs="*", metavar="TEXT", help="in the names of groups")
     options = parser.parse_args()
-    if options.one:
+    if options.write:
+        write_files(options.write, options.calls)
+    elif options.files or options.baseline:
+        compare_files(options.calls, options.baseline)
+    elif options.one:
         one(options.one, options.recorded)
     else:
         main(options.recorded, options.seconds, options.texts)

@@ -33,7 +33,7 @@ def test_a_choice_that_no_result_shows_is_kept_open_until_one_does() -> None:
     for item in (1, 2):
         assert linearize(in_turn(*start, ("take", item)), Pool()).order[-1].operation == "take"
     why = linearize(in_turn(*start, ("take", 3)), Pool()).explanation
-    assert "a[3] 'take' -> 3, but the result here is 1 or 2" in why
+    assert "a[3] 'take' -> 3: expected 1 or 2, got 3" in why
 
 
 class Stamps(NondeterministicObject):

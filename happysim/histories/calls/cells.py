@@ -48,8 +48,9 @@ def value_of(text: str) -> Any:
 
 def has_lookalikes(found: Recording) -> bool:
     """Return whether a loose reading could make different keys or values equal."""
-    columns = found.keys or (), found.values, found.results
-    return not all({int, type(None)}.issuperset(map(type, each)) for each in columns)
+    values = [*(found.keys or ()), *found.values, *found.results]
+    is_changed = Simplifier(collections=True, numbers=True).all(values) != values
+    return is_changed or float in set(map(type, values))
 
 
 def with_types(found: Recording, records: Records, numbers: Numbers) -> Recording:
@@ -121,7 +122,9 @@ def simplified(found: Recording, reading: Reading) -> Recording:
     has_own = reading.operations is not None
     if not (reading.loose or reading.plain_names or has_own):
         return found
-    simplifier = Simplifier(collections=reading.loose or has_own, numbers=reading.loose)
+    simplifier = Simplifier(
+        collections=reading.loose or has_own, pairs=has_own, numbers=reading.loose
+    )
     keys = found.keys and simplifier.all(found.keys)
     values, results = simplifier.all(found.values), simplifier.all(found.results)
     if simplifier.has_merged and not reading.loose:

@@ -15,7 +15,7 @@ from typing import Any
 from happysim.histories.calls.faults import faults_of, is_fault
 from happysim.histories.calls.names import READS, arguments, clients_of, kinds_of
 from happysim.histories.fields.numbers import Numbers
-from happysim.histories.fields.outcomes import YES, outcomes_of, word_of
+from happysim.histories.fields.outcomes import OUTCOMES, YES, outcomes_of, word_of
 from happysim.histories.fields.times import Clock, read_times
 from happysim.histories.fields.typed import MapValue
 from happysim.histories.recording import (
@@ -158,7 +158,8 @@ def _results(
         rows = enumerate(zip(kinds, outcomes, strict=True))
         read = [row for row, (kind, each) in rows if kind in READS and each == OK]
         is_in_value = records.table.in_order or any(values[row] not in missing for row in read)
-        if is_in_value or MapValue in set(map(type, results)):
+        is_status = bool(read) and all(word_of(results[row]) in OUTCOMES for row in read)
+        if is_in_value or is_status or MapValue in set(map(type, results)):
             records.drop("result")
             return values, False
     return [b if a in missing else a for a, b in zip(results, values, strict=True)], True

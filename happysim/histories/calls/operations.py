@@ -104,9 +104,14 @@ def _standard(found: Recording, also: Sequence[str] = ()) -> tuple[list[Any], li
     if "append" in present:
         values = _for_appends(found, results)
     if not present.isdisjoint(ATTEMPTS):
-        for row, kind in enumerate(kinds):
-            if kind in ATTEMPTS and found.returned[row] is not None:
-                results[row] = _succeeded(found, row)
+        rows = [row for row, kind in enumerate(kinds) if kind in ATTEMPTS]
+        # 0 and 1 may also repeat the argument, such as the owner of a lock.
+        has_flags = found.has_results and any(
+            type(found.results[row]) is int and found.results[row] != values[row] for row in rows
+        )
+        for row in rows:
+            if found.returned[row] is not None:
+                results[row] = _succeeded(found, row, has_flags)
     makers = _makers(has_keys=found.keys is not None or "append" in present)
     keys = found.keys or [None] * len(kinds)
     return [makers[kind](k, v) for kind, k, v in zip(kinds, keys, values, strict=True)], results
@@ -146,16 +151,16 @@ def _for_appends(found: Recording, results: list[Any]) -> list[Any]:
     return [empty if value is None else value for _, value in pairs]
 
 
-def _succeeded(found: Recording, row: int) -> bool:
+def _succeeded(found: Recording, row: int, has_flags: bool) -> bool:
     """Return whether a compare-and-set, acquire or release that returned had its effect."""
     result, is_ok = found.results[row], found.outcomes[row] == OK
-    is_echo = freeze(result) == freeze(found.values[row])
-    # Outside a column of results, 0 and 1 are arguments, such as the owner of a lock.
-    is_answer = isinstance(result, bool | str) or (found.has_results and not is_echo)
-    if is_answer and not (is_ok and is_echo) and word_of(result) in YES | NO:
-        return (
-            word_of(result) in YES if found.has_results else word_of(result) not in ("false", "no")
-        )
+    is_echo, word = freeze(result) == freeze(found.values[row]), word_of(result)
+    if type(result) is int:
+        is_answer = has_flags
+    else:
+        is_answer = not (is_ok and is_echo) and (found.has_results or word.isalpha())
+    if is_answer and word in YES | NO:
+        return word in YES
     if is_ok or (is_echo and found.has_results and result is not None):
         return True
     raise FileError.at(

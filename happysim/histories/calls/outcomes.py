@@ -111,8 +111,8 @@ def _is_false(result: Any) -> bool:
 def _is_error(kind: str, result: str, outcome: str) -> bool:
     """Return whether the result of an operation that returns data is an error instead."""
     word = word_of(result)
-    if kind not in READS:  # a user's own model may answer "failed"
-        return outcome == INFO and word in OUTCOMES
+    if kind not in READS:  # a user's own model may answer "failed" or "error"
+        return word in ("timeout", "timed_out", "timedout")
     return outcome != OK and (word in OUTCOMES or bool(_ERROR_MESSAGE.match(word)))
 
 

@@ -80,8 +80,10 @@ def _outcomes(records: Records, rows: Sequence[int], ends: Sequence[Any]) -> lis
     """Return the outcome of each row, by its status and its end time."""
     outcomes = [RETURNED] * len(ends)
     if "kind" in records.columns:
-        cells, kept = records.columns["kind"], set(rows)
-        cells = [cell if row in kept else None for row, cell in enumerate(cells)]
+        cells = records.columns["kind"]
+        if len(rows) < len(cells):
+            kept = set(rows)
+            cells = [cell if row in kept else None for row, cell in enumerate(cells)]
         outcomes = outcomes_of(cells, records.lines, blank=RETURNED)
         if INVOKE in outcomes:
             line = records.lines[outcomes.index(INVOKE)]

@@ -15,7 +15,7 @@ from happysim.histories.recording import FileError
 _NAMES = {
     "client": "client process thread worker session connection actor user node host",
     "op": "op operation f function action method command call func verb",
-    "key": "key register object item variable resource k path",
+    "key": "key register object item variable resource k path lock mutex queue topic",
     "value": "value val arg args argument input written write_value new_value param payload",
     "expected": "expected expect old old_value compare",
     "update": "update new replacement swap",
@@ -140,7 +140,8 @@ def fields_of(headings: Iterable[str], line: int, without: Collection[str] = ())
         if found is None or meant.get(heading, found[0]) in without:
             continue
         field, rank = meant.get(heading, found[0]), found[1]
-        if field in best and (field in _ONCE or best[field][0] == rank):
+        is_clear = field == "key" and field in best and 0 in (rank, best[field][0])
+        if field in best and ((field in _ONCE and not is_clear) or best[field][0] == rank):
             raise FileError.at(
                 line,
                 f"{best[field][1]!r} and {heading!r} may both be the {field} of a call; rename "

@@ -15,7 +15,7 @@ _JEPSEN = {
     "index": "index", "final": "final",
 }  # fmt: skip
 # What other tools add to Jepsen's keys. These are only used for what the value leaves out.
-_BESIDE_JEPSEN = ("key", "expected", "update", "result")
+_BESIDE_JEPSEN = ("key", "expected", "update", "result", "time")
 _STRAY_BYTE = re.compile(r"\\udc[89a-f]")
 _CANDIDATES_MAX = 4
 
@@ -64,16 +64,11 @@ def _jepsen_fields(table: Table, headings: list[str]) -> dict[str, str]:
     if not (types and is_events and types <= {INVOKE, OK, FAIL, INFO}):
         return {}
     for field, _, heading in sorted(others):
-        if field in _BESIDE_JEPSEN and (field != "key" or _is_key(table, heading)):
-            found.setdefault(field, heading)
-        elif field == "time" and not table.in_order:
+        # In EDN only the exact names count, such as Porcupine's `:key`.
+        is_meant = not table.in_order or heading in (field, "new")
+        if field in _BESIDE_JEPSEN and is_meant:
             found.setdefault(field, heading)
     return found
-
-
-def _is_key(table: Table, heading: str) -> bool:
-    """Return whether a heading beside Jepsen's is a key: in EDN, only Porcupine's `:key` is."""
-    return not table.in_order or heading == "key"
 
 
 def _reconsider_kind(records: Records) -> None:

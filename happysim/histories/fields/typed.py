@@ -8,8 +8,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from decimal import Decimal
+from operator import itemgetter
 from typing import Any
 
 from happysim.content.freeze import keep_whole
@@ -127,13 +129,15 @@ def _order(items: Sequence[Any]) -> list[int]:
 class Simplifier:
     """Replaces typed values by plain ones: keywords by strings, and optionally more.
 
-    With `collections`, a set becomes a sorted tuple, a map a tuple of pairs, and a tagged value
-    loses its tag. With `numbers`, numerals and whole floats become the numbers that they spell.
-    `has_merged` says whether two different values became equal.
+    With `collections`, a set becomes a sorted tuple and a tagged value loses its tag; with `pairs`
+    too, a map becomes a tuple of pairs. With `numbers`, numerals and whole floats become the
+    numbers that they spell. `has_merged` says whether two different values became equal.
     """
 
-    def __init__(self, *, collections: bool = False, numbers: bool = False) -> None:
-        self._collections, self._numbers = collections, numbers
+    def __init__(
+        self, *, collections: bool = False, pairs: bool = False, numbers: bool = False
+    ) -> None:
+        self._collections, self._pairs, self._numbers = collections, pairs, numbers
         self._unchanged = _NUMBERS - {float} if numbers else _NUMBERS
         self._origins: dict[Any, object] = {}
         self.has_merged = False
@@ -164,13 +168,18 @@ class Simplifier:
         if isinstance(value, SetValue):
             return tuple(sorted(self.all(value), key=repr))
         if isinstance(value, MapValue):
-            pairs = zip(map(str, self.all(value.keys)), self.all(value.values), strict=True)
-            made = tuple(sorted(pairs, key=lambda pair: pair[0]))
-            self.has_merged |= self._origins.setdefault(("map", made), repr(value.keys)) != repr(
-                value.keys
-            )
-            return made
+            return self._map(value)
         return self.all([value.value])[0] if isinstance(value, Tagged) else value
+
+    def _map(self, value: MapValue) -> Any:
+        keys, values = self.all(value.keys), self.all(value.values)
+        if not self._pairs:
+            with suppress(ValueError):  # otherwise two keys would become one
+                return MapValue.of(keys, values)
+            return value
+        made = tuple(sorted(zip(map(str, keys), values, strict=True), key=itemgetter(0)))
+        self.has_merged |= self._origins.setdefault((MapValue, made), value.keys) != value.keys
+        return made
 
 
 def number_of(number: Decimal) -> Any:

@@ -47,7 +47,7 @@ _TOKEN = re.compile(
     re.VERBOSE | re.DOTALL,
 )
 _INTEGER = re.compile(r"([+-]?(?:0|[1-9][0-9]{0,4000}))(?:N|/([1-9][0-9]{0,4000}))?")
-_FLOAT = re.compile(r"[+-]?(?:0|[1-9][0-9]*)(?:\.[0-9]*)?(?:[eE][+-]?[0-9]{1,9})?M?")
+_FLOAT = re.compile(r"[+-]?(?:0|[1-9][0-9]*)(?:\.[0-9]*)?(?:[eE][+-]?[0-9]{1,4})?M?")
 _INSTANT = re.compile(r"(.*T[0-9:]{8})(?:\.([0-9]+))?(Z|[+-][0-9:]{5})")
 _CLOSES = {"{": "}", "#{": "}", "[": "]", "(": ")"}
 _WORDS = {"nil": None, "true": True, "false": False}

@@ -160,7 +160,7 @@ class EntryReader:
             if name not in table.columns:
                 table.columns[name] = [None] * len(table.lines)
         for name, column in table.columns.items():
-            column += columns.get(name) or [None] * len(lines)
+            column.extend(columns.get(name) or [None] * len(lines))
         table.lines += lines
 
     def _learn(self, entries: Sequence[dict[str, Any]]) -> None:

@@ -22,6 +22,7 @@ _BETWEEN = re.compile(r"(?:[\s,]+|//[^\n]*|\#[^\n]*)*+")
 _KEY = re.compile(r'\s*[{,]\s*"((?:[^"\\]|\\.)*+)"\s*:\s*')
 _LIST_OF_OBJECTS = re.compile(r"\[\s*(?=\{)")
 _CONTAINERS = frozenset({list, dict})
+_EXPONENT_MAX = 9999
 _LONG = 1 << 20  # characters
 _BYTES_A_CHARACTER = 12  # of parsed short numbers, as a list and as a tuple
 
@@ -40,6 +41,8 @@ def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 def _float(text: str) -> float | Decimal:
     number = float(text)
     shortest = repr(number)
+    if not number and abs(Decimal(text).adjusted()) > _EXPONENT_MAX:
+        raise ValueError
     # Adding zero turns -0.0 into 0.0, which it equals.
     return number + 0.0 if shortest == text or Decimal(shortest) == Decimal(text) else Decimal(text)
 
@@ -122,4 +125,5 @@ def _has_entries(syntax: Json, text: str, key: str, at: int) -> bool:
     if start is None or (field is not None and field[0] in ("value", "result")):
         return False
     first, _ = syntax.entry(text, start.end())
-    return sum(field_of(name) is not None for name in first) > 2
+    fields = {found[0] for found in map(field_of, first) if found is not None}
+    return len(fields) > 1 and not fields.isdisjoint(("op", "value"))

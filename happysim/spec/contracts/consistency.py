@@ -13,7 +13,7 @@ from happysim.spec.contracts.sessions import judge_sessions
 from happysim.spec.contracts.sources import Sources, obstacle
 from happysim.spec.linearizability import events_in, witness_within
 from happysim.spec.linearizability.commands import as_commands
-from happysim.spec.linearizability.dead_ends import call_text
+from happysim.spec.linearizability.dead_ends import call_name, call_text
 from happysim.spec.linearizability.frontier import Frontiers
 from happysim.spec.linearizability.limits import LimitReached, Limits
 from happysim.spec.nondeterministic import determinized
@@ -30,7 +30,13 @@ _SHOWN = 12
 
 @dataclass(frozen=True)
 class Consistency:
-    """What `consistency` found. It `holds`, is `broken`, or `unknown`; `explanation` says why."""
+    """The result of `consistency`. Exactly one of `holds`, `broken` and `unknown` is true.
+
+    Attributes:
+        explanation: The verdict in words, with the evidence for a violation.
+        finding: The raw result, which refers to calls by their index in `history.spans()`.
+        history: The history that was checked.
+    """
 
     explanation: str
     finding: Finding = field(repr=False)
@@ -38,24 +44,27 @@ class Consistency:
 
     @property
     def holds(self) -> bool:
+        """Whether the history satisfies the consistency model."""
         return self.finding.holds is True
 
     @property
     def broken(self) -> bool:
+        """Whether the history violates the consistency model."""
         return self.finding.holds is False
 
     @property
     def unknown(self) -> bool:
+        """Whether a limit was reached before the search could decide."""
         return self.finding.holds is None
 
     @cached_property
     def order(self) -> tuple[Call, ...]:
-        """Where it holds, a witness: an order of the calls; for session guarantees, of writes."""
+        """If the model holds, a witness order of all calls; for session guarantees, of writes."""
         return self._calls(self.finding.order)
 
     @cached_property
     def calls(self) -> tuple[Call, ...]:
-        """Where it is broken, the calls that the explanation is about."""
+        """If the model is violated, the calls that `explanation` refers to."""
         return self._calls(self.finding.calls)
 
     def _calls(self, rows: Sequence[int]) -> tuple[Call, ...]:
@@ -64,8 +73,8 @@ class Consistency:
 
     def __bool__(self) -> bool:
         raise TypeError(
-            "a Consistency is one of three things, not true or false; ask it `.holds`, `.broken` "
-            "or `.unknown`"
+            "a Consistency has three possible outcomes, so it is neither true nor false; "
+            "use `.holds`, `.broken` or `.unknown`"
         )
 
 
@@ -78,13 +87,33 @@ def consistency(
     seconds: float | None = None,
     memory_mib: float | None = None,
 ) -> Consistency:
-    """Judge whether the calls of `history` on `object` keep a contract.
+    """Check a recorded history for sequential consistency or session guarantees.
 
-    "sequential": one copy gives the same results in some order that keeps each client's own.
-    "read your writes", "monotonic reads", "monotonic writes" and "writes follow reads" are for
-    registers and maps; name several with commas between, or all four as "session".
+    A session is a client. Two calls of a client are ordered only if one returned before the other
+    was invoked. An indeterminate call may take effect at any later time, or never.
 
-    Limits and errors are those of `linearize`; HistoryError also for a contract that does not fit.
+    Sequential consistency applies to any object; all keys are checked together. Session guarantees
+    apply to `Register` and `KeyValue` without compare-and-set. They assume one order of all writes;
+    a read returns the outcome of some of the writes that were invoked before it returned. A read of
+    a register shows only one write, so the two guarantees on writes can only be violated together
+    with one on reads, or by appends.
+
+    Both checks are fastest if each value is written to a key once. Otherwise a thousand calls can
+    take very long, so set a limit.
+
+    Args:
+        history: The calls, for example from `History.read` or `History.timed`.
+        object: The sequential specification (model), such as `Register()`.
+        contract: The consistency model: "sequential", "session" for all four session guarantees,
+            or a comma-separated list of "read your writes", "monotonic reads", "monotonic writes"
+            and "writes follow reads".
+        budget: How many search configurations to visit at most. None is no limit.
+        seconds: A limit on wall-clock time.
+        memory_mib: A limit on the memory of this process.
+
+    Raises:
+        HistoryError: If `contract` is unknown or does not apply to the operations. The other errors
+            are those of `linearize`.
     """
     limits, promised = Limits(budget, seconds, memory_mib), contract_of(contract)
     object = as_object(object)
@@ -104,8 +133,8 @@ def consistency(
 def _check_fit(events: Events, object: SequentialObject, contract: Contract) -> None:
     if contract.guarantees and (what := obstacle(events, object)):
         raise HistoryError(
-            "session guarantees are about the reads and writes of a Register or a KeyValue, and "
-            f"say nothing of {what}; take the contract 'sequential'"
+            "session guarantees apply to the reads and writes of a Register or a KeyValue, not "
+            f"to {what}; check 'sequential' instead"
         )
 
 
@@ -121,11 +150,11 @@ def _judge(events: Events, object: SequentialObject, contract: Contract, limits:
 def _lines(events: Events, contract: Contract, found: Finding, limits: Limits) -> Iterator[str]:
     if found.holds is None:
         got = f"the longest order found has {len(found.order)} of {len(events.clients)} calls"
-        hint = "it takes least where no value is written twice"
+        hint = "the check is fastest if no value is written twice"
         yield f"unknown: {limits.over()}; {got if found.order else hint}"
     elif found.holds:
         count = overlapping(events)
-        unordered = f", with no order between calls of one client that overlap or touch: {count:,}"
+        unordered = f", leaving overlapping calls of one client unordered: {count:,}"
         yield contract.verdict(True) + (unordered if count else "")
     else:
         yield f"{contract.verdict(False)}:"
@@ -133,11 +162,7 @@ def _lines(events: Events, contract: Contract, found: Finding, limits: Limits) -
         if not named and len(found.calls) > _SHOWN:
             yield "  ..."
         yield from (f"  {call_text(events, row)}" for row in sorted(named) or found.calls[-_SHOWN:])
-        yield from (reason.said(partial(_name, events)) for reason in found.reasons)
-
-
-def _name(events: Events, row: int) -> str:
-    return f"{events.clients[row]}[{events.indexes[row]}]"
+        yield from (reason.said(partial(call_name, events)) for reason in found.reasons)
 
 
 def consistent(
@@ -147,9 +172,18 @@ def consistent(
     name: str = "",
     **arguments: Any,
 ) -> Property:
-    """The history of the scenario's clients keeps a contract of `consistency`.
+    """Return the property that the clients' history satisfies a weaker consistency model.
 
-    `own_writes_are_seen = consistent(two_replicas, Register(), "read your writes")`.
+    A search checks it in every state, and a simulation at the end of each run::
+
+        own_writes_are_seen = consistent(two_replicas, Register(), "read your writes")
+
+    Args:
+        scenario: The function that returns the initial state.
+        object: The sequential specification (model).
+        contract: The consistency model, as for `consistency`.
+        name: The name of the property. By default it is derived from `contract`.
+        **arguments: Arguments for `scenario`.
     """
     promised, object = contract_of(contract), as_object(object)
     _check_fit(History().events, object, promised)
@@ -163,6 +197,6 @@ def consistent(
         return True if found.holds else found.explanation
 
     holds.__name__ = name or promised.name.replace(" ", "_")
-    holds.__doc__ = f"Every history keeps {promised.name}."
+    holds.__doc__ = f"Every history satisfies {promised.name}."
     holds.__module__ = getattr(scenario, "__module__", "")
     return Property(Sort.CONSISTENT, scenario_of(scenario, arguments), holds)

@@ -28,7 +28,7 @@ class Contract(NamedTuple):
         """What is said of a history."""
         if not self.guarantees:
             return "sequentially consistent" if holds else "not sequentially consistent"
-        return f"{'keeps' if holds else 'breaks'} {self.name}"
+        return f"{'satisfies' if holds else 'violates'} {self.name}"
 
 
 def contract_of(text: str) -> Contract:
@@ -42,8 +42,8 @@ def contract_of(text: str) -> Contract:
     if names <= {*GUARANTEES}:
         return Contract(tuple(each for each in GUARANTEES if each in names))
     raise HistoryError(
-        f"{text!r} is no contract for calls; write sequential, session, or some of "
-        f"{', '.join(each.replace(' ', '-') for each in GUARANTEES)}, with commas between"
+        f"{text!r} is not a consistency model for calls; use sequential, session, or some of "
+        f"{', '.join(each.replace(' ', '-') for each in GUARANTEES)}, separated by commas"
     )
 
 

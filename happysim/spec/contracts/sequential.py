@@ -119,8 +119,8 @@ class FewCalls:
         text = (
             f"No order of these {len(calls):,} calls fits their results and each client's order"
             if len(calls) > 1
-            else "This call cannot give its result"
+            else "This call cannot return its result"
         )
         if len(calls) < len(events.clients):
-            text += ", whenever the others took effect"
+            text += ", whatever the other calls did"
         return Finding(False, order, calls, sorted(stuck.values()), [Reason(f"{text}.")])

@@ -18,7 +18,7 @@ from happysim.spec.contracts.contract import GUARANTEES, Finding, Reason
 from happysim.spec.contracts.sources import Source, Sources, spend
 from happysim.spec.contracts.write_order import WriteOrder
 
-_OTHERS = Reason("Other writes left the same values, and with those there is a conflict too.")
+_OTHERS = Reason("Other writes have the same values, but they lead to a conflict too.")
 
 
 def judge_sessions(sources: Sources, guarantees: Sequence[str]) -> Finding:
@@ -67,7 +67,7 @@ def _of_sure_reads(
         begun = sources.begun(read)
         ways = [*islice(sources.of(read, len(events.clients) if sees_future else begun), 2)]
         if not ways:
-            return _alone(read, "{0} shows what nobody had written."), seen, unsure
+            return _alone(read, "{0} returns a value that had not been written."), seen, unsure
         (seen if len(ways) == 1 and max(ways[0]) < begun else unsure)[read] = ways[0]
     return WriteOrder(sources, seen, guarantees).finding(), seen, unsure
 

@@ -73,12 +73,15 @@ class _Rows:
 
 @dataclass(frozen=True, slots=True)
 class Linearization(_Rows):
-    """What `linearize` found. As a verdict, it `holds`, is `broken`, or `unknown`.
+    """The result of `linearize`. Exactly one of `holds`, `broken` and `unknown` is true.
 
-    `order` is a witness if the history is linearizable: every completed call, and the open ones
-    that took effect. If it is not, or nobody knows, `order` is the longest order found on a part
-    that has none, or none yet; `explanation` says why no call can follow, or what ran out.
-    `configurations` counts the work.
+    Attributes:
+        outcome: The same verdict as an enum member.
+        order: If the history is linearizable, a witness: all completed calls and the indeterminate
+            ones that took effect. Otherwise, the longest valid order that was found for the key
+            that failed or was left undecided.
+        explanation: Why no call can extend that order, or which limit was reached.
+        configurations: How many search configurations were visited.
     """
 
     outcome: Outcome
@@ -99,20 +102,23 @@ class Linearization(_Rows):
 
     @property
     def holds(self) -> bool:
+        """Whether the history is linearizable."""
         return self.outcome is Outcome.LINEARIZABLE
 
     @property
     def broken(self) -> bool:
+        """Whether the history is not linearizable."""
         return self.outcome is Outcome.NOT_LINEARIZABLE
 
     @property
     def unknown(self) -> bool:
+        """Whether a limit was reached before the search could decide."""
         return self.outcome is Outcome.UNKNOWN
 
     def __bool__(self) -> bool:
         raise TypeError(
-            "a Linearization is one of three things, not true or false; ask it `.holds`, `.broken` "
-            "or `.unknown`"
+            "a Linearization has three possible outcomes, so it is neither true nor false; "
+            "use `.holds`, `.broken` or `.unknown`"
         )
 
 
@@ -125,19 +131,35 @@ def linearize(
     seconds: float | None = None,
     memory_mib: float | None = None,
 ) -> Linearization:
-    """Search for an order of the calls of `history` in which `object` gives the same results.
+    """Check whether a recorded history is linearizable.
 
-    `budget` is how many configurations may be entered before the answer is UNKNOWN; `seconds` is
-    how long it may take, and `memory_mib` how much memory this process may use. None: no limit.
-    The parts of an object (see `SequentialObject.key`) are searched in turns of growing length, so
-    a part that is soon refuted ends the search, whatever the others would cost.
+    It is if its calls have an order that respects real time and in which `object` returns the same
+    results. Independent keys (see `SequentialObject.key`) are searched in turns, so a key with a
+    violation ends the search however hard the others are. The cost depends mostly on how many calls
+    overlap, and is lowest if no value is written to a register twice.
 
-    A call that its client gave up may take effect at any later time, or never. Without
-    `late_effects` it does so before the next call of that client, or never; clients then make one
-    call at a time.
+    Requests to a replicated machine (`ClientRequest`, `ReadRequest`) are checked as their commands:
+    retries count as one call, a redirected call stays open, and a `Rejected` call must be one for
+    which the model raises.
 
-    Raises ValueError for a negative budget, HistoryError for a history that no order of events
-    makes, and ObjectError or UnknownOperation if the object does not keep its contract.
+    Args:
+        history: The calls, for example from `History.read` or `History.timed`.
+        object: The sequential specification (model), such as `Register()`.
+        budget: How many search configurations to visit at most. None is no limit.
+        late_effects: Whether a timed-out call may take effect at any later time. If false, it
+            takes effect before its client's next call or never, and each client must make one call
+            at a time.
+        seconds: A limit on wall-clock time.
+        memory_mib: A limit on the memory of this process.
+
+    Returns:
+        The verdict, which is unknown if a limit was reached.
+
+    Raises:
+        ValueError: If a limit is negative.
+        HistoryError: If no order of events could have produced `history`.
+        UnknownOperation: If `object` does not support an operation.
+        ObjectError: If `object` is not a valid sequential specification.
     """
     limits = Limits(budget, seconds, memory_mib)
     object = as_object(object)
@@ -181,7 +203,7 @@ def events_in(history: History) -> Events:
     """The events of what was given as a history. Raises HistoryError where it is none."""
     if not isinstance(history, History):
         raise HistoryError(
-            f"a {type(history).__name__} is no History; make one of recorded calls with "
+            f"a {type(history).__name__} is not a History; build one from recorded calls with "
             "History.timed([(client, operation, invoked, returned, result), ...])"
         )
     return history.events

@@ -19,7 +19,9 @@ def refutation(part: Part) -> str:
         return _explained(part, "; the longest found has")
     few = part.of(part.wrong)
     count = len(few.completed)
-    return _explained(few, f". Take {count} of them alone: the longest order found has", part)
+    return _explained(
+        few, f". The violation needs only {count} of them, whose longest order has", part
+    )
 
 
 def violation_text(part: Part, violation: Violation) -> str:
@@ -39,7 +41,7 @@ def progress(part: Part) -> str:
 
 
 def _of(part: Part) -> str:
-    return f" on part {part.key!r}" if part.key is not None else ""
+    return f" on key {part.key!r}" if part.key is not None else ""
 
 
 def _explained(part: Part, found: str, whole: Part | None = None) -> str:
@@ -57,14 +59,14 @@ def _explained(part: Part, found: str, whole: Part | None = None) -> str:
         *(["  ..."] if len(rows) > _SHOWN else []),
         *(f"  {call_text(part.events, row)}" for row in rows[-_SHOWN:]),
         f"The state is then {_short(repr(part.judge.shown(end.state)))}. "
-        "By real time the next call could be",
+        "Real-time order allows these calls next:",
         *(f"  {line}" for line in _candidates(part, end, ready, opened)),
     ]
     if later:
-        text.append(f"The calls left over ({later}) were invoked after one of these had returned.")
+        text.append(f"The remaining calls ({later}) were invoked after one of these had returned.")
     if end.ruled_out >= 0 and end.ruled_out not in ready:
         read = call_text(part.events, part.completed[end.ruled_out])
-        text.append(f"One of them is {read}, and no calls that may come first give that result.")
+        text.append(f"One of them is {read}, and no sequence of earlier calls gives that result.")
     return "\n".join(text)
 
 
@@ -98,23 +100,32 @@ def _candidates(part: Part, end: DeadEnd, ready: list[int], opened: list[int]) -
         call = call_text(part.events, part.completed[at])
         _, result = answer(calls, judge, end.state, calls.operations[at])
         here = _short(repr(judge.contents.value(result)))
+        got = _short(repr(judge.contents.value(calls.results[at])))
         if result == calls.results[at]:
-            yield f"{call}, which is right here but helps no other call"
+            yield f"{call}, which is correct here but does not enable another call"
         elif at == end.ruled_out:
-            yield f"{call}, but the result here is {here}, and no call that may come first helps"
+            yield f"{call}: expected {here}, got {got}; no concurrent call explains this"
         else:
-            yield f"{call}, but the result here is {here}"
+            yield f"{call}: expected {here}, got {got}"
     for at in opened:
         if answer(calls, judge, end.state, calls.open_operations[at])[0] != end.state:
             call = call_text(part.events, part.opened[at])
-            yield f"{call}, which may take effect here but helps no other call"
+            yield f"{call}, which may take effect here but does not enable another call"
 
 
 def call_text(events: Events, row: int) -> str:
     """A call for people: who made it, what it asked and what it got."""
     what = f"{events.operations[row]!r} "
-    what += "(open)" if events.returned[row] is None else f"-> {events.results[row]!r}"
-    return _short(f"{events.clients[row]}[{events.indexes[row]}] {what}")
+    what += "(indeterminate)" if events.returned[row] is None else f"-> {events.results[row]!r}"
+    return _short(f"{call_name(events, row)} {what}")
+
+
+def call_name(events: Events, row: int) -> str:
+    """Return `c[0]` for the first call of client c. A call that c gave up has a lane of its own."""
+    client, mark, number = events.clients[row].rpartition("~")
+    if mark and number.isdecimal() and events.returned[row] is None:
+        return f"{client}[timed out #{number}]"
+    return f"{events.clients[row]}[{events.indexes[row]}]"
 
 
 def _short(text: str) -> str:

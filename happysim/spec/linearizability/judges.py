@@ -90,8 +90,8 @@ class ObjectJudge:
         operation, result = self.calls[call]
         value, _ = self.object.apply(self.contents.value(state), operation)
         raise ObjectError(
-            f"{type(self.object).__name__}.observes() is true of {operation!r} -> {result!r}, but "
-            f"that changes {self.contents.value(state)!r} to {value!r}; let it be false there"
+            f"{type(self.object).__name__}.observes() is true for {operation!r} -> {result!r}, but "
+            f"that changes {self.contents.value(state)!r} to {value!r}; return False for this call"
         )
 
     def shown(self, state: int) -> Any:

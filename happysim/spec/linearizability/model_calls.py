@@ -53,7 +53,7 @@ class Answers:
             raise ObjectError(
                 f"{kind_of(self.object).__name__}.{method}() gives {_shown(before)} for "
                 f"{operation!r:.60} in state {thaw(content)!r:.60}, and {_shown(now)} when asked "
-                "again; it must depend on the state and the operation alone, so keep everything in "
+                "again; it must depend on the state and the operation only, so keep all data in "
                 "the state that it returns"
             )
 

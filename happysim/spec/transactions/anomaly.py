@@ -14,26 +14,27 @@ WORDS = {
     "internal inconsistency": "{0} read {key} = {value} after it had written {wrote} there",
     "unrepeatable read": "{0} read {key} = {before}, and later {value}, which it had not written",
     "future read": "{0} read {value} from {key} before it wrote that itself",
-    "garbage read": "{0} read {value} from {key}, and nobody wrote that; where it was there from "
-    "the start, let a first transaction write it",
-    "aborted read (G1a)": "{0} read {value} from {key}, and {1}, which wrote it, was aborted",
-    "dirty update": "{0} appended {value} to {key} after what {1} had left there, and {1} was "
-    "aborted",
-    "intermediate read (G1b)": "{0} read {key} as {1} had it halfway, with {value} and not yet "
-    "what {1} wrote next",
+    "garbage read": "{0} read {value} from {key}, but no transaction wrote that; if it is the "
+    "initial value, let a first transaction write it",
+    "aborted read (G1a)": "{0} read {value} from {key}, but {1}, which wrote it, was aborted",
+    "dirty update": "{0} appended {value} to {key} after a value of {1}, but {1} was aborted",
+    "intermediate read (G1b)": "{0} read {value} from {key}, an intermediate state that {1} "
+    "changed again before it committed",
     "duplicate element": "{0} read {key} = {found}, with {value} twice, which was appended once",
-    "incompatible orders": "{0} read {key} = {value}, and {1} read {found}; neither can have grown "
-    "to the other",
+    "incompatible orders": "{0} read {key} = {value}, and {1} read {found}; neither is a prefix "
+    "of the other",
 }
 
 
 @dataclass(frozen=True, slots=True)
 class Anomaly:
-    """One way in which transactions were not isolated.
+    """One isolation anomaly.
 
-    `name` is as in "lost update (G-single)". `transactions` are the numbers of those that show it,
-    from 0 in the order of the history: of a cycle, each before the next, and the last before the
-    first. `explanation` says in words what each of them saw.
+    Attributes:
+        name: Its name, such as "lost update (G-single)".
+        transactions: The indexes in the history of the transactions that show it. In a cycle, each
+            must precede the next, and the last must precede the first.
+        explanation: What each of them observed.
     """
 
     name: str

@@ -104,8 +104,8 @@ def _known(seen: Observed, versions: Versions, writer: int, following: int) -> s
     if following in versions.readers.get(writer, ()):
         return ", which it had read"
     if writer in versions.order:
-        return ", for nobody read it"
-    return "; the other way round there is a cycle too"
+        return ", because no read shows the later write"
+    return "; the opposite order has a cycle too"
 
 
 def _read(seen: Observed, number: int, versions: Versions) -> Frozen:

@@ -18,11 +18,14 @@ from happysim.worlds.world import World
 
 @dataclass(frozen=True)
 class Transact:
-    """Do all of `operations` as one transaction, or none of them.
+    """A request to run `operations` as one atomic transaction.
 
-    They are as in a `Transaction`: `("r", key, None)`, `("append", key, value)` and
-    `("w", key, value)`. The result is the same operations, each read with what it found; or
+    The response is a tuple of the same operations, with the result filled into each read, or
     `Aborted()`.
+
+    Attributes:
+        operations: `("r", key, None)`, `("append", key, value)` and `("w", key, value)`, as in
+            `Transaction`.
     """
 
     operations: tuple[tuple[str, Any, Any], ...]
@@ -30,7 +33,7 @@ class Transact:
 
 @dataclass(frozen=True)
 class Aborted:
-    """The result of a transaction that did not happen."""
+    """The response to a `Transact` that was aborted and had no effect."""
 
 
 def transactions_of(history: History) -> list[Transaction]:
@@ -39,8 +42,8 @@ def transactions_of(history: History) -> list[Transaction]:
     found = [_transaction(span) for span in spans if isinstance(span.call.operation, Transact)]
     if spans and not found:
         raise HistoryError(
-            f"{spans[0].call.operation!r:.60} is no transaction; let clients ask for Transact("
-            '(("r", "x", None), ("append", "x", 1))), or say how to find transactions in a world: '
+            f"{spans[0].call.operation!r:.60} is not a transaction; let clients call Transact("
+            '(("r", "x", None), ("append", "x", 1))), or say how to find the transactions: '
             "isolated(..., transactions=function)"
         )
     return found
@@ -56,8 +59,8 @@ def _transaction(span: Span) -> Transaction:
         operations = call.result
         if not isinstance(operations, tuple) or [each[:2] for each in operations] != asked:
             raise HistoryError(
-                f"{span} was answered with something else than its operations; answer with all of "
-                "them, each read with what it found, or with Aborted()"
+                f"{span} was not answered with its operations; respond with all of "
+                "them, with the result in each read, or with Aborted()"
             )
     return Transaction(call.client, operations, span.invoked, span.returned, status)
 
@@ -70,11 +73,19 @@ def isolated(
     transactions: Callable[[World], Iterable[Transaction]] | None = None,
     **arguments: Any,
 ) -> Property:
-    """The transactions of the scenario's clients are isolated as a level promises.
+    """Return the property that the clients' transactions satisfy an isolation level in every state.
 
-    `transfers_are_isolated = isolated(two_transfers, "snapshot isolation")`. The levels are those
-    of `isolation`. Transactions are the calls that are a `Transact`; where they are something else,
-    such as several calls each, `transactions(world)` returns them.
+    For example::
+
+        transfers_are_isolated = isolated(two_transfers, "snapshot isolation")
+
+    Args:
+        scenario: The function that returns the initial state.
+        level: An isolation level that `isolation` can always decide.
+        name: The name of the property. By default it is derived from `level`.
+        transactions: A function from a state to its transactions, for protocols in which one
+            transaction is several calls. By default each call of `Transact` is one.
+        **arguments: Arguments for `scenario`.
     """
     promised = level_of(level).name
 

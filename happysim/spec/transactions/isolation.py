@@ -26,12 +26,15 @@ _BUDGET = 100  # orders of writes that are tried by default
 
 @dataclass(frozen=True, slots=True)
 class Isolation:
-    """What `isolation` found. As a verdict, it `holds`, is `broken`, or `unknown`.
+    """The result of `isolation`. Exactly one of `holds`, `broken` and `unknown` is true.
 
-    `anomalies` say what is wrong, the worst first, and `explanation` says all of it in words.
-    `levels` are those that hold: the one that was asked for, or where it is broken, weaker ones.
-    Where transactions are serializable, `order` has their numbers in an order in which they could
-    have run one by one.
+    Attributes:
+        level: The isolation level that was checked.
+        anomalies: The anomalies that violate it, the worst first. Each has a `name`, the indexes of
+            its `transactions`, and an `explanation`.
+        levels: The main levels that are known to hold. After a violation, these are weaker ones.
+        order: If the transactions are serializable, their indexes in an equivalent serial order.
+        explanation: The verdict in words, with each cycle of dependencies drawn.
     """
 
     level: str
@@ -42,20 +45,23 @@ class Isolation:
 
     @property
     def holds(self) -> bool:
+        """Whether the transactions satisfy the level."""
         return self.level in self.levels
 
     @property
     def broken(self) -> bool:
+        """Whether an anomaly violates the level."""
         return bool(self.anomalies)
 
     @property
     def unknown(self) -> bool:
+        """Whether a limit was reached, or the level cannot be decided for this history."""
         return not self.holds and not self.broken
 
     def __bool__(self) -> bool:
         raise TypeError(
-            "an Isolation is one of three things, not true or false; ask it `.holds`, `.broken` or "
-            "`.unknown`"
+            "an Isolation has three possible outcomes, so it is neither true nor false; "
+            "use `.holds`, `.broken` or `.unknown`"
         )
 
 
@@ -130,7 +136,7 @@ def _judged(seen: Observed, asked: Level, budget: int | None, limits: Limits) ->
         return Isolation(asked.name, (), levels, happened, asked.name)
     if found.anomaly is None:
         why = (
-            "unknown: reads do not tell in which order some keys were written, and the budget of "
+            "unknown: the reads leave the order of some writes open, and the budget of "
             f"{budget} orders ran out; give a larger one, or let transactions read what they write"
         )
         return Isolation(asked.name, (), (), (), why)
@@ -153,7 +159,7 @@ def _broken(name: str, anomalies: tuple[Anomaly, ...], held: list[Level]) -> Iso
     levels = _implied(held)
     if levels:
         most = [each.name for each in held if not any(other > each for other in held)]
-        text.append(f"What holds is {' and '.join(most)}.")
+        text.append(f"The history does satisfy {' and '.join(most)}.")
     return Isolation(name, anomalies, levels, (), "\n".join(text))
 
 

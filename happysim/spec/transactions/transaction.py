@@ -20,16 +20,20 @@ _PLAIN = {int, str}
 
 
 class Transaction(NamedTuple):
-    """What `client` did in one transaction, in order, and what it read.
+    """One transaction as its client observed it.
 
-    An operation is `("append", key, value)`, which adds a value to the list that a key holds,
-    `("w", key, value)`, which replaces what a key holds, or `("r", key, found)`. No key is both
-    appended to and written; one that nobody has changed yet is read as None, or as an empty list.
-
-    `invoked` and `returned` are times in any unit, of one clock, or None where they are not known.
-    `status` is "committed", "aborted" (it did not happen) or "unknown" (it may have happened, or
-    may yet, and what it read does not count). By default one that was invoked and has not returned
-    is unknown, and any other is committed.
+    Attributes:
+        client: The client that ran it.
+        operations: Its operations in order. `("append", key, value)` appends to the list under a
+            key, `("w", key, value)` replaces its value, and `("r", key, found)` is a read with its
+            result. A key is either appended to or written, never both. A key that was never
+            changed is read as None or as an empty list.
+        invoked: The start time, in any unit of a clock that all transactions share, or None. Only
+            the levels that depend on real time need it.
+        returned: The end time, or None.
+        status: "committed", "aborted" (it had no effect) or "unknown" (it may take effect at any
+            time, and its reads are ignored); or Jepsen's "ok", "fail" and "info". By default it is
+            unknown if the transaction was invoked and has not returned, and otherwise committed.
     """
 
     client: Any
@@ -49,7 +53,7 @@ def _checked(given: Any, number: int) -> Transaction:
         made = given if type(given) is Transaction else Transaction(*given)
     except TypeError:
         raise HistoryError(
-            f"transaction {number}: {given!r:.80} is none; write "
+            f"transaction {number}: {given!r:.80} is not a transaction; write "
             'Transaction(client, [("r", "x", [1]), ("append", "x", 2)], invoked, returned, status)'
         ) from None
     client, operations, invoked, returned, said = made
@@ -59,20 +63,20 @@ def _checked(given: Any, number: int) -> Transaction:
         status = _STATUS[said]
     else:
         raise HistoryError(
-            f"transaction {number}: {said!r} is no status; write one of {', '.join(_STATUS)}"
+            f"transaction {number}: {said!r} is not a status; write one of {', '.join(_STATUS)}"
         )
     for time in (invoked, returned):
         if time is not None and not (isinstance(time, int | float) and not math.isnan(time)):
-            raise HistoryError(f"transaction {number}: {time!r:.40} is no time; write a number")
+            raise HistoryError(f"transaction {number}: {time!r:.40} is not a time; write a number")
     if returned is not None and (invoked is None or returned < invoked):
         raise HistoryError(
             f"transaction {number} returned at {returned} and was invoked at {invoked}; give both "
-            "times by one clock, or neither"
+            "times from one clock, or neither"
         )
     for each in operations if isinstance(operations, Sequence) else (operations,):
         if not isinstance(each, Sequence) or len(each) != 3 or each[0] not in _KINDS:
             raise HistoryError(
-                f"transaction {number}: {each!r:.80} is no operation; write {_EXAMPLE}"
+                f"transaction {number}: {each!r:.80} is not an operation; write {_EXAMPLE}"
             )
     # What nobody knows the end of may take effect after it was given up.
     return Transaction(

@@ -267,7 +267,7 @@ stale.edn: not strict serializable: stale read (G-single-realtime) (2 transactio
   |   0[0]: append 1 to :x
   |     | 0[0] had returned before 1[0] was invoked
   +-----+
-What holds is serializable.
+The history does satisfy serializable.
 0[0] on line 1, 1[0] on line 3
 """
 

@@ -88,7 +88,7 @@ def test_the_explanation_goes_from_the_read_to_the_write_that_it_misses() -> Non
 def test_each_write_of_a_value_is_tried_as_the_one_that_was_read() -> None:
     assert judged("c x=1, a x=1, a x=2, b x?2, b x?1", "session").holds
     found = judged("a x=1, a x=1, a x=2, b x?2, b x?1", "session")
-    assert found.explanation.endswith("with those there is a conflict too.")
+    assert found.explanation.endswith("they lead to a conflict too.")
 
 
 def test_no_read_misses_an_append_of_nothing() -> None:
@@ -151,7 +151,7 @@ def test_clients_whose_names_look_like_lanes_are_not_one() -> None:
 
 def test_the_verdict_tells_of_calls_of_one_client_that_have_no_order() -> None:
     touching = History.timed([("a", Write(1), 0, 1, None), ("a", Read(), 1, 2, 0)])
-    assert "overlap or touch: 1" in consistency(touching, Register(0), "session").explanation
+    assert "one client unordered: 1" in consistency(touching, Register(0), "session").explanation
 
 
 @pytest.mark.parametrize("contract", ["sequential", "session"])
@@ -159,16 +159,16 @@ def test_the_verdict_tells_of_calls_of_one_client_that_have_no_order() -> None:
 def test_a_limit_leaves_it_unknown(contract: str, limit: Any) -> None:
     found = judged(BREAKS["writes follow reads"], contract, **limit)
     assert found.unknown
-    with pytest.raises(TypeError, match="one of three things"):
+    with pytest.raises(TypeError, match="three possible outcomes"):
         bool(found)
 
 
 def test_a_contract_that_does_not_fit_is_refused() -> None:
-    with pytest.raises(HistoryError, match="'causal' is no contract for calls; write sequential"):
+    with pytest.raises(HistoryError, match="'causal' is not a consistency model for calls"):
         judged("a x=1", "causal")
-    with pytest.raises(HistoryError, match=r"say nothing of Cas\(expect=0"):
+    with pytest.raises(HistoryError, match=r"not to Cas\(expect=0"):
         consistency(History.timed([("a", Cas(0, 1), 0, 1, True)]), CasRegister(0), "session")
-    with pytest.raises(HistoryError, match="say nothing of a Queue; take the contract"):
+    with pytest.raises(HistoryError, match="not to a Queue; check 'sequential'"):
         consistent(replicated, Queue(), "session")
 
 

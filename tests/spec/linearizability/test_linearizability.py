@@ -292,7 +292,7 @@ def test_a_part_that_is_soon_refuted_ends_the_search_of_the_others(easy: str) ->
     for events in ([*refuted, *hard], [*hard, *refuted]):
         found = linearize(record(*events), KeyValue(), budget=3_000)
         assert found.outcome is NO
-        assert f"on part '{easy}'" in found.explanation
+        assert f"on key '{easy}'" in found.explanation
 
 
 def test_a_long_history_needs_no_deep_stack() -> None:
@@ -344,10 +344,11 @@ def test_a_refusal_shows_the_longest_order_and_why_no_call_can_follow() -> None:
         "  a[0] Write(value=1) -> None\n"
         "  b[0] Write(value=2) -> None\n"
         "  c[0] Read() -> 2\n"
-        "The state is then 2. By real time the next call could be\n"
-        "  a[1] Read() -> 1, but the result here is 2, and no call that may come first helps\n"
-        "  d[0] Write(value=3) (open), which may take effect here but helps no other call\n"
-        "The calls left over (1) were invoked after one of these had returned."
+        "The state is then 2. Real-time order allows these calls next:\n"
+        "  a[1] Read() -> 1: expected 2, got 1; no concurrent call explains this\n"
+        "  d[0] Write(value=3) (indeterminate), which may take effect here but does not enable "
+        "another call\n"
+        "The remaining calls (1) were invoked after one of these had returned."
     )
 
 
@@ -409,7 +410,7 @@ def test_a_state_machine_that_was_written_to_be_replicated_is_an_object_too() ->
 
 
 def test_what_is_no_history_is_an_error_that_says_how_to_make_one() -> None:
-    with pytest.raises(HistoryError, match=r"a list is no History; .*History.timed\("):
+    with pytest.raises(HistoryError, match=r"a list is not a History; .*History.timed\("):
         linearize([(A, Read(), 1, 2, None)], Register())  # type: ignore[arg-type]
 
 

@@ -115,7 +115,7 @@ def test_many_overlapping_writes_are_no_matter_where_each_has_its_value(
     assert found.broken
     assert found.explanation.startswith(
         f"not linearizable: no order of the {clients + 2} completed calls gives their results. "
-        "Take 4 of them alone: the longest order found has 3:\n"
+        "The violation needs only 4 of them, whose longest order has 3:\n"
     )
 
 
@@ -131,7 +131,7 @@ def test_the_next_read_rules_out_orders_before_it_may_come(kernel: str) -> None:
     assert judged("lkjihgfedcb").broken
     with as_if_long():
         assert judged("z").explanation.endswith(
-            "One of them is r[0] Get(key='x') -> 'z', and no calls that may come first give that "
+            "One of them is r[0] Get(key='x') -> 'z', and no sequence of earlier calls gives that "
             "result."
         )
 
@@ -154,7 +154,7 @@ def test_a_limit_of_time_or_memory_leaves_the_outcome_unknown_and_says_how_far_i
     history = History.timed([*puts, *late])
 
     for limit, why in (
-        ({"seconds": 0}, "0 seconds were not enough; give more"),
+        ({"seconds": 0}, "the time limit was reached; allow more seconds"),
         ({"memory_mib": 1}, "it needs more than 1 MiB of memory; allow more"),
         ({"budget": 50}, "the budget of 50 configurations ran out; give a larger one"),
     ):

@@ -36,7 +36,7 @@ def test_a_write_may_come_late_or_not() -> None:
     assert linearize(history, Register()).holds
     strict = linearize(history, Register(), late_effects=False)
     assert strict.broken
-    assert "b[0] Read() -> 1, but the result here is None" in strict.explanation
+    assert "b[0] Read() -> 1: expected None, got 1" in strict.explanation
 
 
 @pytest.mark.parametrize("seen", [None, 1])

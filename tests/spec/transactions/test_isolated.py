@@ -42,12 +42,14 @@ def test_a_transaction_has_its_answer_and_its_place() -> None:
 
 @pytest.mark.parametrize("result", [None, DONE[:1], (("r", "y", ()), ("append", "x", 1))])
 def test_another_answer_is_refused(result: Any) -> None:
-    with pytest.raises(HistoryError, match="answer with all of them, each read with what it found"):
+    with pytest.raises(
+        HistoryError, match="respond with all of them, with the result in each read"
+    ):
         transactions_of(history(result))
 
 
 def test_a_history_without_transactions_is_refused() -> None:
-    with pytest.raises(HistoryError, match=r"let clients ask for Transact\(\("):
+    with pytest.raises(HistoryError, match=r"let clients call Transact\(\("):
         transactions_of(History().invoke("a", Read()))
 
 

@@ -320,7 +320,7 @@ not serializable: write skew (G2)
   |   T6[0]: read 'y' = [], append 5 to 'x'
   |     | T6[0] read 'y' without the 2 that T5[0] appended
   +-----+
-What holds is snapshot isolation."""
+The history does satisfy snapshot isolation."""
     )
 
 
@@ -384,11 +384,19 @@ READ = ("r", "x", [1])
 @pytest.mark.parametrize(
     ("given", "level", "said"),
     [
-        ([("a",)], "serializable", "transaction 0: ('a',) is none; write Transaction("),
-        ([("a", [("read", "x", 1)])], "serializable", "('read', 'x', 1) is no operation; write ("),
-        ([("a", [READ], 0, 1, "done")], "serializable", "'done' is no status; write one of ok,"),
+        (
+            [("a",)],
+            "serializable",
+            "transaction 0: ('a',) is not a transaction; write Transaction(",
+        ),
+        (
+            [("a", [("read", "x", 1)])],
+            "serializable",
+            "('read', 'x', 1) is not an operation; write (",
+        ),
+        ([("a", [READ], 0, 1, "done")], "serializable", "'done' is not a status; write one of ok,"),
         ([("a", [READ], 3, 1)], "serializable", "returned at 1 and was invoked at 3"),
-        ([("a", [READ], "1", "2")], "serializable", "'1' is no time; write a number"),
+        ([("a", [READ], "1", "2")], "serializable", "'1' is not a time; write a number"),
         ([("a", [READ])], "strict", "has no times, and strict serializable depends on them; give"),
         ([("a", [READ])], "perfect", "'perfect' is not an isolation level; use one of read com"),
         (transactions("append x 1", "w x 2"), "serializable", "append to a key, or write it, but"),

@@ -63,7 +63,7 @@ def _judge_contract(
     if found.unplaced.anonymous_line:
         raise FileError.at(
             found.unplaced.anonymous_line,
-            f"the call has no client, but checking {contract.name} needs one; add a column 'client'",
+            f"the call has no client, which {contract.name} needs; add a column 'client'",
         )
 
     def check(history: History) -> Consistency:

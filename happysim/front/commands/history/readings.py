@@ -66,7 +66,8 @@ def judge_table(
             if each.otherwise:
                 raise FileError(
                     f"the verdict depends on how the file is read: {each.cause}; it is "
-                    f'"{judged.text}" with {each.otherwise}, but "{verdict.text}" with {each.option}'
+                    f'"{judged.text}" with {each.otherwise}, '
+                    f'but "{verdict.text}" with {each.option}'
                 )
             judged.notes.append(f'{each.cause}; with {each.option} the verdict is "{verdict.text}"')
     return contents, judged
@@ -95,7 +96,8 @@ def _alternatives(
     if options.values is None and not found.is_text and has_lookalikes(found):
         cause = 'values of different types, such as 4 and "4", are not equal'
         yield _Alternative(cause, {"values": "loose"}, "--values loose")
-    if judged.initial == repr(None) and options.initial is None:
+    may_read_zero = contents.are_transactions or 0 in found.results or "cas" in found.kinds
+    if judged.initial == repr(None) and options.initial is None and may_read_zero:
         yield _Alternative("the initial value is taken to be nil", {"initial": 0}, "--initial 0")
     if judged.initial and options.nil_reads is None and without_nil_reads(found) is not found:
         cause = "the verdict depends on a read of nil, which Knossos treats as matching any value"

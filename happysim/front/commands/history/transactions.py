@@ -48,7 +48,8 @@ def judge_transactions(recording: Recording, options: argparse.Namespace, limits
             **budget,
         )
     except HistoryError as error:
-        raise FileError(str(error)) from None
+        hint = "; --model registers allows repeated values and --initial" * (model == "rw")
+        raise FileError(f"{error}{hint}") from None
     if verdict.holds and found.is_coarse and stronger.order is not Order.NONE:
         return Judged(None, _COARSE, model, level)
     made = Judged(verdict.holds or None, verdict.explanation.partition("\n")[0], model, level)
@@ -69,7 +70,8 @@ def _model(model: str | None, found: FileTransactions) -> str:
     """Return the name of the model. Raise if the file changes keys in another way than `model`."""
     if model is not None and model not in TRANSACTIONS:
         raise UsageError(
-            f"--model {model}: the file has transactions; use {', '.join(TRANSACTIONS)} or registers"
+            f"--model {model}: the file has transactions; "
+            f"use {', '.join(TRANSACTIONS)} or registers"
         )
     used: dict[str, int] = {}
     for line, each in zip(found.lines, found.transactions, strict=True):
