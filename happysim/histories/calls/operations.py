@@ -121,8 +121,7 @@ def _makers(*, has_keys: bool) -> dict[str, Callable[[Any, Any], Any]]:
     """Return for each kind the function that makes its operation from a key and a value."""
     read = Read()
     return {
-        kind: lambda key, value, kind=kind: WorkloadOperation(kind, key, value)  # type: ignore[misc]
-        for kind in STANDARD
+        kind: lambda key, value, kind=kind: WorkloadOperation(kind, key, value) for kind in STANDARD
     } | {
         "read": (lambda key, _: Get(key)) if has_keys else lambda _key, _value: read,
         "write": Put if has_keys else lambda _, value: Write(value),

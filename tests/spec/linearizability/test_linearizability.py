@@ -353,7 +353,7 @@ def test_a_refusal_shows_the_longest_order_and_why_no_call_can_follow() -> None:
 
 
 def test_a_linearization_is_not_a_bool() -> None:
-    with pytest.raises(TypeError, match=r"ask it `.holds`"):
+    with pytest.raises(TypeError, match=r"use `.holds`"):
         bool(linearize(History(), Register()))
 
 
@@ -383,7 +383,7 @@ class HalfKeyed(Queue):
     ("object", "message"),
     [
         (NoStart(), r"NoStart has no initial state; set its class attribute `initial`"),
-        (Forgetful(), r"Forgetful.observes\(\) is true of \('put', 1\) -> None, but that changes"),
+        (Forgetful(), r"Forgetful.observes\(\) is true for \('put', 1\) -> None, but that changes"),
         (Queue, r"Queue is a class; give an instance, Queue\(\)"),
         ("queue", r"str is not a sequential specification; give one such as Register\(\)"),
         (Silent(), r"Silent.apply\(\) returned \(\) for \('put', 1\); return the next state and"),

@@ -427,7 +427,7 @@ def test_equal_values_of_other_types_are_others() -> None:
 def test_it_is_one_of_three_things() -> None:
     found = isolation([])
     assert found.holds
-    with pytest.raises(TypeError, match=r"ask it `\.holds`"):
+    with pytest.raises(TypeError, match=r"use `\.holds`"):
         bool(found)
     blind = transactions(*(f"w x {n}; w y {n}" for n in range(1, 4)), "r x = 1; r y = 2")
     assert isolation(blind, budget=0).unknown
