@@ -1,14 +1,14 @@
-"""Clients of a replicated service: they find who leads, and have each command done once.
+"""Clients of a replicated service, which find the leader and execute each command exactly once.
 
-**Source**: Ongaro, *Consensus: bridging theory and practice*, 2014, sections 6.2 (which server a
-client asks) and 6.3 (numbered commands, applied once).
+**Source**: Ongaro, *Consensus: bridging theory and practice*, 2014, sections 6.2 (routing requests
+to the leader) and 6.3 (numbered commands, applied once).
 
-**Assumes**: all commands of a script go through one `ClusterClient`, and all of a node through its
-`ask`. While the servers cannot serve, both go on asking.
+**Assumes**: a script sends all its commands through one `ClusterClient`, and a node through its
+`ask`. Both retry for as long as the cluster is unavailable.
 
-**Deviates**: a refusal is followed by a short pause, so that a cluster without a leader is not
-flooded. A server that is cut off may name a deposed leader for ever: so after some rounds in vain
-all servers are asked in turn, whomever they name.
+**Deviates**: a client pauses after a refusal, so that it does not flood a leaderless cluster. A
+partitioned server may name a deposed leader forever, so after three unsuccessful rounds a client
+ignores redirects and tries each server in turn.
 """
 
 from __future__ import annotations
@@ -30,18 +30,23 @@ _DOUBLINGS_MAX = 4
 
 
 class ClusterClient:
-    """Asks servers of Raft, Multi-Paxos, primary-backup or a chain. Make it inside of the script:
+    """A retrying client of Raft, Multi-Paxos, primary-backup or chain replication.
+
+    Create it inside the client script::
 
         def user():
             cluster = ClusterClient(["n1", "n2", "n3"])
             total = yield from cluster.ask(Add(1))
 
-    An answer is waited for `timeout` seconds, and then the next server is asked for the same. Of a
-    `CRDTStore` name one alone: what another is asked is another update there.
-    A leader that is not among `servers` is added to them. While no answer has ever come in time,
-    the timeout grows: the network may be slower than that.
+    Args:
+        servers: The names of the servers. A leader named in a redirect is added if it is missing.
+            Name only one `CRDTStore`, because a retry at another store counts as a new update.
+        timeout: Seconds to wait for a response before trying the next server. If no response has
+            ever arrived after three rounds, it doubles with each round, up to 16 times this value.
+        pause: Seconds to wait after a refusal.
 
-    Raises `ProtocolError` where no server is named.
+    Raises:
+        ProtocolError: If `servers` is empty.
     """
 
     def __init__(
@@ -76,12 +81,12 @@ class ClusterClient:
                 yield sleep(self.pause)
 
     def numbered(self, command: Any) -> ClientRequest:
-        """A repetition has the number of the first."""
+        """Wrap `command` in a request with the next serial. Retries reuse that request."""
         self.serial += 1
         return ClientRequest(command, self.serial)
 
     def next_after(self, answer: Any) -> str:
-        """Section 6.2: whom a refusal names, or else the next server."""
+        """Record a failed attempt with this `answer`, and return the server to try next."""
         self.servers = with_named(self.servers, answer)
         self._in_vain += 1
         return next_server(self.servers, self.leader, answer, self._in_vain)
@@ -96,7 +101,9 @@ class ClusterClient:
 
 
 class ClientNode(Node):
-    """A node that asks such servers. Subclass it, call `ask`, and say what to do with a result:
+    """A node that is a retrying client of a replicated service.
+
+    Subclass it, call `self.ask(host, command)`, and override `take_result`::
 
         class Till(ClientNode):
             total: int = durable(0)
@@ -108,13 +115,20 @@ class ClientNode(Node):
             def take_result(self, host, command, result):
                 self.total = result
 
-    Commands are asked for one after the other. They are on disk until `take_result` has returned,
-    so each takes effect once, here and there, whoever crashes. A subclass with an `on_start` of its
-    own calls this one.
+    Commands are submitted one at a time, in order. Each stays on disk until `take_result` returns,
+    so it takes effect once on both sides, whichever node crashes. If the state machine raises an
+    exception, the result is a `Rejected`. An override of `on_start` must call
+    `super().on_start(host)`.
 
-    An answer is waited for `answer_seconds`, and after a refusal the next server is asked in
-    `pause_seconds`. None waits for ever, as an exhaustive search wants it: requests that are
-    repeated have no bound. Raises `ProtocolError` where no server is named.
+    Args:
+        servers: The names of the servers.
+        answer_seconds: How long to wait for a response before trying the next server. None waits
+            forever. Use that in an exhaustive search, because retries make the state space
+            infinite.
+        pause_seconds: How long to wait after a refusal.
+
+    Raises:
+        ProtocolError: If `servers` is empty.
     """
 
     servers: tuple[str, ...]
@@ -137,7 +151,7 @@ class ClientNode(Node):
         self.ask_first(host)
 
     def ask(self, host: Host, command: Any) -> None:
-        """Have a command done, after those that were asked for before."""
+        """Queue `command` durably, and submit it once the earlier commands have completed."""
         self.commands.append(command)
         host.sync()
         if len(self.commands) == 1:
@@ -205,32 +219,32 @@ def result_in(answer: Any, command: Any) -> Any:
     if isinstance(answer, SessionExpired):
         raise ProtocolError(
             f"the servers no longer keep this client's session, so {command!r:.200} may or may "
-            "not have taken effect; go on with a new client, and check that its clock is right"
+            "not have taken effect; continue with a new client, and check that its clock is right"
         )
     return answer
 
 
 def names_of(asking: str, servers: Iterable[str]) -> tuple[str, ...]:
-    """The names of the servers to ask. Raises `ProtocolError` where there are none."""
+    """Return `servers` as a tuple of names, or raise `ProtocolError` on behalf of `asking`."""
     names = () if isinstance(servers, str) else tuple(servers)
     if not names:
-        raise ProtocolError(f"{asking}({servers!r}): give a list of names of servers")
+        raise ProtocolError(f"{asking}({servers!r}): give a list of names of the servers")
     return names
 
 
 def with_named(servers: tuple[str, ...], answer: Any) -> tuple[str, ...]:
-    """The servers, and whom a refusal names: it may have joined the cluster since."""
+    """Return `servers` plus the server that `answer` redirects to, which may be a new member."""
     named = answer.better if isinstance(answer, Refusal) else None
     return servers if named is None or named in servers else (*servers, named)
 
 
 def is_trusting(servers: tuple[str, ...], in_vain: int) -> bool:
-    """Whether a client still goes where it is sent, after so many attempts at one command."""
+    """Return whether a client still follows redirects after `in_vain` failed attempts."""
     return in_vain <= _TRUSTING_ROUNDS * len(servers)
 
 
 def next_server(servers: tuple[str, ...], asked: str, answer: Any, in_vain: int = 0) -> str:
-    """Section 6.2: whom a refusal names, or else the next server."""
+    """Return the server that `answer` redirects to, or else the one after `asked`."""
     named = answer.better if isinstance(answer, Refusal) else None
     if named in servers and named != asked and is_trusting(servers, in_vain):
         return str(named)

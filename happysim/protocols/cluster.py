@@ -1,4 +1,4 @@
-"""What the servers of a cluster may be made with, whichever protocol they follow."""
+"""Building clusters of servers, and validating the options that the protocols share."""
 
 from __future__ import annotations
 
@@ -24,11 +24,19 @@ _CLUSTER_MIN = 3
 def cluster_of(
     kind: Callable[..., _Server], names: Iterable[str], **settings: Any
 ) -> list[_Server]:
-    """Servers of these names, with the same settings, whose `peers` are each other and nobody else.
+    """Create one server for each name, with the others as its `peers`.
+
+    Use it to put several clusters of one protocol in a scenario::
 
         World.of(*cluster_of(RaftNode, ["a1", "a2", "a3"]), *cluster_of(RaftNode, ["b1", "b2"]))
 
-    Raises `ProtocolError` where `names` has none, or one twice.
+    Args:
+        kind: The class of the servers.
+        names: Their names.
+        settings: Further arguments for every server.
+
+    Raises:
+        ProtocolError: If `names` is empty or has a duplicate.
     """
     named = () if isinstance(names, str) else tuple(names)
     if (
@@ -36,7 +44,7 @@ def cluster_of(
         or not all(isinstance(each, str) for each in named)
         or len(set(named)) < len(named)
     ):
-        raise ProtocolError(f"cluster_of(..., {names!r}): give a list of names, each of them once")
+        raise ProtocolError(f"cluster_of(..., {names!r}): give a list of distinct names")
     return [
         kind(name, peers=tuple(each for each in named if each != name), **settings)
         for name in named
@@ -44,15 +52,19 @@ def cluster_of(
 
 
 def warn_of_two_clusters(node: Any, peers: Iterable[Node]) -> None:
-    """Warn where servers without `peers` look like several clusters.
+    """Warn if `node` and `peers` form one implicit cluster, but look like several.
 
-    Nothing tells them from one cluster in two regions, so they cannot be refused.
+    It warns if the names form two numbered series of three or more, or if there are 6, 10, 14, ...
+    servers whose names are not one series such as `n1` to `n6` or `a` to `f`. This applies to Raft,
+    the Paxos family and leader election. It is not an error, because the servers could be one
+    cluster in two regions.
     """
     names = sorted(each.name for each in (node, *peers))
     if node.peers is None and node.name == min(names) and (who := _like_several_clusters(names)):
         warnings.warn(
-            f"{who} name no peers, and so are one cluster. Write cluster_of({type(node).__name__}, "
-            "names) for each cluster, or for all of them if one is meant",
+            f"{who} have no peers=, so they form one cluster. Use "
+            f"cluster_of({type(node).__name__}, names) for each cluster, or once for all if you "
+            "meant one cluster",
             stacklevel=1,
         )
 
@@ -78,9 +90,10 @@ def _like_several_clusters(names: list[str]) -> str:
 
 
 def option(name: str, setting: str, kind: type[_Option], value: str) -> _Option:
-    """The option that a setting names, by itself or by its text: `"sync"` is `Mode.SYNC`.
+    """Return the member of the enum `kind` for `value`; `"sync"` gives `Mode.SYNC`.
 
-    Raises `ProtocolError` for a value that is none of them.
+    Raises:
+        ProtocolError: If there is none. The message names the server `name` and its `setting`.
     """
     try:
         return kind(value)
@@ -105,55 +118,59 @@ def with_key(table: Mapping[_K, _V], key: _K, value: _V) -> dict[_K, _V]:
 
 
 def check_peers(name: str, peers: tuple[str, ...] | None) -> None:
-    """Raise `ProtocolError` where `peers` names the server itself, or one of the others twice."""
+    """Raise `ProtocolError` if `peers` contains `name` or has a duplicate."""
     named = peers or ()
     if isinstance(named, str) or name in named or len(set(named)) < len(named):
-        raise ProtocolError(f"{name}: peers={named!r} has to name each of the others, once")
+        raise ProtocolError(f"{name}: peers={named!r} must name each other server exactly once")
 
 
 def check_range(name: str, setting: str, value: object) -> float:
-    """The shorter of two times in seconds, between which one is drawn.
+    """Return the lower bound of `value`, a range (min, max) in seconds.
 
-    Raises `ProtocolError` where the `setting` of that name has another value.
+    Raises:
+        ProtocolError: If it is not a range. The message names the server `name` and its `setting`.
     """
     match value:
         case (int() | float() as least, int() | float() as most) if 0 < least <= most:
             return least
     raise ProtocolError(
-        f"{name}: {setting}={value!r} is no range to draw from; write the shortest and the longest "
-        "time, such as (0.15, 0.3)"
+        f"{name}: {setting}={value!r} is not a range; give the minimum and the maximum "
+        "in seconds, such as (0.15, 0.3)"
     )
 
 
 def check_timeouts(name: str, beat: float | None, patience: object, setting: str) -> None:
-    """Raise `ProtocolError` where a leader would be missed between two heartbeats.
+    """Raise `ProtocolError` unless heartbeats come more often than the failure timeout.
 
-    All is in seconds: `beat` (None: there are none) and the range of the others' `patience`, which
-    stands in the `setting` of that name.
+    Args:
+        name: The server's name.
+        beat: The heartbeat interval in seconds, or None if there are no heartbeats.
+        patience: The range of the failure timeout, in seconds.
+        setting: The name of the option that holds `patience`.
     """
     least = check_range(name, setting, patience)
     if beat is not None and beat <= 0:
         raise ProtocolError(
-            f"{name}: heartbeat_seconds={beat} is no time between heartbeats; None turns them off"
+            f"{name}: heartbeat_seconds={beat} must be positive; None turns heartbeats off"
         )
     if beat is not None and beat >= least:
         raise ProtocolError(
-            f"{name}: heartbeat_seconds={beat} lets others take the leader for dead; "
+            f"{name}: heartbeat_seconds={beat} is so long that followers would time out; "
             f"make it less than the {least} of {setting}"
         )
 
 
 def no_answer_in(name: str, setting: str, seconds: float, round_trips: Iterable[float]) -> str:
-    """Why a node waits in vain for all who are so far away; "" where one may answer in time.
+    """Return a message if a timeout is shorter than all of `round_trips`, or else "".
 
-    `seconds` is the most that its `setting` allows.
+    The timeout is the option `setting` of the node `name`, and lasts at most `seconds`.
     """
     least = min(round_trips, default=0.0)
     if least < seconds:
         return ""
     return (
-        f"{name} waits {seconds:g} s for an answer at most, which takes {least:g} s at least; make "
-        f"{setting} longer"
+        f"{name} waits at most {seconds:g} s for a response that takes at least {least:g} s; "
+        f"increase {setting}"
     )
 
 
@@ -163,9 +180,10 @@ def nearest_quorum(
     round_trip: Callable[[str], float],
     is_quorum: Callable[[list[str]], bool] | None = None,
 ) -> list[float]:
-    """The round trip to the farthest of the nearest quorum, by default a majority.
+    """Return, in a list, the round-trip time from the server `name` to its nearest quorum.
 
-    The list is empty where the server of that name needs nobody else.
+    A quorum is a majority unless `is_quorum` is given. The list is empty if the server is a quorum
+    by itself.
     """
     ranked = sorted(others, key=round_trip)
     needed = (len(ranked) + 1) // 2

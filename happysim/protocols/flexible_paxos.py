@@ -1,12 +1,12 @@
-"""Flexible Paxos: Multi-Paxos in which each phase has quorums of its own.
+"""Flexible Paxos: Multi-Paxos with separate quorums for each phase.
 
 **Source**: Howard, Malkhi and Spiegelman, *Flexible Paxos: quorum intersection revisited*, OPODIS
-2016: Paxos is safe as long as every quorum that elects a leader (phase 1) meets every quorum that
-chooses a command (phase 2). Quorums of one phase need not meet each other. So commands may be
-chosen by few servers, if more of them are asked when the leader changes.
+2016. Paxos is safe if every quorum that elects a leader (phase 1) intersects every quorum that
+chooses a command (phase 2). Quorums of the same phase need not intersect. So commits can use fewer
+servers if elections use more.
 
-**Assumes** and **Deviates**: as Multi-Paxos does (`multi_paxos.server`), which is all of the
-algorithm. What its quorums are is a parameter there.
+**Assumes** and **Deviates**: as `happysim.protocols.multi_paxos`, which implements the algorithm
+and takes the quorums as parameters. All servers have the same quorums, which never change.
 """
 
 from __future__ import annotations
@@ -29,13 +29,22 @@ __all__ = [
 
 
 class FlexiblePaxosNode(MultiPaxosNode):
-    """A server of Multi-Paxos with `phase_1` and `phase_2` quorums, which have to be given.
+    """A Multi-Paxos server whose quorums must be given explicitly.
 
-    Either is a number, for any so many servers, or a quorum system by name of the functions here:
-    `phase_1, phase_2 = grid([["n1", "n2"], ["n3", "n4"]])`. All servers have to have the same.
+    Each is a number of servers, or a quorum system from this module::
 
-    Raises `ProtocolError` with two disjoint quorums where they need not meet: when the server is
-    made if both are given by name or `peers` is, else when its world is.
+        phase_1, phase_2 = grid([["n1", "n2"], ["n3", "n4"]])
+
+    The other arguments are those of `MultiPaxosNode`.
+
+    Args:
+        phase_1: The quorums that elect a leader. All servers must have the same.
+        phase_2: The quorums that choose a command. All servers must have the same.
+
+    Raises:
+        ProtocolError: If either is missing, or two quorums of different phases are disjoint; the
+            message shows such a pair. The constructor checks this if both phases name their servers
+            or `peers` is given. Otherwise `World.of` does.
     """
 
     def __post_init__(self, network: Network | None) -> None:

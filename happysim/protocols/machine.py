@@ -1,13 +1,13 @@
-"""The state machine that a protocol replicates: a deterministic object that applies commands.
+"""Replicated state machines: deterministic objects to which a protocol applies commands.
 
 **Source**: Schneider, *Implementing fault-tolerant services using the state machine approach: a
 tutorial*, ACM Computing Surveys 22(4), 1990.
 
-**Assumes**: every server applies the same commands in the same order, and `apply` depends on the
-state and the command alone.
+**Assumes**: every server applies the same commands in the same order, and `apply` depends only on
+the state and the command.
 
-**Deviates**: a command that its client repeats is applied once (Ongaro, *Consensus: bridging theory
-and practice*, 2014, section 6.3). A machine may answer later, and time may pass in it (`Service`).
+**Deviates**: a retried command is applied once (Ongaro, *Consensus: bridging theory and practice*,
+2014, section 6.3). A `Service` can defer its responses and observe the passage of time.
 """
 
 from __future__ import annotations
@@ -28,10 +28,17 @@ from happysim.protocols.session_table import is_expired, remember
 
 
 class Machine(Protocol):
-    """What is replicated. The sequential objects of `happysim.spec.objects` are machines.
+    """The interface of a replicated state machine: an `initial` state and `apply`.
 
-    States are immutable values (numbers, text, tuples, frozen dataclasses): they travel in
-    snapshots.
+    The sequential specifications in `happysim.objects` implement it. States and commands must be
+    immutable (numbers, text, tuples, frozen dataclasses), because servers send them to each other::
+
+        @dataclass(frozen=True)
+        class Total:
+            initial = 0
+
+            def apply(self, state, command):
+                return state + command, state + command
     """
 
     # Read-only for type checkers, so that frozen classes match. A subclass may still assign it.
@@ -45,10 +52,10 @@ class Machine(Protocol):
         initial: Any
 
     def apply(self, state: Any, command: Any, /) -> tuple[Any, Any]:
-        """The next state and the result of `command` in `state`, and a function of these alone.
+        """Return the next state and the result of `command`, as a pure function of the two.
 
-        A command that only reads returns `state` itself as the next state. Raise an exception to
-        reject a command: the state stays as it was, and the client is answered `Rejected`.
+        For a read-only command, return `state` itself as the next state. Raise an exception to
+        reject a command: the state is unchanged, and the client receives `Rejected`.
         """
 
 
@@ -72,10 +79,10 @@ def _applied(machine: Machine, state: Any, command: Any) -> tuple[Any, Any]:
 
 
 def check_same_cluster(node: Any, peers: Sequence[Any]) -> None:
-    """Raise `ScenarioError` where servers of one cluster replicate different machines.
+    """Raise `ScenarioError` if the servers of one cluster replicate different state machines.
 
-    `node.peers` says who belongs to the cluster; None is everyone. Also where everyone would be
-    those of a cluster that has named its own: who names them all may mean what it says.
+    The cluster is `node.peers`, or all of `peers` if that is None. In the second case it also
+    raises if one of them has its own `peers`, which exclude `node`.
     """
     for peer in peers:
         if node.peers is not None and peer.name not in node.peers:
@@ -84,9 +91,9 @@ def check_same_cluster(node: Any, peers: Sequence[Any]) -> None:
         has_others = peer.peers is not None and not getattr(peer, "joins", False)
         if freeze(node.machine) != freeze(peer.machine):
             machines = f"{short(node.machine)} and {short(peer.machine)}"
-            why = f"are of one cluster, and replicate different machines: {machines}"
+            why = f"are in one cluster but replicate different machines: {machines}"
         elif node.peers is None and has_others and node.name not in peer.peers:
-            why = f"are of one cluster for {node.name}, and not for {peer.name}"
+            why = f"are in one cluster according to {node.name}, but not to {peer.name}"
         if why:
             raise ScenarioError(
                 f"{node.name} and {peer.name} {why}; for two clusters give each server its own "
@@ -96,34 +103,35 @@ def check_same_cluster(node: Any, peers: Sequence[Any]) -> None:
 
 
 def check_machine(name: str, machine: object) -> None:
-    """Raise `ProtocolError` where the server of that name could not replicate `machine`."""
+    """Raise `ProtocolError` if `machine` is not a state machine with an immutable initial state."""
     if isinstance(machine, type) or not (hasattr(machine, "initial") and hasattr(machine, "apply")):
         raise ProtocolError(
-            f"{name}: machine={machine!r} is no state machine; give an instance of a class with a "
-            "state `initial` and `apply(state, command)`, which returns the next state and a result"
+            f"{name}: machine={machine!r} is not a state machine; give an instance of a class "
+            "with a state `initial` and `apply(state, command)`, which returns the next state and "
+            "a result"
         )
     check_immutable(machine.initial, f"{name}: the initial state of its machine")
 
 
 class KeyedMachine(Machine, Protocol):
-    """A machine whose state may have parts, so that one part can be read while others change."""
+    """A state machine partitioned by key, so that CRAQ can read one key while others change."""
 
     def key(self, command: Any, /) -> Hashable:
-        """The part that `command` reads and changes; None where it may be all of the state."""
+        """Return the key that `command` accesses, or None if it may access the whole state."""
 
 
 @dataclass(frozen=True)
 class Journal:
-    """The machine that keeps every command in order; the result is how many there are then."""
+    """The default state machine, whose state is the tuple of all commands so far."""
 
     initial = ()
 
     def apply(self, state: Any, command: Any) -> tuple[Any, Any]:
-        """The journal with `command` at its end, and its length."""
+        """Append `command`, and return the new state and its length."""
         return (*state, command), len(state) + 1
 
     def key(self, command: Any) -> Hashable:
-        """None: every command changes all of it."""
+        """Return None, because every command changes the whole state."""
         return None
 
 
@@ -134,19 +142,21 @@ Answers: TypeAlias = tuple[tuple[Operation, Any], ...]
 
 @dataclass(frozen=True)
 class Addressed:
-    """A command, and the operation that it is: who asks, and where an answer is to go."""
+    """A command with the operation that identifies its client and receives its response."""
 
     command: Any
     operation: Operation
 
 
 class Service(Machine, Protocol):
-    """A machine that knows who asks, may answer later, and in which time passes.
+    """A state machine that knows its clients, can defer responses, and observes time.
 
-    `apply` is given `Addressed` commands, and bare ones, which await no answer. In the place of a
-    result it returns the `Answers` that are due now: perhaps none, perhaps some to operations of
-    before. The leader lets a round go by, of `round_seconds`, and proposes what `round_over` says.
-    So time passes by way of the log: at the same place for every server.
+    `apply` receives `Addressed` commands, and bare ones that expect no response. Instead of a
+    result it returns the responses that are now due, as (operation, result) pairs. There may be
+    none, or some for earlier operations.
+
+    Every `round_seconds` the leader proposes the command that `round_over` returns. Time therefore
+    advances at the same log position on every server.
     """
 
     if TYPE_CHECKING:
@@ -162,17 +172,20 @@ class Service(Machine, Protocol):
         """Return the next state and the answers that are due now."""
 
     def round_over(self, state: Any) -> Any:
-        """The command for the end of a round; None where nothing here depends on time.
+        """Return the command that ends a round, or None if nothing in `state` depends on time.
 
-        One of an earlier leader may be applied late, behind others: it should say which round.
+        The command should identify its round, because one from an earlier leader may be applied
+        after later ones.
         """
 
 
 @dataclass(frozen=True)
 class Unanswered:
-    """In the place of a result: the operation is applied, and its answer is yet to come.
+    """A placeholder for the result of an operation that is applied but has no response yet.
 
-    `repeated`: the operation by which its client has asked for the same since, and awaits it now.
+    Attributes:
+        operation: The original operation.
+        repeated: The client's retry of it, if any, which should receive the response.
     """
 
     operation: Operation
@@ -180,23 +193,23 @@ class Unanswered:
 
     @property
     def awaited(self) -> Operation:
-        """The operation by which the client has asked last."""
+        """The client's most recent operation for this command."""
         return self.repeated or self.operation
 
 
 def is_service(machine: Machine) -> TypeGuard[Service]:
-    """True for a machine with rounds, which answers when it likes."""
+    """Return whether `machine` is a `Service`."""
     return hasattr(machine, "round_over")
 
 
 def recall(
     sessions: Mapping[str, tuple[int, Any]], operation: Operation, serial: int
 ) -> tuple[bool, Answers]:
-    """Whether a command has news; if it is its client's last one, and answered, that answer again.
+    """Return whether a command must be applied, and any responses from the client's session.
 
-    One before the last needs none: its client has had one, or does not wait for it any more. But a
-    node may have forgotten its number in a crash, and is told (Ongaro, section 6.3). To repeat one
-    that has no answer yet is news of where the answer is to go.
+    A retry of the client's last command gets the cached response. If there is none yet, the retry
+    must be applied, so that the response goes to it. An older command needs no response, except
+    that a node gets `OldSerial`, because it may have lost count in a crash (Ongaro, section 6.3).
     """
     if is_expired(sessions, operation.client):
         return False, ((operation, SessionExpired()),)
@@ -216,9 +229,9 @@ def execute(
     operation: Operation | None = None,
     serial: int = 0,
 ) -> tuple[Any, Answers]:
-    """Apply a command to the machine; returns the next state, and who is to be answered what.
+    """Apply `command` to `machine`, and return the next state and the responses that are due.
 
-    `sessions` (per client, the number of its last command and the result) is brought up to date.
+    This updates `sessions`, which maps each client to the serial and result of its last command.
     """
     if not is_service(machine):
         state, result = apply_command(machine, state, command)

@@ -1,23 +1,23 @@
-"""Paxos: nodes that choose one value among those proposed, and never another, through crashes.
+"""Single-decree Paxos: nodes choose exactly one of the proposed values, despite crashes.
 
-**Source**: Lamport, *Paxos made simple*, 2001, section 2; in section 2.4 every node plays all three
-roles: proposer, acceptor and learner. Sections named below are that paper's.
+**Source**: Lamport, *Paxos made simple*, 2001, section 2. As in section 2.4, every node is a
+proposer, an acceptor and a learner. Section numbers in this module refer to that paper.
 
-**Assumes**: messages may be lost, delayed, reordered and copied. Nodes crash, and restart with what
-they have synced to disk. The set of nodes does not change. To be sure to end, a majority has to be
-up, its messages have to arrive, and one proposer has to be left alone for a while, to which random
-and growing pauses between attempts lead.
+**Assumes**: messages may be lost, delayed, reordered and duplicated. Nodes crash, and restart with
+what they have synced. Membership is fixed. Progress needs a live, connected majority and one
+proposer that is undisturbed for long enough, which randomized backoff provides.
 
 **Deviates**:
-- A proposer asks all acceptors, not just a majority, and asks itself without a message.
-- The proposer is the learner of its own ballots, and tells the others (section 2.3, distinguished
-  learner). One that has learnt answers whatever it is asked with the decision.
-- A node that has accepted a value and hears no decision makes an attempt of its own, even without a
-  value to propose (section 2.3: have a proposer issue a proposal). So a decision does not hang on
-  the proposer that brought it about.
-- An acceptor that ignores a request says so (`Rejected`; section 2.5 recommends it), so that the
-  next attempt is above what it has promised. An attempt is repeated under a new ballot only.
-- A copy of a Prepare is answered like the first. It asks for no more than was promised before.
+
+- A proposer contacts all acceptors, not just a majority, and itself without a message. A single
+  node decides immediately.
+- The proposer learns the outcome of its own ballots and tells the others (section 2.3, the
+  distinguished learner). A node that knows the decision responds to every request with it.
+- A node that has accepted a value but hears no decision starts its own ballot, even without a value
+  to propose (section 2.3). So the decision does not depend on the original proposer.
+- An acceptor that ignores a request sends `Rejected`, as section 2.5 recommends, so that the next
+  ballot exceeds its promise. A retry always uses a new ballot.
+- A duplicate `Prepare` gets the same response as the first, because it asks for no new promise.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ _DOUBLINGS_MAX = 6
 
 @message
 class Propose:
-    """A client script asks to have `value` chosen; the answer is the value that was chosen."""
+    """A client script's proposal of a `value` other than None. The response is the decision."""
 
     value: Any
 
@@ -61,7 +61,7 @@ class Propose:
 
 @message
 class Proposal:
-    """The value of a ballot. There is one a ballot."""
+    """A ballot and its value. Each ballot has at most one value."""
 
     ballot: Ballot
     value: Any
@@ -69,14 +69,14 @@ class Proposal:
 
 @message
 class Prepare:
-    """Phase 1a: accept nothing below `ballot` from now on, and say what you have accepted."""
+    """Phase 1a: asks an acceptor to promise `ballot` and to report what it has accepted."""
 
     ballot: Ballot
 
 
 @message
 class Promise:
-    """Phase 1b: the sender will not, and this is the highest proposal that it has accepted."""
+    """Phase 1b: promises `ballot`, and reports the sender's highest accepted proposal."""
 
     ballot: Ballot
     accepted: Proposal | None
@@ -84,7 +84,7 @@ class Promise:
 
 @message
 class Accept:
-    """Phase 2a: accept this proposal."""
+    """Phase 2a: asks an acceptor to accept `proposal`."""
 
     proposal: Proposal
 
@@ -98,7 +98,7 @@ class Accepted:
 
 @message
 class Rejected:
-    """The answer to a Prepare or Accept below `ballot`, which the sender has promised."""
+    """The response to a `Prepare` or `Accept` below `ballot`, which the sender has promised."""
 
     ballot: Ballot
 
@@ -112,25 +112,32 @@ class Decided:
 
 @message
 class Ask:
-    """Has a value been chosen? Answered with `Decided`, or not at all."""
+    """Asks whether a value has been chosen. The response is `Decided`, or there is none."""
 
 
 class PaxosNode(Node, CallsTheRoll):
-    """A proposer, acceptor and learner. All PaxosNodes of a world choose one value together.
+    """A proposer, acceptor and learner of single-decree Paxos.
 
-    It proposes `proposal`, if not None, as soon as it starts; or else what its first client brings
-    along. `peers` names the other nodes where they are not all of this kind. Times are in seconds:
-    an attempt that leads nowhere is repeated after `retry_seconds`, a draw from a range that grows,
-    and a node that has learnt nothing asks the others every `catch_up_seconds`. None turns that
-    off: a node that took no part may then never learn. An exhaustive search wants it so, except on
-    a duplicating network: questions in flight have no bound.
+    Args:
+        proposal: A value to propose at the start. With None, the node proposes the value of its
+            first client.
+        peers: The names of the other nodes. The default is every other `PaxosNode` in the scenario.
+        retry_seconds: The range of the backoff before a new ballot. It grows with each attempt.
+        catch_up_seconds: How often an undecided node asks the others for the decision. With None it
+            never asks, so a node that took no part may never learn. Use None in an exhaustive
+            search, unless the network is `duplicating()`, because these messages make the state
+            space infinite.
+        network: A `Network` to join.
+        roll_call: A `RollCall`, to make `status()` report the live nodes.
 
-    `network`, where given, is asked to `join(self)`.
+    Attributes:
+        chosen: The decision, or None until this node learns it.
+        promised: The highest ballot that it has promised.
+        accepted: The highest proposal that it has accepted.
 
-    With `roll_call=RollCall()` its `status` says who is alive.
-
-    Raises `ProtocolError` where `peers` names this node or one twice, or `retry_seconds` is no
-    range.
+    Raises:
+        ProtocolError: If `peers` contains this node or a duplicate, or `retry_seconds` is not a
+            range.
     """
 
     proposal: Any = None
@@ -214,7 +221,7 @@ class PaxosNode(Node, CallsTheRoll):
         """A client is answered when this node learns the decision, whoever brought it about."""
         operation = operation_of_script(host, client, request)
         if request.value is None:
-            raise ProtocolError(f"{client} proposed None, which is no value; give a value")
+            raise ProtocolError(f"{client} proposed None, which means no value; propose another")
         if self.chosen is not None:
             host.respond(self.chosen)
         elif operation not in self.waiting:

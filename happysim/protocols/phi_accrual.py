@@ -1,22 +1,23 @@
-"""A failure detector that says how sure it is: a suspicion that grows while heartbeats stay away.
+"""The phi accrual failure detector, whose suspicion grows while no heartbeat arrives.
 
 **Source**: Hayashibara, Defago, Yared and Katayama, *The phi accrual failure detector*, SRDS 2004,
-section 4: phi(t) = -log10 P(a heartbeat is still to come | none for t), with the intervals between
-heartbeats taken to be normally distributed, and estimated from a window of the latest ones.
+section 4: phi(t) = -log10 P(the next heartbeat arrives more than t after the last). Intervals are
+modelled as normally distributed, and estimated from a window of recent ones.
 
-**Assumes**: heartbeats carry, or are stamped on arrival with, a time of one clock. They may be
-lost, copied and reordered. With the threshold 1 about one suspicion in ten of a live process is
-wrong, with 2 one in a hundred, and so on, as far as intervals are what they have been so far.
+**Assumes**: all timestamps come from one clock, either the sender's or the receiver's. Heartbeats
+may be lost, duplicated and reordered. If intervals keep their distribution, a threshold of 1
+falsely suspects about one interval in ten, 2 one in a hundred, and so on.
 
 **Deviates**:
-- The window starts with two guesses around `first_interval`, so that a process that sends a single
-  heartbeat and dies is suspected; the paper has nothing to say before the window has filled.
-- A deviation smaller than `min_deviation` counts as that: heartbeats that came like clockwork would
-  make the first late one an outrage.
-- An interval that ends a suspicion counts as twice the mean at most. The paper's processes stay
-  down; here an outage would hide the next crash for as long as the window remembers it. That it
-  counts at all lets the estimate follow a process that beats more slowly from now on.
-- `acceptable_pause` is a further delay that raises no suspicion, for pauses seen too seldom to be
+
+- The window starts with two guesses, `first_interval` plus and minus a quarter, so a process that
+  sends one heartbeat and dies is suspected. The paper does not cover an unfilled window.
+- The standard deviation is at least `min_deviation`. Otherwise very regular heartbeats would make
+  the first late one look like a failure.
+- An interval that ends a suspicion counts as at most twice the mean. The paper's processes never
+  recover; here an outage would mask the next crash while it is in the window. Counting it in part
+  lets the estimate follow a process that has slowed down.
+- `acceptable_pause` is an extra delay that raises no suspicion, for pauses that are too rare to be
   in the window.
 """
 
@@ -36,17 +37,22 @@ Time = int | float
 
 @dataclass
 class PhiAccrualDetector:
-    """Watches one process: tell it of `heartbeat`s, and ask for `phi` or `is_available`.
+    """A failure detector for one process. Report each `heartbeat`, and query `phi`.
 
-    Times are integers or floats, **in a unit of the caller's**, and the intervals `min_deviation`,
-    `first_interval` and `acceptable_pause` are in that same unit. The defaults suit seconds; with
-    a clock in nanoseconds write `first_interval=1_000_000_000, min_deviation=100_000_000`.
-    Integers stay exact however large the clock is.
+    It reads no clock, so it can be a field of a node. Times are ints or floats **in a unit of your
+    choice**, and the three durations below use the same unit. Their defaults suit seconds; for
+    nanoseconds, pass `first_interval=1_000_000_000, min_deviation=100_000_000`. Ints stay exact
+    however large they are.
 
-    `threshold`: the phi from which the process counts as gone. `window`: how many intervals the
-    estimate rests on. The result depends on what it was told alone, so it may be a field of a node.
+    Args:
+        threshold: The phi at which the process counts as failed.
+        window: The number of recent intervals in the estimate, at least 2.
+        min_deviation: A floor on the standard deviation of the intervals.
+        first_interval: The interval assumed until some have been measured.
+        acceptable_pause: An extra delay that raises no suspicion.
 
-    Raises `ProtocolError` for parameters or times that are not what they are said to be here.
+    Raises:
+        ProtocolError: If an argument is out of range, or a time is not a finite number.
     """
 
     threshold: float = 8.0
@@ -67,7 +73,7 @@ class PhiAccrualDetector:
         if not isinstance(self.window, int) or self.window < 2:
             raise ProtocolError(
                 f"PhiAccrualDetector(window={self.window!r}): give at least 2 intervals, "
-                "or there is no deviation to estimate"
+                "which are needed to estimate a deviation"
             )
 
     def _check(
@@ -81,10 +87,9 @@ class PhiAccrualDetector:
             )
 
     def heartbeat(self, timestamp: Time) -> None:
-        """The process was alive at `timestamp`.
+        """Record that the process was alive at `timestamp`.
 
-        One that is not later than the last is a copy, or was overtaken: it says nothing new, and
-        "last heard" never goes back for it.
+        A timestamp that is not later than `last_heard` is ignored as duplicated or reordered.
         """
         self._check("timestamp", timestamp, "in the unit of first_interval")
         if self.last_heard is None:
@@ -106,9 +111,10 @@ class PhiAccrualDetector:
         return min(interval, math.ceil(most) if isinstance(interval, int) else most)
 
     def phi(self, now: Time) -> float:
-        """The suspicion at `now`: 0 or more, finite, and never falls while nothing is heard.
+        """Return the suspicion level at `now`, which is finite and non-negative.
 
-        It is 0 before the first heartbeat: report one when you begin to watch.
+        It never decreases between heartbeats. It is 0 before the first, so report one when you
+        start monitoring.
         """
         self._check("now", now, "in the unit of first_interval")
         if self.last_heard is None:
@@ -117,17 +123,17 @@ class PhiAccrualDetector:
         return suspicion((max(now - self.last_heard, 0) - mean) / deviation)
 
     def is_available(self, now: Time) -> bool:
-        """True while the suspicion at `now` is below the threshold."""
+        """Return whether `phi(now)` is below the threshold."""
         return self.phi(now) < self.threshold
 
     def estimate(self) -> tuple[float, float]:
-        """How long after a heartbeat the next is expected, and the deviation of that."""
+        """Return the expected time between heartbeats, and its standard deviation."""
         mean, deviation = mean_and_deviation(self.intervals)
         return mean + self.acceptable_pause, max(deviation, float(self.min_deviation))
 
 
 def mean_and_deviation(intervals: Sequence[Time]) -> tuple[float, float]:
-    """The mean and the standard deviation of intervals, the same in whichever order they come."""
+    """Return the mean and standard deviation of `intervals`, independently of their order."""
     # Summed anew each time, without rounding: a running sum of floats would drift.
     mean = math.fsum(intervals) / len(intervals)
     variance = math.fsum((each - mean) ** 2 for each in intervals) / len(intervals)
@@ -140,9 +146,10 @@ _FAR_OUT = 26.0
 
 
 def suspicion(lateness: float) -> float:
-    """-log10 of the chance that a standard normal variable exceeds `lateness`; finite.
+    """Return -log10 of the probability that a standard normal variable exceeds `lateness`.
 
-    1 minus a distribution function is 0 from 8.3 deviations on, and its logarithm no number.
+    The result is finite. It uses `erfc`, and an asymptotic expansion beyond 26 deviations, because
+    1 - CDF rounds to zero from 8.3 deviations on.
     """
     if lateness < 0:
         return max(0.0, -math.log1p(-math.erfc(-lateness / math.sqrt(2)) / 2) / math.log(10))

@@ -1,12 +1,12 @@
-"""What the clients of a replicated log ask and are answered, whichever protocol keeps the log.
+"""Client requests and responses that the replication protocols share.
 
-**Source**: Ongaro, *Consensus: bridging theory and practice*, 2014, sections 6.2 (which server a
-client asks) and 6.3 (numbered commands, applied once).
+**Source**: Ongaro, *Consensus: bridging theory and practice*, 2014, sections 6.2 (routing requests
+to the leader) and 6.3 (numbered commands, applied once).
 
-**Assumes**: a client has one command open at a time, and numbers all of its commands or none.
+**Assumes**: a client has one outstanding command at a time, and numbers all its commands or none.
 
-**Deviates**: a client hears that a newer leader has given the place of its command away
-(`Overwritten`). Patient servers keep what they cannot serve, until they have applied it.
+**Deviates**: a client is told when a newer leader overwrites its log entry (`Overwritten`). A
+server with `patient=True` holds a request that it cannot serve until it has applied it.
 """
 
 from __future__ import annotations
@@ -23,18 +23,21 @@ from happysim.model.script import Operation
 
 @message
 class ClientRequest(CommandRequest):
-    """A client script asks for `command`; the answer is its result, or one of the next two.
+    """A request to execute `command`. The response is its result or a `Refusal`.
 
-    If the state machine raises an exception for the command, the answer is `Rejected`.
+    If the state machine raises an exception for the command, the response is `Rejected`.
 
-    A client that repeats a command, because an answer is late, numbers its commands itself: each
-    has a larger `serial` than the one before, from 1 on, and a repetition has the same. It then is
-    applied once (Ongaro's dissertation, section 6.3). Without one, each call is a command of its
-    own. A client numbers either all of its calls or none.
+    A node may send this too. With a `serial` it receives `Answered`. Without one it gets no
+    response, like a script that uses `post`, and the command may take effect any number of times.
 
-    A node may ask as well. It numbers its commands, and is answered with `Answered`. One that asks
-    without a number, as a script does that posts its request, awaits no answer: the command takes
-    effect once, more often, or never.
+    A `CRDTStore` also accepts its updates and reads in this form, as in
+    `ClientRequest(Increment("n"), serial=1)`.
+
+    Attributes:
+        command: The command for the state machine.
+        serial: The command's number, increasing from 1. A retry reuses it, so that the command is
+            applied once (Ongaro's dissertation, section 6.3). With None, each call is a new
+            command. A client numbers either all its commands or none.
     """
 
     command: Any
@@ -45,7 +48,7 @@ class ClientRequest(CommandRequest):
 
 
 def check_serial(request: Any) -> None:
-    """Raise `ProtocolError` for the number of a command that no server would apply."""
+    """Raise `ProtocolError` if the `serial` of `request` is invalid."""
     serial = request.serial
     if serial is not None and (not isinstance(serial, int) or serial < 1):
         raise ProtocolError(
@@ -54,43 +57,45 @@ def check_serial(request: Any) -> None:
 
 
 class Refusal(NoResult):
-    """An answer that is no result: ask again, under the same serial. `better` may be who to ask."""
+    """A response without a result. The client should retry with the same serial."""
 
     @property
     def better(self) -> str | None:
-        """The server that this names, if any."""
+        """The server to try next, or None if the response names none."""
         return None
 
 
 @message
 class NotLeader(Refusal):
-    """The answer to a request that was refused. It had no effect; `leader` may know better.
+    """The server is not the leader, and the request had no effect.
 
-    A leader that hands over names its successor.
-    On a network that copies messages this is said of one copy of the request only.
+    If the network duplicates messages, this describes only one copy of the request.
+
+    Attributes:
+        leader: The leader, if the server knows one. During a transfer it is the successor.
     """
 
     leader: str | None
 
     @property
     def better(self) -> str | None:
-        """Who leads, as far as the server knows."""
+        """The leader, as far as the server knows."""
         return self.leader
 
 
 @message
 class Overwritten(Refusal):
-    """The answer to a request whose place in some server's log a newer leader has given away.
+    """A newer leader overwrote the command's entry in some server's log.
 
-    It may still take effect, through another server that has it, or never will.
+    The outcome is indeterminate: the command may still take effect through another server.
     """
 
 
 @message
 class OldSerial(Overwritten):
-    """The answer to a node whose command has a smaller serial than its last one, which was `last`.
+    """The command had no effect, because its serial is lower than the client's `last` one.
 
-    It has no effect. A node that has lost count, as in a crash, goes on from `last` + 1.
+    Only nodes receive this. A node that has lost count, as in a crash, continues from `last + 1`.
     """
 
     last: int
@@ -98,7 +103,7 @@ class OldSerial(Overwritten):
 
 @message
 class Answered:
-    """The answer to the command of that number, for a client that is a node."""
+    """The `result` of the command numbered `serial`, sent to a client that is a node."""
 
     serial: int
     result: Any
@@ -106,10 +111,10 @@ class Answered:
 
 @message
 class Forwarded:
-    """A server that does not lead passes on what a client has asked of it.
+    """A client's request, forwarded by a server that is not the leader.
 
-    It is passed on once, not again, unless servers are patient. Without an `operation` the client
-    awaits no answer.
+    It is forwarded only once, unless the servers have `patient=True`. `operation` is None if the
+    client expects no response.
     """
 
     operation: Operation | None
@@ -118,36 +123,37 @@ class Forwarded:
 
 @dataclass(frozen=True)
 class NodeOperation(Operation):
-    """The operation of a client that is a node: it is answered with a message."""
+    """An operation whose client is a node, and so gets its response as a message."""
 
 
 def operation_of(host: Host, client: str, request: ClientRequest) -> Operation | None:
-    """The operation that a request is; None where no answer is awaited.
+    """Return the operation that `request` belongs to, or None if `client` expects no response.
 
-    Raises `ProtocolError` for one that a script has numbered and posted.
+    Raises:
+        ProtocolError: If a script posted a request that has a serial.
     """
     if host.operation is None and request.serial is not None:
         if host.is_posted:
             raise ProtocolError(
-                f"{host.name}: {client} posted a ClientRequest with serial={request.serial}, and a "
-                "post awaits no answer; make it a call, or leave serial out"
+                f"{host.name}: {client} posted a ClientRequest with serial={request.serial}, but a "
+                "post gets no response; make it a call, or leave serial out"
             )
         return NodeOperation(client, request.serial)
     return host.operation
 
 
 def operation_of_script(host: Host, client: str, request: Any) -> Operation:
-    """The operation that a request is. Raises `ProtocolError` for one that awaits no answer."""
+    """Return the operation of `request`, or raise `ProtocolError` unless a script called it."""
     if host.operation is None:
         kind = type(request).__name__
         raise ProtocolError(
-            f"{host.name}: {client} sent {kind}; only a client script may, and awaits the answer"
+            f"{host.name}: {client} sent {kind}; only a client script may send it, using call()"
         )
     return host.operation
 
 
 def answer(host: Host, result: Any, operation: Operation) -> None:
-    """Tell a client, script or node, the result of its operation."""
+    """Send `result` to the client of `operation`, which may be a script or a node."""
     if isinstance(operation, NodeOperation):
         host.send(operation.client, Answered(operation.number, result))
     else:
@@ -158,20 +164,20 @@ def answer(host: Host, result: Any, operation: Operation) -> None:
 
 
 def keep(kept: list[Forwarded], asked: Forwarded, leader: str | None) -> None:
-    """Add a request to those that are kept, from where each new leader is told of it.
+    """Add `asked` to `kept`, the requests that are forwarded to each new leader.
 
-    What awaits no answer has no number to know it by, and is passed on once: kept while nobody
-    leads, and no longer.
+    A request that expects no response cannot be deduplicated, so it is held only while there is no
+    `leader`, and forwarded once.
     """
     if (asked.operation is not None or leader is None) and asked not in kept:
         kept.append(asked)
 
 
 def still_open(kept: list[Forwarded], applied: Operation) -> list[Forwarded]:
-    """What is left once an operation is applied: its client awaits none of before, nor this one."""
+    """Return `kept` without the operation `applied` and its client's earlier operations."""
     return [each for each in kept if not is_settled(each.operation, applied)]
 
 
 def is_settled(kept: Operation | None, applied: Operation) -> bool:
-    """True for an operation of the same client, of that number or a smaller one."""
+    """Return whether `kept` is the operation `applied` or an earlier one of the same client."""
     return kept is not None and kept.client == applied.client and kept.number <= applied.number

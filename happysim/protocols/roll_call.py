@@ -1,14 +1,14 @@
-"""Who is alive, for servers whose own protocol does not say: they ping each other in rounds.
+"""An optional ping-based failure detector, which lets a server report which peers are alive.
 
-A follower hears its leader alone, and few leaders hear their followers. So this takes messages of
-its own, and is off unless a server is given `roll_call=RollCall()`.
+A follower hears only from its leader, and few leaders hear from all followers. So this needs
+messages of its own, and is off unless a server has `roll_call=RollCall()`.
 
-**Source**: Chandra and Toueg, *Unreliable failure detectors for reliable distributed systems*,
-JACM 1996: whoever is down is suspected in the end, and so may be one that is slow or cut off.
+**Source**: Chandra and Toueg, *Unreliable failure detectors for reliable distributed systems*, JACM
+1996: a crashed server is eventually suspected, and a slow or partitioned one may be too.
 
-**Assumes**: a round trip takes less than `rounds` rounds. No decision of a server rests on it.
+**Assumes**: a round trip takes less than `rounds` rounds. No protocol decision depends on it.
 
-**Deviates**: the timeout does not grow after a wrong suspicion.
+**Deviates**: the timeout does not grow after a false suspicion.
 """
 
 from __future__ import annotations
@@ -25,10 +25,16 @@ from happysim.protocols.status import ServerStatus, TellsStatus
 
 @dataclass(frozen=True)
 class RollCall:
-    """Ping the others every `seconds`; who has answered in none of `rounds` rounds is not alive.
+    """Settings and state of the periodic pings behind `ServerStatus.alive`.
 
-    It is for runs in time: in an exhaustive search the rounds have no bound.
-    Raises `ProtocolError` where either is not above 0.
+    Use it in simulations only, because the rounds make the state space infinite.
+
+    Args:
+        seconds: The interval between rounds of pings.
+        rounds: A peer counts as alive if it has responded in any of this many recent rounds.
+
+    Raises:
+        ProtocolError: If either is not positive.
     """
 
     seconds: float = 0.25
@@ -41,16 +47,16 @@ class RollCall:
             isinstance(each, int | float) and each > 0 for each in (self.seconds, self.rounds)
         ):
             raise ProtocolError(
-                f"RollCall(seconds={self.seconds!r}, rounds={self.rounds!r}): give numbers above 0"
+                f"RollCall(seconds={self.seconds!r}, rounds={self.rounds!r}): both must be positive"
             )
 
     def next_round(self) -> RollCall:
-        """Without those whose last answer is too old by then."""
+        """Return the state for the next round, without peers whose last response is too old."""
         kept = tuple(each for each in self.answered if self.number - each[1] < self.rounds)
         return replace(self, number=self.number + 1, answered=kept)
 
     def with_answer(self, server: str, number: int) -> RollCall:
-        """A late answer, or a copy, says that the server was up in its round, and not now."""
+        """Return the state after `server` responds to round `number`, which may be in the past."""
         if not 0 <= self.number - number <= self.rounds:
             return self
         answered = dict(self.answered)
@@ -59,34 +65,34 @@ class RollCall:
 
 
 def check_roll_call(name: str, roll_call: object) -> None:
-    """Raise `ProtocolError` for a setting that is no roll call."""
+    """Raise `ProtocolError` if `roll_call` is neither a `RollCall` nor None."""
     if roll_call is not None and not isinstance(roll_call, RollCall):
-        raise ProtocolError(f"{name}: roll_call={roll_call!r}; write RollCall(seconds=0.25)")
+        raise ProtocolError(f"{name}: roll_call={roll_call!r}; use RollCall(seconds=0.25)")
 
 
 class CallsTheRoll(TellsStatus):
-    """What nodes with a field `roll_call` have in common. Their `on_start` calls `call_roll`."""
+    """A mixin for nodes with a `roll_call` field. Their `on_start` must call `call_roll`."""
 
     name: str
     roll_call: RollCall | None
 
     def on_the_roll(self, host: Host) -> Iterable[str]:
-        """Whom to ping."""
+        """Return the names of the peers to ping."""
         raise NotImplementedError
 
     def status(self) -> ServerStatus:
-        """Nobody leads."""
+        """Return the live servers, and no leader."""
         return ServerStatus(None, self.found_alive())
 
     def found_alive(self) -> tuple[str, ...] | None:
-        """This server and those that have answered of late, by name; None where it asks nobody."""
+        """Return this server and the peers that responded recently; None if `roll_call` is off."""
         if self.roll_call is None:
             return None
         return tuple(sorted((self.name, *dict(self.roll_call.answered))))
 
     @on.timer("roll call")
     def call_roll(self, host: Host) -> None:
-        """Any node answers these pings, whether it calls the roll itself or not."""
+        """Start a round of pings. Every node responds to them, even without a `roll_call`."""
         if self.roll_call is not None:
             self.roll_call = self.roll_call.next_round()
             host.broadcast(HostPing(self.roll_call.number, self.name), to=self.on_the_roll(host))
@@ -94,6 +100,6 @@ class CallsTheRoll(TellsStatus):
 
     @on(HostPong)
     def note_present(self, host: Host, server: str, pong: HostPong) -> None:
-        """The server was up in that round."""
+        """Record that `server` was alive in the round of `pong`."""
         if self.roll_call is not None:
             self.roll_call = self.roll_call.with_answer(server, pong.sequence)

@@ -57,8 +57,8 @@ def numbered_operation(host: Host, client: str, request: ClientRequest) -> Opera
     operation = operation_of(host, client, request)
     if operation is None:
         raise ProtocolError(
-            f"{host.name}: {client} sent a ClientRequest that awaits no answer; make it a call of "
-            "a script, or number it: ClientRequest(command, serial=1)"
+            f"{host.name}: {client} sent a ClientRequest that cannot get a response; use call() "
+            "in a script, or number it: ClientRequest(command, serial=1)"
         )
     if request.serial is None or isinstance(operation, NodeOperation):
         return operation

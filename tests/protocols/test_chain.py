@@ -141,10 +141,10 @@ def test_who_comes_back_sends_a_client_away_only_where_the_update_came_in(
 @pytest.mark.parametrize(
     ("make", "says"),
     [
-        (first_chain, "name each server"),
-        (lambda: first_chain("n1", "n1"), "once"),
+        (first_chain, "distinct server names"),
+        (lambda: first_chain("n1", "n1"), "distinct server names"),
         (lambda: ChainMaster("m", ["n1"]), "a tuple of names"),
-        (lambda: ChainMaster("m", ("n1",), spares=("n1",)), "are in servers, too"),
+        (lambda: ChainMaster("m", ("n1",), spares=("n1",)), "are also in servers"),
         (
             lambda: ChainServer("n1", first_chain("n1"), "all"),
             "reads='all'; give one of Reads",

@@ -115,18 +115,18 @@ def test_known_limit_clusters_that_are_named_in_one_series_are_one() -> None:
 
 @pytest.mark.parametrize("names", ["n1", [], ["n1", "n1"], [RaftNode("n1")]])
 def test_a_cluster_has_a_list_of_names(names: Any) -> None:
-    with pytest.raises(ProtocolError, match="give a list of names, each of them once"):
+    with pytest.raises(ProtocolError, match="give a list of distinct names"):
         cluster_of(RaftNode, names)
 
 
 @pytest.mark.parametrize("kind", ALL)
 def test_peers_are_the_others(kind: Any) -> None:
-    with pytest.raises(ProtocolError, match="has to name each of the others, once"):
+    with pytest.raises(ProtocolError, match="must name each other server exactly once"):
         kind("n1", peers=("n1", "n2"))
 
 
 def test_a_member_has_peers_or_seeds() -> None:
-    with pytest.raises(ProtocolError, match="give one of the two"):
+    with pytest.raises(ProtocolError, match="give only one of the two"):
         MembershipProtocol("m1", seeds=("m2",), peers=("m2",))
 
 

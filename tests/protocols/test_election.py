@@ -77,8 +77,8 @@ def test_the_longer_name_is_senior() -> None:
     ("wrong", "said"),
     [
         ({"members": ("n1", "n1")}, "name each member once"),
-        ({"strategy": "bully"}, r"strategy='bully' is no strategy; write BullyStrategy\(\)"),
-        ({"strategy": BullyStrategy}, r"BullyStrategy'> is no strategy; write BullyStrategy\(\)"),
+        ({"strategy": "bully"}, r"strategy='bully' is not a strategy; use BullyStrategy\(\)"),
+        ({"strategy": BullyStrategy}, r"BullyStrategy'> is not a strategy; use BullyStrategy\(\)"),
         ({"heartbeat_seconds": 0.2}, r"less than the 0\.15 of leader_seconds"),
     ],
 )
@@ -405,5 +405,5 @@ def test_every_strategy_is_tried() -> None:
 def test_peers_are_the_other_members() -> None:
     members = [LeaderElection("b", peers=("a", "c")), LeaderElection("b", members=("a", "c"))]
     assert [each.members for each in members] == [("a", "b", "c")] * 2
-    with pytest.raises(ProtocolError, match="has to name each of the others, once"):
+    with pytest.raises(ProtocolError, match="must name each other server exactly once"):
         LeaderElection("b", peers=("b",))

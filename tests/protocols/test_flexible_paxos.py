@@ -88,7 +88,7 @@ def test_quorums_by_name_that_need_not_meet_are_refused_when_a_server_is_made() 
 
 
 def test_sizes_that_need_not_meet_are_refused_once_the_cluster_is_known() -> None:
-    said = r"elected by \{n1, n2\} .* what \{n3, n4\} chose; make every quorum of phase_1 meet"
+    said = r"elected by \{n1, n2\} .* what \{n3, n4\} chose; make every quorum of phase_1 intersect"
     with pytest.raises(HappysimError, match=said):
         FlexiblePaxosNode("n1", peers=("n2", "n3", "n4"), phase_1=2, phase_2=2)
     with pytest.raises(HappysimError, match=said):
@@ -96,7 +96,7 @@ def test_sizes_that_need_not_meet_are_refused_once_the_cluster_is_known() -> Non
 
 
 def test_a_size_and_a_majority_have_to_meet_too() -> None:
-    with pytest.raises(HappysimError, match="may not hear what"):
+    with pytest.raises(HappysimError, match="could miss what"):
         World.of(*(MultiPaxosNode(name, phase_2=1) for name in NAMES))
 
 

@@ -110,7 +110,7 @@ class Stateless:
 
 @pytest.mark.parametrize("wrong", ["map", Journal, Stateless()])
 def test_what_is_no_machine_is_refused(wrong: object) -> None:
-    with pytest.raises(ProtocolError, match="is no state machine; give an instance"):
+    with pytest.raises(ProtocolError, match="is not a state machine; give an instance"):
         check_machine("n1", wrong)
 
 
@@ -134,7 +134,7 @@ def test_two_clusters_in_one_world_need_their_peers(kind: type[RaftNode | MultiP
         keys = servers(("k1", "k2"), KeyValue(), is_apart)
         return World.of(*keys, *servers(("l1", "l2"), Journal(), is_apart))
 
-    with pytest.raises(ScenarioError, match=r"k1 and l1 are of one cluster.*give each.*peers="):
+    with pytest.raises(ScenarioError, match=r"k1 and l1 are in one cluster.*give each.*peers="):
         both(is_apart=False)
     assert len(both(is_apart=True).nodes(kind)) == 4
 
@@ -143,6 +143,8 @@ def test_two_clusters_in_one_world_need_their_peers(kind: type[RaftNode | MultiP
 def test_a_cluster_without_peers_does_not_take_in_one_that_has_some(kind: Any) -> None:
     """Two clusters with one machine, of which the second counts all to itself."""
     first = [kind("k1", peers=("k2",)), kind("k2", peers=("k1",))]
-    with pytest.raises(ScenarioError, match=r"l1 and k1 are of one cluster for l1, and not for k1"):
+    with pytest.raises(
+        ScenarioError, match=r"l1 and k1 are in one cluster according to l1, but not to k1"
+    ):
         World.of(*first, kind("l1"), kind("l2"))
     World.of(*first, kind("l1", peers=("l2",)), kind("l2", peers=("l1",)))

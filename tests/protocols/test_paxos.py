@@ -183,16 +183,16 @@ def test_nodes_may_be_made_before_their_world_is() -> None:
 
 @pytest.mark.parametrize("peers", [("n1", "n2"), ("n2", "n2")])
 def test_peers_that_are_no_others_are_refused(peers: tuple[str, ...]) -> None:
-    with pytest.raises(HappysimError, match=r"n1: peers=.* each of the others, once"):
+    with pytest.raises(HappysimError, match=r"n1: peers=.* each other server exactly once"):
         PaxosNode("n1", peers=peers)
 
 
 def test_attempts_without_a_pause_are_refused() -> None:
-    with pytest.raises(HappysimError, match=r"n1: retry_seconds=\(0, 0\) is no range to draw from"):
+    with pytest.raises(HappysimError, match=r"n1: retry_seconds=\(0, 0\) is not a range"):
         PaxosNode("n1", retry_seconds=(0, 0))
     PaxosNode("n1", retry_seconds=(0.2, 0.2))  # always the same pause will do
 
 
 def test_none_is_no_value_to_propose() -> None:
-    with pytest.raises(HappysimError, match=r"c1 proposed None.*give a value"):
+    with pytest.raises(HappysimError, match=r"c1 proposed None.*propose another"):
         along(cluster(3, client("c1", ("n1", None))), "invoke c1", "deliver c1 -> n1")

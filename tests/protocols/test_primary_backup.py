@@ -255,9 +255,9 @@ def test_a_primary_that_restarts_goes_on_and_asks_where_its_backups_are() -> Non
 @pytest.mark.parametrize(
     ("make", "says"),
     [
-        (first_view, "name each server"),
-        (lambda: first_view("n1", "n1"), "once"),
-        (lambda: ViewService("views", ()), "name each server"),
+        (first_view, "distinct server names"),
+        (lambda: first_view("n1", "n1"), "distinct server names"),
+        (lambda: ViewService("views", ()), "distinct server names"),
         (lambda: ViewService("views", ["n1"]), "a tuple of names"),
         (lambda: PrimaryBackupServer("n1", first_view("n1"), log_max=-1), "log_max=-1"),
         (lambda: PrimaryBackupServer("n1", first_view("n1"), "semi"), "mode='semi'; give one of"),

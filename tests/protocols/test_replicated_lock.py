@@ -563,10 +563,10 @@ def test_a_stale_leader_grants_nothing() -> None:
     ("nodes", "said"),
     [
         pytest.param([], r"give it nodes=\[RaftNode", id="none"),
-        pytest.param([LockServer("n1")], "keeps no replicated log", id="other nodes"),
-        pytest.param(["n1"], "'n1' keeps no replicated log", id="names"),
+        pytest.param([LockServer("n1")], "is not a Raft or Multi-Paxos node", id="other nodes"),
+        pytest.param(["n1"], "'n1' is not a Raft or Multi-Paxos node", id="names"),
         pytest.param(
-            [RaftNode("n1", machine=KeyValue())], r"write lock\.named\('other'\)", id="in use"
+            [RaftNode("n1", machine=KeyValue())], r"use lock\.named\('other'\)", id="in use"
         ),
     ],
 )
@@ -576,7 +576,7 @@ def test_nodes_that_cannot_keep_a_lock_are_refused(nodes: list[Any], said: str) 
 
 
 def test_a_lease_that_lasts_no_time_is_refused() -> None:
-    with pytest.raises(ProtocolError, match="'L': lease_seconds=0; give more than 0"):
+    with pytest.raises(ProtocolError, match="'L': lease_seconds=0; it must be positive"):
         DistributedLock("L", [RaftNode("n1")], lease_seconds=0)
 
 
@@ -584,7 +584,7 @@ def test_two_handles_of_one_cluster_are_of_one_table() -> None:
     nodes = [RaftNode(f"n{number}") for number in (1, 2, 3)]
     one, other = DistributedLock("L", nodes), DistributedLock("M", nodes)
     assert other == one.named("M")
-    with pytest.raises(ProtocolError, match="'n4' is no server; it has n1, n2, n3"):
+    with pytest.raises(ProtocolError, match="'n4' is not one of its servers: n1, n2, n3"):
         one.acquire(to="n4")
 
 

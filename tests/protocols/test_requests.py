@@ -54,7 +54,7 @@ def test_what_a_script_posts_has_no_number() -> None:
         yield post("n1", ClientRequest("x", serial=1))
 
     world = along(World.of(RaftNode("n1"), Script("c1", posts)), "invoke c1")
-    with pytest.raises(ProtocolError, match="n1: c1 posted a ClientRequest with serial=1, and a"):
+    with pytest.raises(ProtocolError, match="n1: c1 posted a ClientRequest with serial=1, but a"):
         world.choices()
 
 

@@ -60,7 +60,7 @@ def test_a_renewal_goes_from_server_to_server_until_it_is_answered(answer: Any) 
 
 
 def test_a_request_of_a_node_needs_a_serial() -> None:
-    with pytest.raises(ProtocolError, match="awaits no answer"):
+    with pytest.raises(ProtocolError, match="cannot get a response"):
         sessions.numbered_operation(host_of(), "c", ClientRequest("x"))
 
 

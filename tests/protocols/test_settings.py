@@ -101,7 +101,7 @@ def test_only_an_outage_is_cut_to_twice_the_mean_interval(silence: float, counte
 
 
 def test_the_network_of_a_lock_is_a_network() -> None:
-    with pytest.raises(ProtocolError, match="is no Network"):
+    with pytest.raises(ProtocolError, match="is not a Network"):
         DistributedLock("L", [RaftNode("n1")], Mock())
 
 

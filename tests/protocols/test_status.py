@@ -107,11 +107,11 @@ def test_an_answer_counts_for_its_own_round() -> None:
 
 @pytest.mark.parametrize("kind", CALLING)
 def test_what_is_no_roll_call_is_refused(kind: type[Any]) -> None:
-    with pytest.raises(ProtocolError, match=r"n1: roll_call=True; write RollCall\("):
+    with pytest.raises(ProtocolError, match=r"n1: roll_call=True; use RollCall\("):
         kind("n1", roll_call=True)
 
 
 @pytest.mark.parametrize("settings", [{"seconds": 0}, {"rounds": 0}, {"seconds": "1"}])
 def test_a_roll_call_takes_time(settings: Any) -> None:
-    with pytest.raises(ProtocolError, match="give numbers above 0"):
+    with pytest.raises(ProtocolError, match="both must be positive"):
         RollCall(**settings)

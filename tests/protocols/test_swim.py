@@ -336,8 +336,8 @@ def test_a_host_is_probed_by_delegates_and_never_gossiped_about() -> None:
         ({"probe_seconds": 1.0}, r"leaves no time for the delegates.*less than the 1\.0"),
         ({"suspicion_factor": 0}, "suspicion_factor=0: make it at least 1"),
         ({"delegates": -1}, "delegates=-1: make it at least 0"),
-        ({"nodes": "m2"}, "nodes='m2', seeds=None: give one of the two"),
-        ({"nodes": ["m2"], "seeds": ("m3",)}, r"seeds=\('m3',\): give one of the two"),
+        ({"nodes": "m2"}, "nodes='m2', seeds=None: give only one of the two"),
+        ({"nodes": ["m2"], "seeds": ("m3",)}, r"seeds=\('m3',\): give only one of the two"),
     ],
 )
 def test_what_cannot_be_meant_is_refused(wrong: dict[str, Any], said: str) -> None:

@@ -39,17 +39,18 @@ OTHERS = three(LockServer)
 @pytest.mark.parametrize(
     ("nodes", "says"),
     [
-        (three(RaftNode), "a waits 0.3 s for an answer at most, which takes 0.52 s at least; make "
-         "election_seconds longer"),
-        (three(LeaderElection), r"make the seconds of BullyStrategy\(answer_seconds=0.1\) longer"),
-        (three(MembershipProtocol, period_seconds=0.5), "make period_seconds longer"),
+        (three(RaftNode), "a waits at most 0.3 s for a response that takes at least 0.52 s; "
+         "increase election_seconds"),
+        (three(LeaderElection), r"increase the timeout of BullyStrategy\(answer_seconds=0.1\)"),
+        (three(MembershipProtocol, period_seconds=0.5), "increase period_seconds"),
         ([*OTHERS, MembershipProtocol("m", nodes=OTHERS, period_seconds=0.5)], "period_seconds"),
-        (three(MultiPaxosNode, progress_seconds=0.5), "make progress_seconds longer"),
+        (three(MultiPaxosNode, progress_seconds=0.5), "increase progress_seconds"),
         (three(MultiPaxosNode, election_seconds=(0.004, 0.008), heartbeat_seconds=None),
-         "waits 0.512 s .* make election_seconds longer"),
-        (three(PaxosNode, retry_seconds=(0.004, 0.008)), "waits 0.512 s .* make retry_seconds"),
-        ([*OTHERS, ChainMaster("m", NAMES, check_seconds=0.6)], "make check_seconds longer"),
-        ([*OTHERS, ViewService("v", NAMES, check_seconds=0.5)], "make check_seconds longer"),
+         "waits at most 0.512 s .* increase election_seconds"),
+        (three(PaxosNode, retry_seconds=(0.004, 0.008)),
+         "waits at most 0.512 s .* increase retry_seconds"),
+        ([*OTHERS, ChainMaster("m", NAMES, check_seconds=0.6)], "increase check_seconds"),
+        ([*OTHERS, ViewService("v", NAMES, check_seconds=0.5)], "increase check_seconds"),
     ],
 )  # fmt: skip
 def test_who_could_never_work_is_refused(nodes: list[Node], says: str) -> None:

@@ -44,12 +44,21 @@ LEASE = 0.8
 
 
 class ChainMaster(Node, TellsStatus):
-    """Keeps the chain, which is made of `servers` at first; others in `spares` may join.
+    """The master of a chain, which removes failed servers and appends recovered ones.
 
-    It pings all of them several times in `check_seconds`, and then takes out who has not answered,
-    or appends one that has and is not in the chain. None turns that off.
+    It trusts any `Failed(server)` message. With `check_seconds` it also detects failures itself,
+    and grants leases for reads. These are safe if clock rates differ by at most 10% and clocks
+    never go back. A search has no clock, and therefore no leases.
 
-    Raises `ProtocolError` where `servers` is empty, or one is named twice.
+    Args:
+        servers: The initial chain, head first.
+        spares: Further servers that may join.
+        check_seconds: The length of a round of four pings. After each round the master removes the
+            servers that did not respond, or appends one that did and is outside the chain. None
+            turns this off.
+
+    Raises:
+        ProtocolError: If `servers` is empty, or a server is named twice.
     """
 
     servers: tuple[str, ...]
@@ -66,7 +75,7 @@ class ChainMaster(Node, TellsStatus):
             raise ProtocolError(f"{self.name}: servers={self.servers!r}; give a tuple of names")
         first = first_chain(*self.servers)
         if set(self.servers) & set(self.spares):
-            raise ProtocolError(f"{self.name}: spares={self.spares!r} are in servers, too")
+            raise ProtocolError(f"{self.name}: spares={self.spares!r} are also in servers")
         self.chain = self.chain or first
 
     def on_start(self, host: Host) -> None:

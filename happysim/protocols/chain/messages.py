@@ -18,7 +18,7 @@ from happysim.protocols.sessions import Session as Session  # noqa: PLC0414 - it
 
 
 class Reads(enum.StrEnum):
-    """Who answers queries: the tail alone, or any server (CRAQ)."""
+    """Which servers serve reads: only the tail, or any server (CRAQ)."""
 
     TAIL = "tail"
     ANY = "any"
@@ -26,9 +26,9 @@ class Reads(enum.StrEnum):
 
 @dataclass(frozen=True)
 class Chain:
-    """The servers of one epoch, head first. Every epoch has at most one chain.
+    """The servers of one epoch, head first. Each epoch has at most one chain.
 
-    `joining` names those that may not have all of the state yet, and since which epoch.
+    `joining` has a (server, epoch added) pair for each server that may still lack the full state.
     """
 
     epoch: int
@@ -37,36 +37,37 @@ class Chain:
 
     @property
     def head(self) -> str:
-        """Who takes updates."""
+        """The server that accepts updates."""
         return self.servers[0]
 
     @property
     def tail(self) -> str:
-        """Who answers them."""
+        """The server that acknowledges updates."""
         return self.servers[-1]
 
     def before(self, server: str) -> str | None:
-        """The predecessor of a server; None for the head, and for one that is not in the chain."""
+        """Return the predecessor of `server`, or None if it is the head or not in the chain."""
         at = self.servers.index(server) if server in self.servers else 0
         return self.servers[at - 1] if at else None
 
     def after(self, server: str) -> str | None:
-        """The successor of a server; None for the tail, and for one that is not in the chain."""
+        """Return the successor of `server`, or None if it is the tail or not in the chain."""
         at = self.servers.index(server) + 1 if server in self.servers else len(self.servers)
         return self.servers[at] if at < len(self.servers) else None
 
     def since(self, server: str) -> int:
-        """The epoch in which a server that is joining was added; 0 for one that is not."""
+        """Return the epoch in which `server` was added if it is still joining, or else 0."""
         return dict(self.joining).get(server, 0)
 
 
 def first_chain(*servers: str) -> Chain:
-    """The chain of epoch 1, head first.
+    """Return the chain of epoch 1, with `servers` from head to tail.
 
-    Raises `ProtocolError` where there is no server, or one twice.
+    Raises:
+        ProtocolError: If `servers` is empty or has a duplicate.
     """
     if not servers or len(set(servers)) < len(servers):
-        raise ProtocolError(f"first_chain{servers!r}: name each server of the chain, once")
+        raise ProtocolError(f"first_chain{servers!r}: give one or more distinct server names")
     return Chain(1, servers)
 
 
@@ -75,9 +76,9 @@ def first_chain(*servers: str) -> Chain:
 
 @message
 class Update(CommandRequest):
-    """A client script asks the head for a command; the tail answers with its result.
+    """A client script's request for `command`. It goes to the head, and the tail responds.
 
-    One that may ask again for the same, or is a node, sends a `ClientRequest`, which has a serial.
+    A client that retries, or that is a node, needs `ClientRequest`, which has a serial.
     """
 
     command: Any
@@ -85,24 +86,24 @@ class Update(CommandRequest):
 
 @message
 class Query(CommandRequest):
-    """A client script asks the tail (CRAQ: any server) for a command that changes nothing."""
+    """A client script's read-only `command`, for the tail or with CRAQ for any server."""
 
     command: Any
 
 
 @message
 class Redirect(Refusal):
-    """The answer of a server that does not serve such requests; `server` may.
+    """The receiver does not serve this request. Try `server` instead.
 
-    An update that a server had taken on before it was taken out of the chain may still take effect,
-    or never. On a network that copies messages this is said of one copy of the request only.
+    An update that a server accepted before its removal may still take effect. If the network
+    duplicates messages, this describes only one copy of the request.
     """
 
     server: str
 
     @property
     def better(self) -> str | None:
-        """Who may serve the request."""
+        """The server to try next."""
         return self.server
 
 
@@ -111,7 +112,7 @@ class Redirect(Refusal):
 
 @message
 class Entry:
-    """An update, its number in the order of the head, and which one of which client it is."""
+    """An update, with the sequence number assigned by the head and the client's operation."""
 
     number: int
     command: Any
@@ -120,7 +121,7 @@ class Entry:
 
 @message
 class Forward:
-    """To the successor: the updates after number `previous`. None of them asks where it is."""
+    """Sends the successor the updates after number `previous`. With none, it asks for an `Ack`."""
 
     epoch: int
     previous: int
@@ -129,7 +130,7 @@ class Forward:
 
 @message
 class Ack:
-    """To the predecessor: the sender has all up to `last`, and the tail all up to `stable`."""
+    """The sender has all updates up to `last`, and the tail has all up to `stable`."""
 
     epoch: int
     last: int
@@ -138,7 +139,7 @@ class Ack:
 
 @message
 class Snapshot:
-    """To a successor that is joining: the state at number `last`."""
+    """Sends a joining successor the state after update number `last`."""
 
     epoch: int
     last: int
@@ -152,7 +153,7 @@ class Snapshot:
 
 @message
 class AskVersion:
-    """To the tail: what is the newest version? For a query whose key is dirty at the sender."""
+    """Asks the tail for the committed version, for a query whose key is dirty at the sender."""
 
     command: Any
     operation: Operation
@@ -160,7 +161,7 @@ class AskVersion:
 
 @message
 class Version:
-    """From the tail: all up to `number` is committed."""
+    """The tail's response to `AskVersion`. All updates up to `number` are committed."""
 
     number: int
     command: Any
@@ -172,7 +173,7 @@ class Version:
 
 @message
 class CurrentChain:
-    """The newest chain. Answered with `Here`. `life` is that of the `Hello` it answers, or 0."""
+    """The latest chain. The response is `Here`. `life` echoes that of a `Hello`, or is 0."""
 
     chain: Chain
     life: int = 0
@@ -180,19 +181,19 @@ class CurrentChain:
 
 @message
 class Ping:
-    """Several times a round, and in simulated time alone: are you up? Answered with `Alive`."""
+    """The master's liveness check, sent only in virtual time. The response is `Alive`."""
 
 
 @message
 class Alive:
-    """The sender is up, and its clock shows `at`, in nanoseconds."""
+    """The sender is up, and its clock reads `at` nanoseconds."""
 
     at: int
 
 
 @message
 class Lease:
-    """The receiver stays in the chain of `epoch` until its clock shows `until`, or for longer."""
+    """The receiver stays in the chain of `epoch` at least until its own clock reads `until`."""
 
     epoch: int
     until: int
@@ -200,7 +201,7 @@ class Lease:
 
 @message
 class Hello:
-    """The sender has restarted, and begins its life of that number."""
+    """The sender has restarted. `life` counts its restarts."""
 
     life: int
 
@@ -212,17 +213,17 @@ class Here:
 
 @message
 class Joined:
-    """The sender, which was added in epoch `since`, has all of the state."""
+    """The sender, which was added in epoch `since`, now has the full state."""
 
     since: int
 
 
 @message
 class Failed:
-    """To the master: `server` has stopped. Who says so vouches for it.
+    """Tells the master that `server` has stopped. The master trusts this without checking.
 
-    Where messages get lost, say so again while it is down: the report may not have arrived, or the
-    news of the chain without it.
+    On a lossy network, repeat it while the server is down, because either this report or the
+    announcement of the new chain may be lost.
     """
 
     server: str

@@ -63,12 +63,25 @@ from happysim.protocols.session_table import is_expired
 
 
 class ChainServer(ChainState):
-    """A server of the newest `chain` that it has heard of; `first_chain` makes one.
+    """A server in a replication chain.
 
-    All servers have one `reads` and one `machine`. The resend timer is set exactly while the
-    successor or the tail lacks something, or a query waits for the tail.
+    Args:
+        chain: The initial chain, from `first_chain`.
+        reads: `Reads.TAIL`, or `Reads.ANY` for CRAQ. All servers must have the same.
+        machine: The state machine, a `KeyedMachine`. All servers must have the same.
+        master: The name of the `ChainMaster`.
+        resend_seconds: The retransmission interval. The timer runs only while the successor or the
+            tail lags, or a query is waiting for the tail.
+        has_leases: Require a lease for reads from the start, instead of from the master's first
+            ping. Set it only if the master has `check_seconds`.
 
-    Raises `ProtocolError` where `reads` is none of `Reads`.
+    Attributes:
+        last: The number of the latest update on this server.
+        state: The state of `machine` after that update.
+        stable: The number of the latest update that the tail is known to have.
+
+    Raises:
+        ProtocolError: If `reads` is invalid.
     """
 
     def on_start(self, host: Host) -> None:

@@ -1,20 +1,31 @@
-"""State-based replicated data types: each replica writes alone, and merging makes them agree.
+"""State-based CRDTs: replicas update independently, and converge by merging.
 
-**Source**: Shapiro, Preguiça, Baquero, Zawirski, *A comprehensive study of Convergent and
-Commutative Replicated Data Types*, INRIA RR-7506, 2011; for `ORSet`, Bieniusa et al., *An
-optimized conflict-free replicated set*, INRIA RR-8083, 2012.
+**Source**: Shapiro, Preguiça, Baquero and Zawirski, *A comprehensive study of Convergent and
+Commutative Replicated Data Types*, INRIA RR-7506, 2011. For `ORSet`, Bieniusa et al., *An optimized
+conflict-free replicated set*, INRIA RR-8083, 2012. For deltas, Almeida, Shoker and Baquero, *Delta
+state replicated data types*, JPDC 2018.
 
-| type | value | two concurrent writes |
-|---|---|---|
-| `GCounter` | an int that grows | both count |
-| `PNCounter` | an int | both count |
-| `LWWRegister` | one value | the larger (timestamp, replica id) stays |
-| `ORSet` | a set | an add wins over a remove that did not see it |
-| `MVRegister` | every value not overwritten | both values stay |
+**Assumes**: each replica id has one writer, which never forgets its state. So a node creates every
+replica under its own name, also one that it first learns of by gossip, and keeps it in a durable
+field.
 
-All five share the methods of `happysim.protocols.crdt.replica.Replica`. They are plain Python
-values: usable alone, and as fields of a protocol node. `CRDTStore` is such a node: it keeps many of
-them by name, and gossips; clients send it the messages.
+**Deviates**: a merge that could only result from two writers with one id raises `ValueError`.
+Causal contexts are version vectors, so `ORSet` and `MVRegister` need each writer's deltas in order.
+
+`GCounter`, `PNCounter`, `LWWRegister`, `MVRegister` and `ORSet` are plain Python objects, usable
+alone or as fields of a node. `CRDTStore` is a node that holds them by key and gossips. Each type
+takes its replica id as the first argument, and has these methods:
+
+- `state()` returns an immutable value to send, and `from_state(replica, state)` builds a replica
+  from one.
+- `merge(other)` merges a replica or a state. `leq(other)` returns whether `other` already has every
+  update of this replica.
+- `delta_since(before)` returns what a replica in the state `before` lacks. `merge_delta(delta)`
+  applies it, or returns False and changes nothing if it arrived too early.
+- `to_dict()` and `from_dict(data)` convert to and from JSON data, preserving the types of values.
+- `copy()` returns an equal replica. Only one of the two may continue to write.
+
+Supported values are None, bool, int, float, str and bytes, and tuples and frozensets of these.
 """
 
 from happysim.protocols.crdt.gcounter import GCounter

@@ -69,7 +69,7 @@ def decode(tagged: object) -> Any:
     except (OverflowError, ValueError) as error:
         raise ValueError(f"{short(tagged)} is not a tagged value such as ('int', 1)") from error
     if encode(value) != tagged:
-        raise ValueError(f"{short(tagged)} is not how {short(value)} is written")
+        raise ValueError(f"{short(tagged)} is not the encoding of {short(value)}")
     return value
 
 

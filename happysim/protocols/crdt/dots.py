@@ -90,9 +90,9 @@ def unpack(packed: object, where: str) -> Dots:
                 found[version_vector.unpack_entry(dot, where)] = tagged
                 decode(tagged)
             case _:
-                raise ValueError(f"{where} holds pairs (dot, tagged value), not {short(entry)}")
+                raise ValueError(f"{where} must be pairs (dot, tagged value), not {short(entry)}")
     if len(found) != len(packed):  # type: ignore[arg-type]
-        raise ValueError(f"{where} has a dot twice: {short(packed)}")
+        raise ValueError(f"{where} contain a dot twice: {short(packed)}")
     return found
 
 
@@ -125,11 +125,11 @@ def join_delta(mine: Dots, seen: VersionVector, about: Any, kept: Any) -> Dots |
         ValueError: the delta is malformed.
     """
     if not isinstance(about, tuple):
-        raise ValueError(f"a delta is about a tuple of dots, not {short(about)}")
+        raise ValueError(f"a delta must cover a tuple of dots, not {short(about)}")
     context = {version_vector.unpack_entry(dot, "dots of a delta") for dot in about}
     theirs = unpack(kept, "values of a delta")
     if not theirs.keys() <= context:
-        raise ValueError(f"a delta about {short(about)} keeps others: {short(kept)}")
+        raise ValueError(f"a delta that covers {short(about)} has other dots: {short(kept)}")
     refuse_reused(mine, theirs)
     reached = dict(seen)
     for replica, count in sorted(context):

@@ -27,20 +27,20 @@ class GCounter(Replica):
 
     @property
     def value(self) -> int:
-        """The sum of all increments known here."""
+        """The sum of all increments that this replica has seen."""
         return sum(self._counts.values())
 
     def increment(self, amount: int = 1) -> None:
-        """Count `amount` more; zero changes nothing.
+        """Add `amount` to the counter. Zero changes nothing.
 
         Raises:
-            TypeError: `amount` is not an int (a bool is not).
-            ValueError: it is negative.
+            TypeError: If `amount` is not an int, or is a bool.
+            ValueError: If it is negative.
         """
         add_count(self._counts, self.replica, amount, "GCounter.increment")
 
     def increment_delta(self, amount: int = 1) -> State:
-        """`increment`, and what changed, for `merge_delta`. Raises: as `increment`."""
+        """Call `increment`, and return the delta for `merge_delta`."""
         return self._changed_by(lambda: self.increment(amount))
 
     def _delta(self, before: Self) -> State:

@@ -27,7 +27,7 @@ def after(seen: int, now: int) -> int:
         TypeError: `now` is not an int.
     """
     if type(now) is not int:
-        raise TypeError(f"now is an int, nanoseconds of a clock, not {short(now)}")
+        raise TypeError(f"now must be an int, in nanoseconds, not {short(now)}")
     return max(seen + 1, now << LOGICAL_BITS)
 
 
@@ -38,19 +38,23 @@ def nanoseconds(timestamp: int) -> int:
 
 @dataclass
 class HybridClock:
-    """The clock of one node. `latest` is the newest timestamp that it has given or heard of.
+    """A hybrid logical clock (Kulkarni et al., 2014): causal, and close to real time.
 
-    It is a plain value, usable as a field of a node; `durable`, or it may go back in a crash.
+    A timestamp is one int, with 16 logical bits below the nanoseconds. As a field of a node the
+    clock should be `durable`, or it may go back in a crash.
+
+    Attributes:
+        latest: The highest timestamp that it has issued or observed.
     """
 
     latest: int = 0
 
     def tick(self, now: int) -> int:
-        """The timestamp of a local event, or of a message to send. Raises: as `after`."""
+        """Return the timestamp of a local event or a send. `now` is an int in nanoseconds."""
         self.latest = after(self.latest, now)
         return self.latest
 
     def observe(self, timestamp: int, now: int) -> int:
-        """The timestamp of the receipt of a message that carried one. Raises: as `after`."""
+        """Return the timestamp for receiving a message with `timestamp` at `now` nanoseconds."""
         self.latest = after(max(self.latest, timestamp), now)
         return self.latest

@@ -20,11 +20,11 @@ NOBODY = ""  # writer of the value that every register holds before the first wr
 
 
 class LWWRegister(Replica):
-    """One value of the types that `codec.Value` lists; concurrent writes: one of them is lost.
+    """A last-writer-wins register. Of two concurrent writes, the lower (timestamp, id) is lost.
 
-    State: `("LWWRegister", timestamp, writer, tagged value)`. A register never written holds None
-    at timestamp 0, below every write. An initial `value` other than None is a write of this
-    replica at timestamp 0.
+    State: `("LWWRegister", timestamp, writer, tagged value)`. An unwritten register holds None at
+    timestamp 0, below every write. An initial `value` other than None counts as this replica's
+    write at timestamp 0.
     """
 
     KIND: ClassVar[str] = "LWWRegister"
@@ -40,32 +40,35 @@ class LWWRegister(Replica):
 
     @property
     def value(self) -> Any:
-        """The value of the newest write known here; None before the first."""
+        """The value of the latest write that this replica has seen, or None."""
         return decode(self._tagged)
 
     @property
     def timestamp(self) -> int:
-        """The timestamp of that write: the largest seen here."""
+        """The timestamp of the latest write."""
         return self._timestamp
 
     @property
     def writer(self) -> str:
-        """The replica id of that write; empty before the first."""
+        """The replica id of the latest write, or "" if there is none."""
         return self._writer
 
     def set(self, value: Value, timestamp: int | None = None, *, now: int | None = None) -> bool:
-        """Write `value`; returns whether it is now what the register holds.
+        """Write `value`, and return whether the register now holds it.
 
-        Without a `timestamp` the write is newer than all that were seen here, so it always is.
-        With one, in any unit, the write may be older than what is held: then it is lost, as it
-        would be wherever else it arrived late. With `now`, nanoseconds of a clock such as
-        `host.now`, the timestamp is that of a hybrid logical clock: newer than all seen here, and
-        near the clock, so that of two writers who have not heard of each other the later wins.
+        By default a Lamport clock supplies the timestamp, so the write always takes effect here.
+
+        Args:
+            value: The new value.
+            timestamp: An explicit timestamp in any unit. The write is lost if it is older than the
+                current one.
+            now: A clock reading in nanoseconds, such as `host.now`, for a hybrid logical timestamp.
+                Of two concurrent writes, the later by the clocks then wins.
 
         Raises:
-            TypeError: `value` is not a `codec.Value`, `timestamp` or `now` is not an int, or both
-                are given.
-            ValueError: `timestamp` is negative, or this replica has written another value at it.
+            TypeError: If the type of `value` is unsupported, `timestamp` or `now` is not an int, or
+                both are given.
+            ValueError: If `timestamp` is negative, or this replica has used it for another value.
         """
         tagged = encode(value)
         if now is not None:
@@ -84,7 +87,7 @@ class LWWRegister(Replica):
     def set_delta(
         self, value: Value, timestamp: int | None = None, *, now: int | None = None
     ) -> State:
-        """`set`, and the state, which is all there is, for `merge_delta`. Raises: as `set`."""
+        """Call `set`, and return the delta for `merge_delta`, which is the whole state."""
         return self._changed_by(lambda: self.set(value, timestamp, now=now))
 
     def _keep_newest(self, timestamp: int, writer: str, tagged: Tagged) -> None:
@@ -105,13 +108,13 @@ class LWWRegister(Replica):
         timestamp, writer, tagged = parts
         if type(timestamp) is not int or timestamp < 0:
             raise ValueError(
-                f"timestamp of an LWWRegister state is an int >= 0, not {short(timestamp)}"
+                f"timestamp of an LWWRegister state must be an int >= 0, not {short(timestamp)}"
             )
         if type(writer) is not str:
-            raise ValueError(f"writer of an LWWRegister state is a str, not {short(writer)}")
+            raise ValueError(f"writer of an LWWRegister state must be a str, not {short(writer)}")
         decode(tagged)
         if writer == NOBODY and (timestamp, tagged) != (0, encode(None)):
-            raise ValueError("an LWWRegister state without a writer holds None at timestamp 0")
+            raise ValueError("an LWWRegister state without a writer must hold None at timestamp 0")
         self._timestamp, self._writer, self._tagged = timestamp, writer, tagged
 
     def _join(self, other: Self) -> None:

@@ -24,7 +24,7 @@ COUNTER, REGISTER, VALUES, SET = "counter", "register", "values", "set"
 
 @message
 class Increment:
-    """Count `amount` >= 0 up. A client script is answered None, as by every update."""
+    """Adds `amount` >= 0 to a counter. As for every update, a client script receives None."""
 
     key: str
     amount: int = 1
@@ -32,7 +32,7 @@ class Increment:
 
 @message
 class Decrement:
-    """Count `amount` >= 0 down."""
+    """Subtracts `amount` >= 0 from a counter."""
 
     key: str
     amount: int = 1
@@ -40,7 +40,7 @@ class Decrement:
 
 @message
 class Assign:
-    """Write a multi-value register. Concurrent writes stay side by side until all are seen."""
+    """Writes a multi-value register. Concurrent writes are kept until a write has seen them all."""
 
     key: str
     value: Any
@@ -48,7 +48,7 @@ class Assign:
 
 @message
 class Add:
-    """Put `element` into a set."""
+    """Adds `element` to a set."""
 
     key: str
     element: Any
@@ -56,7 +56,7 @@ class Add:
 
 @message
 class Remove:
-    """Take `element` out of a set, as far as this node has seen it added."""
+    """Removes `element` from a set. Adds that this store has not seen are unaffected."""
 
     key: str
     element: Any
@@ -64,9 +64,9 @@ class Remove:
 
 @message
 class Get:
-    """Read. `kind` is "counter", "register", "values" or "set"; see `CRDTStore.value`.
+    """Reads `key` of this `kind`, which is "counter", "register", "values" or "set".
 
-    A client script is answered the value itself, a node with `Value`.
+    A client script receives what `CRDTStore.value` returns. A node receives it in a `Value`.
     """
 
     kind: str
@@ -75,7 +75,7 @@ class Get:
 
 @message
 class Value:
-    """What a node is answered to `Get`."""
+    """The response to a `Get` from a node."""
 
     kind: str
     key: str

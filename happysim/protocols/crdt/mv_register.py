@@ -20,7 +20,7 @@ from happysim.protocols.crdt.version_vector import VersionVector
 
 
 class MVRegister(Replica):
-    """The values of all writes that no known write has seen.
+    """A multi-value register, which keeps every write that no other write has seen.
 
     State: `("MVRegister", version vector, ((dot, tagged value), ...))`.
     """
@@ -35,20 +35,20 @@ class MVRegister(Replica):
 
     @property
     def value(self) -> tuple[Any, ...]:
-        """The concurrent values, each once, by type name and then by value."""
+        """The distinct concurrent values, sorted by type name and then by value."""
         return tuple(decode(tagged) for tagged in sorted(set(self._dots.values())))
 
     def set(self, value: Value) -> None:
-        """Write `value` over all values seen here.
+        """Replace all values that this replica has seen with `value`.
 
         Raises:
-            TypeError: `value` is not a `codec.Value`.
+            TypeError: If the type of `value` is unsupported.
         """
         tagged = encode(value)
         self._dots = {dots.new_dot(self._seen, self.replica): tagged}
 
     def set_delta(self, value: Value) -> State:
-        """`set`, and what changed, for `merge_delta`. Raises: as `set`."""
+        """Call `set`, and return the delta for `merge_delta`."""
         return self._changed_by(lambda: self.set(value))
 
     def _parts(self) -> State:

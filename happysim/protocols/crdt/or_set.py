@@ -27,9 +27,9 @@ from happysim.protocols.crdt.version_vector import VersionVector
 
 
 class ORSet(Replica):
-    """An add-wins set of values of the types that `codec.Value` lists.
+    """An observed-remove set, in which an add wins over a concurrent remove.
 
-    Elements are told apart by type and value: `1`, `True`, `1.0` and `"1"` are four elements.
+    Elements are compared by type and value, so `1`, `True`, `1.0` and `"1"` are all distinct.
     State: `("ORSet", version vector, ((tagged element, (dot, ...)), ...))`.
     """
 
@@ -43,47 +43,47 @@ class ORSet(Replica):
 
     @property
     def value(self) -> frozenset[Any]:
-        """The elements as a frozenset, in which Python takes 1, True and 1.0 for one.
+        """The elements as a frozenset, which treats 1, True and 1.0 as equal.
 
         Iterate over the replica to get every element.
         """
         return frozenset(self)
 
     def add(self, element: Value) -> None:
-        """Put `element` in. Of one already in this is news too: it survives an unseen remove.
+        """Add `element`. Even if it is already present, this add survives a concurrent remove.
 
         Raises:
-            TypeError: `element` is not a `codec.Value`.
+            TypeError: If the type of `element` is unsupported.
         """
         tagged = encode(element)
         self._drop(tagged)
         self._dots[dots.new_dot(self._seen, self.replica)] = tagged
 
     def add_delta(self, element: Value) -> State:
-        """`add`, and what changed, for `merge_delta`. Raises: as `add`."""
+        """Call `add`, and return the delta for `merge_delta`."""
         return self._changed_by(lambda: self.add(element))
 
     def remove(self, element: Value) -> None:
-        """Take `element` out, as far as it was seen here.
+        """Remove `element`. Adds that this replica has not seen are unaffected.
 
         Raises:
-            KeyError: it is not in; `discard` does not mind.
-            TypeError: `element` is not a `codec.Value`.
+            KeyError: If it is absent.
+            TypeError: If its type is unsupported.
         """
         if element not in self:
             raise KeyError(element)
         self.discard(element)
 
     def discard(self, element: Value) -> None:
-        """Take `element` out, as far as it was seen here, if it is in. Raises: as `add`."""
+        """Remove `element` as `remove` does, but do nothing if it is absent."""
         self._drop(encode(element))
 
     def remove_delta(self, element: Value) -> State:
-        """`remove`, and what changed, for `merge_delta`. Raises: as `remove`."""
+        """Call `remove`, and return the delta for `merge_delta`."""
         return self._changed_by(lambda: self.remove(element))
 
     def discard_delta(self, element: Value) -> State:
-        """`discard`, and what changed, for `merge_delta`. Raises: as `discard`."""
+        """Call `discard`, and return the delta for `merge_delta`."""
         return self._changed_by(lambda: self.discard(element))
 
     def _drop(self, tagged: Tagged) -> None:
@@ -115,7 +115,7 @@ class ORSet(Replica):
         seen, elements = parts
         self._seen = version_vector.unpack(seen, "seen of an ORSet state")
         if not isinstance(elements, tuple):
-            raise ValueError(f"elements of an ORSet state is a tuple, not {short(elements)}")
+            raise ValueError(f"elements of an ORSet state must be a tuple, not {short(elements)}")
         self._dots = {}
         for entry in elements:
             self._load_element(entry)
@@ -124,7 +124,7 @@ class ORSet(Replica):
         is_pair = type(entry) is tuple and len(entry) == 2
         if not (is_pair and type(entry[1]) is tuple and entry[1]):
             raise ValueError(
-                "elements of an ORSet state holds pairs (tagged element, (dot, ...)), not"
+                "elements of an ORSet state must be pairs (tagged element, (dot, ...)), not"
                 f" {short(entry)}"
             )
         tagged, listed = entry
@@ -132,7 +132,7 @@ class ORSet(Replica):
         for raw in listed:
             dot = version_vector.unpack_entry(raw, "dots of an ORSet state")
             if dot in self._dots or not dots.covers(self._seen, dot):
-                raise ValueError(f"dot {dot} of an ORSet state is there twice or not in seen")
+                raise ValueError(f"dot {dot} of an ORSet state is duplicated or not in seen")
             self._dots[dot] = tagged
 
     def _join(self, other: Self) -> None:

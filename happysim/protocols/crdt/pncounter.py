@@ -17,10 +17,10 @@ from happysim.protocols.crdt.version_vector import VersionVector
 
 
 class PNCounter(Replica):
-    """Two grow-only counters, one subtracted from the other.
+    """A counter that can be incremented and decremented, built from two grow-only counters.
 
-    State: `("PNCounter", increments, decrements)`, each as the counts of a `GCounter`. One signed
-    count per replica would not do: the maximum of two merged counts would forget a decrement.
+    State: `("PNCounter", increments, decrements)`, each like the counts of a `GCounter`. One signed
+    count per replica would not work, because merging by maximum would lose decrements.
     """
 
     KIND: ClassVar[str] = "PNCounter"
@@ -33,23 +33,23 @@ class PNCounter(Replica):
 
     @property
     def value(self) -> int:
-        """The increments less the decrements known here; it may be negative."""
+        """The increments minus the decrements that this replica has seen. It may be negative."""
         return sum(self._increments.values()) - sum(self._decrements.values())
 
     def increment(self, amount: int = 1) -> None:
-        """Count `amount` up. Raises: as `GCounter.increment`."""
+        """Add `amount`, which must be a non-negative int."""
         add_count(self._increments, self.replica, amount, "PNCounter.increment")
 
     def decrement(self, amount: int = 1) -> None:
-        """Count `amount` down. Raises: as `GCounter.increment`."""
+        """Subtract `amount`, which must be a non-negative int."""
         add_count(self._decrements, self.replica, amount, "PNCounter.decrement")
 
     def increment_delta(self, amount: int = 1) -> State:
-        """`increment`, and what changed, for `merge_delta`. Raises: as `increment`."""
+        """Call `increment`, and return the delta for `merge_delta`."""
         return self._changed_by(lambda: self.increment(amount))
 
     def decrement_delta(self, amount: int = 1) -> State:
-        """`decrement`, and what changed, for `merge_delta`. Raises: as `decrement`."""
+        """Call `decrement`, and return the delta for `merge_delta`."""
         return self._changed_by(lambda: self.decrement(amount))
 
     def _delta(self, before: Self) -> State:

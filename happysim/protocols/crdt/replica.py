@@ -47,10 +47,10 @@ class Replica(ABC):
     def __init__(self, replica: str) -> None:
         if type(replica) is not str:
             raise TypeError(
-                f"a replica id is a str, such as the name of its node, not {short(replica)}"
+                f"a replica id must be a str, such as the name of its node, not {short(replica)}"
             )
         if not replica:
-            raise ValueError("a replica id is not empty; use the name of its node")
+            raise ValueError("a replica id must not be empty; use the name of its node")
         self._replica = replica
 
     @property
@@ -61,7 +61,7 @@ class Replica(ABC):
     @property
     @abstractmethod
     def value(self) -> Any:
-        """What a reader sees."""
+        """The value that a reader sees."""
 
     @abstractmethod
     def _parts(self) -> State:
@@ -80,20 +80,20 @@ class Replica(ABC):
         """Whether `other` holds every update that this one does."""
 
     def state(self) -> State:
-        """The contents without the replica id: an immutable value to send in a message.
+        """Return the contents without the replica id, as an immutable value to send.
 
-        Built of str, int, bool and tuples alone. Equal contents give equal states, whatever the
-        order of events, and values of different types give different ones.
+        It consists only of str, int, bool and tuples. Equal contents give equal states, whatever
+        the order of events, and values of different types give different ones.
         """
         return (self.KIND, *self._parts())
 
     @classmethod
     def from_state(cls, replica: str, state: State) -> Self:
-        """A replica that writes as `replica` and starts from what another one has sent.
+        """Return a replica that has the id `replica` and starts from `state`.
 
         Raises:
-            TypeError: `state` is not a state of this type.
-            ValueError: it claims to be one, and is malformed.
+            TypeError: If `state` is not a state of this type.
+            ValueError: If it is malformed.
         """
         shape = f"({cls.KIND!r}, {', '.join(cls.PARTS)})"
         if not isinstance(state, tuple) or state[:1] != (cls.KIND,):
@@ -102,32 +102,32 @@ class Replica(ABC):
                 f" not {short(state)}"
             )
         if len(state) != 1 + len(cls.PARTS):
-            raise ValueError(f"a {cls.KIND} state is {shape}, not {short(state)}")
+            raise ValueError(f"a {cls.KIND} state must be {shape}, not {short(state)}")
         made = cls(replica)
         made._load(state[1:])
         if made.state() != state:
             raise ValueError(
-                f"{short(state)} is not a {cls.KIND} state in canonical form (sorted, nothing"
-                " twice); pass what state() returned"
+                f"{short(state)} is not a {cls.KIND} state in canonical form (sorted, without"
+                " duplicates); pass what state() returned"
             )
         return made
 
     def merge(self, other: Self | State) -> None:
-        """Take over every update that `other`, a replica of this type or its state, holds.
+        """Merge every update of `other`, which is a replica of this type or its state.
 
         Raises:
-            TypeError: `other` is neither.
-            ValueError: it is malformed, or could only come from two writers under one replica id.
-                This replica is then unchanged.
+            TypeError: If `other` is neither.
+            ValueError: If it is malformed, or reveals two writers with one replica id. This replica
+                is then unchanged.
         """
         self._join(self._peer(other, "merge"))
 
     def leq(self, other: Self | State) -> bool:
-        """The lattice order: whether merging this into `other` would change nothing there.
+        """Return whether merging this replica into `other` would leave `other` unchanged.
 
         Raises:
-            TypeError: `other` is neither a replica of this type nor its state.
-            ValueError: it is malformed.
+            TypeError: If `other` is neither a replica of this type nor its state.
+            ValueError: If it is malformed.
         """
         return self._leq(self._peer(other, "leq"))
 
@@ -145,27 +145,26 @@ class Replica(ABC):
     # -- deltas ----------------------------------------------------------------------------------
 
     def delta_since(self, before: Self | State) -> State:
-        """What this replica knows and one in the state `before` does not: mostly far less than all.
+        """Return the updates that `before` lacks, as an immutable value for `merge_delta`.
 
-        `before` is an earlier state of this replica, or the state of the one that is to learn.
-        A delta is an immutable value to send, like a state, and goes to `merge_delta`. Mutators
-        named `..._delta` return that of one change.
+        `before` is an earlier state of this replica, or the state of the receiver. Mutators whose
+        names end in `_delta` return the delta of one change.
 
         Raises:
-            TypeError: `before` is neither a replica of this type nor its state.
-            ValueError: it is malformed.
+            TypeError: If `before` is neither a replica of this type nor its state.
+            ValueError: If it is malformed.
         """
         return (f"{self.KIND}Delta", *self._delta(self._peer(before, "delta_since")))
 
     def merge_delta(self, delta: State) -> bool:
-        """Take over the updates of a delta; False where it comes too early, and nothing changes.
+        """Merge `delta`. Return False, and change nothing, if it arrived too early.
 
-        Deltas may be joined in any order, and any number of times. But `ORSet` and `MVRegister`
-        take one only after those of the same writer before it, or a state that holds them.
+        Deltas may be merged repeatedly and in any order, except that `ORSet` and `MVRegister` first
+        need the same writer's earlier deltas, or a state that includes them.
 
         Raises:
-            TypeError: `delta` is not one of this type.
-            ValueError: it is malformed, or could only come from two writers under one replica id.
+            TypeError: If `delta` is not a delta of this type.
+            ValueError: If it is malformed, or reveals two writers with one replica id.
         """
         if not isinstance(delta, tuple) or delta[:1] != (f"{self.KIND}Delta",):
             raise TypeError(
@@ -192,20 +191,20 @@ class Replica(ABC):
         return True
 
     def copy(self) -> Self:
-        """An equal replica, for looking at. At most one of the two may go on writing."""
+        """Return an equal replica. Only one of the two may continue to write."""
         return self.__thaw__(self.__freeze__())
 
     def to_dict(self) -> dict[str, Any]:
-        """The replica as a value for JSON; types of elements survive the round trip."""
+        """Return the replica as JSON data. The types of its values survive the round trip."""
         return {"replica": self._replica, "state": to_lists(self.state())}
 
     @classmethod
     def from_dict(cls, data: dict[str, Any]) -> Self:
-        """The replica that `to_dict` wrote.
+        """Return the replica that `to_dict` turned into `data`.
 
         Raises:
-            TypeError: `data` is not a dict, or holds a state of another type.
-            ValueError: it is malformed.
+            TypeError: If `data` is not a dict, or holds a state of another type.
+            ValueError: If it is malformed.
         """
         if not isinstance(data, dict):
             raise TypeError(f"{cls.KIND}.from_dict takes what to_dict() returned, not {data!r}")

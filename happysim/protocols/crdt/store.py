@@ -97,18 +97,28 @@ __all__ = [
 
 
 class CRDTStore(Node, CallsTheRoll):
-    """Counters, registers and sets by name, equal on all nodes once all updates have reached them.
+    """A node that holds counters, registers and sets by key, and replicates them by gossip.
 
-    Updates are applied here at once and sent to the others later. The gossip timer is set exactly
-    while some peer may lack something, so that a system without updates comes to rest.
-    `node_id` is the id under which this node writes: its name, where none is given. With a
-    `network` the store joins it. With `digests` gossip begins with digests, and only states that
-    differ travel: worth two messages more where states are large and mostly known.
+    It handles `Increment`, `Decrement`, `Put`, `Assign`, `Add`, `Remove` and `Get`. An update is
+    synced and applied locally, then gossiped until every peer has acknowledged it. Membership is
+    fixed, and disks must not be lost. A client that retries must use the same store and a numbered
+    `ClientRequest`; otherwise each copy counts.
 
-    `peers` names the others, where they are not all of this kind.
-    With `roll_call=RollCall()` its `status` says who is alive.
+    `value(kind, key)` reads the local state. It returns an int for "counter", one value for
+    "register", and a sorted tuple for "values" and "set". An unwritten key gives 0, None or `()`.
 
-    Raises `ProtocolError` where another store in `network` writes under the same id.
+    Args:
+        node_id: The replica id under which this node writes. The default is its name.
+        gossip_seconds: The gossip interval. The timer runs only while a peer may lack something, so
+            an idle system becomes quiescent.
+        digests: Exchange hashes first, and send only the states that differ. This costs two more
+            messages, and pays off for large states that peers mostly have.
+        network: A `Network` to join.
+        peers: The names of the other stores. The default is every other store in the scenario.
+        roll_call: A `RollCall`, to make `status()` report the live stores.
+
+    Raises:
+        ProtocolError: If another store in `network` has the same replica id.
     """
 
     node_id: str = ""
@@ -134,8 +144,8 @@ class CRDTStore(Node, CallsTheRoll):
         for other in network.members if network is not None else ():
             if isinstance(other, CRDTStore) and other.replica_id == self.replica_id:
                 raise ProtocolError(
-                    f"{self.name}: {other.name} writes under the id {self.replica_id!r}, too, and "
-                    "updates would be lost; give each store a node_id of its own"
+                    f"{self.name}: {other.name} has the same replica id {self.replica_id!r}, so "
+                    "updates would be lost; give each store its own node_id"
                 )
         if network is not None:
             network.join(self)
@@ -146,9 +156,9 @@ class CRDTStore(Node, CallsTheRoll):
         return self.node_id or self.name
 
     def value(self, kind: str, key: str) -> Any:
-        """An int, the register's value, or its values or the set's elements as an ordered tuple.
+        """Return an int, a register's value, or a sorted tuple of values or set elements.
 
-        Of a key that nobody has written: 0, None or an empty tuple.
+        An unwritten key gives 0, None or an empty tuple.
         """
         entry = self.entries.get((kind, key))
         if entry is None:

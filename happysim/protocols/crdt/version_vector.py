@@ -31,7 +31,9 @@ def unpack(packed: object, where: str) -> VersionVector:
         ValueError: `packed` is not a tuple of (replica id, count >= 1) pairs.
     """
     if not isinstance(packed, tuple):
-        raise ValueError(f"{where} is a tuple of (replica id, count) pairs, not {short(packed)}")
+        raise ValueError(
+            f"{where} must be a tuple of (replica id, count) pairs, not {short(packed)}"
+        )
     return dict(unpack_entry(entry, where) for entry in packed)
 
 
@@ -46,7 +48,7 @@ def unpack_entry(entry: object, where: str) -> tuple[str, int]:
         replica, count = entry
         if type(replica) is str and type(count) is int and replica and count >= 1:
             return replica, count
-    raise ValueError(f"{where} holds pairs (replica id, count >= 1), not {short(entry)}")
+    raise ValueError(f"{where} must be pairs (replica id, count >= 1), not {short(entry)}")
 
 
 def join(mine: VersionVector, theirs: VersionVector) -> None:

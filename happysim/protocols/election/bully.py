@@ -32,30 +32,32 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Challenge:
-    """To a senior member: are you alive?"""
+    """Asks a higher-ranked member whether it is alive."""
 
 
 @dataclass(frozen=True)
 class Answer:
-    """To a junior member: I am; leave it to me."""
+    """Tells a lower-ranked member that the sender is alive and takes over the election."""
 
 
 @dataclass(frozen=True)
 class BullyStrategy:
-    """The most senior member leads, and takes over when it comes back.
+    """The bully algorithm: the highest-ranked live member leads, and takes over when it recovers.
 
-    `answer_seconds` must be more than a round trip, or a living senior is taken for dead.
+    Args:
+        answer_seconds: How long to wait for an `Answer`. It must exceed a round trip, or live
+            members are presumed dead.
     """
 
     answer_seconds: float = 0.1
 
     @property
     def patience_seconds(self) -> float:
-        """How long an answer is waited for at most."""
+        """The longest wait for a response."""
         return self.answer_seconds
 
     def stand(self, member: LeaderElection, host: Host) -> None:
-        """Challenge all who are senior; who has none above it wins at once."""
+        """Challenge all higher-ranked members, or win immediately if there are none."""
         member.enter(host, self.next_term(member, host))
         seniors = [name for name in member.others(host) if seniority(name) > seniority(member.name)]
         if not seniors:
@@ -66,11 +68,11 @@ class BullyStrategy:
         member.wait(host, self.answer_seconds)
 
     def next_term(self, member: LeaderElection, host: Host) -> int:
-        """No other member can win it, however wrong both are about who is alive."""
+        """Return the next term that no other member can win, even if failure detection is wrong."""
         return member.own_term(host)
 
     def heed(self, member: LeaderElection, host: Host, sender: str, campaign: Campaign) -> None:
-        """Answer a challenge, and stand oneself; on an answer, wait for a senior's victory."""
+        """Answer a `Challenge` and start an election; on an `Answer`, wait for the winner."""
         is_current = campaign.term == member.current_term
         if isinstance(campaign.step, Challenge):
             # To a challenge of an older term too: it tells the challenger of the newer one.
@@ -81,9 +83,9 @@ class BullyStrategy:
             member.await_leader(host)
 
     def expire(self, member: LeaderElection, host: Host) -> None:
-        """No senior has answered: none is alive."""
+        """Become the leader, because no higher-ranked member has responded."""
         member.lead(host)
 
     def accepts(self, member: LeaderElection, leader: str) -> bool:
-        """A junior leader is replaced: that is the bully."""
+        """Return whether `leader` outranks `member`."""
         return seniority(leader) > seniority(member.name)

@@ -43,41 +43,58 @@ from happysim.protocols.status import ServerStatus
 
 
 class Strategy(Protocol):
-    """How members agree on a leader: a value, such as an instance of a frozen dataclass.
+    """The interface of an election algorithm. Implement it as a frozen dataclass.
 
-    All state is the member's: `current_term` and `voted_for`, which are durable, and `campaign`,
-    which is the strategy's to use as it likes and is None again in each new term. A strategy acts
-    by the member's methods `enter`, `say`, `wait`, `await_leader` and `lead`.
+    A strategy must itself ensure one leader per term. It keeps its state in the member:
+    `current_term` and `voted_for` are durable, and `campaign` is free for any use and is reset to
+    None in each new term. It acts through these methods of the member:
+
+    - `own_term(host)` returns the next term that no other member can win.
+    - `enter(host, term)` moves to a newer term.
+    - `say(host, to, step)` sends a `Campaign` with an immutable `step` of your own.
+    - `wait(host, seconds)` schedules `expire`.
+    - `await_leader(host)` leaves the election to others until the failure timeout.
+    - `lead(host)` announces victory in the current term.
     """
 
     def stand(self, member: LeaderElection, host: Host) -> None:
-        """There is no leader, or it is silent: begin an election, in a term of its own."""
+        """Start an election in a new term. Called if there is no leader, or it is silent."""
 
     def heed(self, member: LeaderElection, host: Host, sender: str, campaign: Campaign) -> None:
-        """Take a step of another member's election. The member has entered its term if newer."""
+        """Handle `campaign` from `sender`. The member has already entered its term, if newer."""
 
     def expire(self, member: LeaderElection, host: Host) -> None:
-        """What `wait` waited for has not come. Where this does nothing, `stand` is next."""
+        """Handle the timeout set by `wait`. If this does nothing, `stand` is called later."""
 
     def accepts(self, member: LeaderElection, leader: str) -> bool:
-        """Whether to follow this leader of a term not older than the member's; else it stands."""
+        """Return whether to follow `leader`, whose term is not older, or to start an election."""
 
 
 class LeaderElection(Node, CallsTheRoll):
-    """One member. All LeaderElections of a world are its peers, unless `peers` names the others.
+    """A member of a group that elects a leader and replaces it when it fails.
 
-    `members` names them, too, as `add_member` does; it may have this member among them.
+    Args:
+        strategy: `BullyStrategy()`, `RingStrategy()`, `RandomizedStrategy()` or your own
+            `Strategy`.
+        peers: The names of the other members. The default is every other `LeaderElection` in the
+            scenario.
+        members: An alternative to `peers`, which may include this member. `add_member` extends it
+            before `World.of`. All members must have the same list.
+        heartbeat_seconds: The heartbeat interval. Use None in an exhaustive search, because
+            heartbeats make the state space infinite.
+        leader_seconds: The range from which each failure timeout is drawn, so that members rarely
+            start elections at the same time.
+        network: A `Network` to join.
+        roll_call: A `RollCall`, to make `status()` report the live members.
 
-    Timeouts are in seconds. `leader_seconds`: how long a leader may be silent, drawn anew each time
-    from the range, so that members seldom stand at the same moment. `heartbeat_seconds=None` turns
-    heartbeats off, which suits an exhaustive search: in flight they have no bound.
+    Attributes:
+        current_term: The latest term that this member has seen.
+        current_leader: The leader that it follows, which may have failed or been deposed, or None.
+        is_leader: Whether it believes that it is the leader.
 
-    `network`, where given, is asked to `join(self)`.
-
-    With `roll_call=RollCall()` its `status` says who is alive.
-
-    Raises `ProtocolError` where `strategy` is none, `members` names one twice, or heartbeats are
-    too slow.
+    Raises:
+        ProtocolError: If `strategy` is invalid, `members` has a duplicate, or heartbeats are too
+            slow for the failure timeout.
     """
 
     strategy: Strategy = BullyStrategy()
@@ -98,7 +115,7 @@ class LeaderElection(Node, CallsTheRoll):
         check_roll_call(self.name, self.roll_call)
         if isinstance(self.strategy, type) or not hasattr(self.strategy, "stand"):
             raise ProtocolError(
-                f"{self.name}: strategy={self.strategy!r} is no strategy; write BullyStrategy(), "
+                f"{self.name}: strategy={self.strategy!r} is not a strategy; use BullyStrategy(), "
                 "RingStrategy(), RandomizedStrategy() or one of your own"
             )
         if self.peers is not None:
@@ -106,7 +123,7 @@ class LeaderElection(Node, CallsTheRoll):
             self.members = (*(self.members or ()), *self.peers)
         named = self.members or ()
         if len(set(named)) < len(named):
-            raise ProtocolError(f"{self.name}: members={named!r} has to name each member once")
+            raise ProtocolError(f"{self.name}: members={named!r} must name each member once")
         if self.members is not None:
             self.add_member()
         beat = self.heartbeat_seconds
@@ -117,9 +134,9 @@ class LeaderElection(Node, CallsTheRoll):
     # -- who there is ----------------------------------------------------------------------------
 
     def add_member(self, *members: str | Node) -> None:
-        """Name further members, before the world is made, and at every member the same ones.
+        """Add members to the group. Call it before `World.of`, with the same names on every member.
 
-        Terms are dealt out, and majorities counted, by how many members there are.
+        The size of the group determines majorities and the assignment of terms.
         """
         names = {each if isinstance(each, str) else each.name for each in members}
         named = {*(self.members or ()), self.name, *names}
@@ -161,7 +178,7 @@ class LeaderElection(Node, CallsTheRoll):
         )
         if seconds is None:
             return ""
-        setting = f"the seconds of {self.strategy}"
+        setting = f"the timeout of {self.strategy}"
         return no_answer_in(self.name, setting, seconds, map(round_trip, others))
 
     # -- terms -----------------------------------------------------------------------------------

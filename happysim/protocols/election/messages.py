@@ -12,7 +12,7 @@ from happysim.model.message import message
 
 @message
 class Victory:
-    """The sender has won the election of `term`, and leads it."""
+    """The sender has won the election of `term`."""
 
     term: int
 
@@ -26,9 +26,9 @@ class Heartbeat:
 
 @message
 class Campaign:
-    """A step of the election under way in `term`; which steps there are is the strategy's affair.
+    """A message of the election in `term`.
 
-    `step` is an immutable value, such as an instance of a frozen dataclass.
+    The strategy defines `step`, which is an immutable value such as a frozen dataclass.
     """
 
     term: int

@@ -28,27 +28,32 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class SeekVote:
-    """The sender stands in this term, and asks for a vote."""
+    """A candidate's request for a vote in the current term."""
 
 
 @dataclass(frozen=True)
 class CastVote:
-    """The sender's one vote in this term is the receiver's."""
+    """Grants the sender's only vote in the current term to the receiver."""
 
 
 @dataclass(frozen=True)
 class RandomizedStrategy:
-    """Whoever first has the votes of a majority leads; after a split vote all try again later."""
+    """Raft-style voting: the first candidate with a majority leads.
+
+    Args:
+        vote_seconds: The range of the timeout after which a candidate retries, as after a split
+            vote.
+    """
 
     vote_seconds: tuple[float, float] = (0.15, 0.3)
 
     @property
     def patience_seconds(self) -> float:
-        """How long an answer is waited for at most."""
+        """The longest wait for a response."""
         return self.vote_seconds[1]
 
     def stand(self, member: LeaderElection, host: Host) -> None:
-        """Vote for oneself in a new term, and ask the others to."""
+        """Start a new term, vote for `member`, and request the others' votes."""
         member.enter(host, member.current_term + 1)
         member.voted_for = member.name
         member.persist(host)
@@ -59,7 +64,7 @@ class RandomizedStrategy:
         self.count(member, host)
 
     def heed(self, member: LeaderElection, host: Host, sender: str, campaign: Campaign) -> None:
-        """Vote once a term; as a candidate, collect votes."""
+        """Vote at most once per term; as a candidate, collect votes."""
         if campaign.term < member.current_term:
             return
         if isinstance(campaign.step, SeekVote) and member.voted_for in (None, sender):
@@ -72,18 +77,18 @@ class RandomizedStrategy:
             self.count(member, host)
 
     def count(self, member: LeaderElection, host: Host) -> None:
-        """Votes are counted by voter; a majority of all members elects."""
+        """Become the leader if a majority of all members has voted for `member`."""
         if self.is_majority(len(member.campaign), len(member.everyone(host))):
             member.lead(host)
 
     def is_majority(self, votes: int, members: int) -> bool:
-        """True for more than half."""
+        """Return whether `votes` is more than half of `members`."""
         return 2 * votes > members
 
     def expire(self, member: LeaderElection, host: Host) -> None:
-        """The vote was split, or votes got lost: try again."""
+        """Retry, because the vote was split or messages were lost."""
         self.stand(member, host)
 
     def accepts(self, member: LeaderElection, leader: str) -> bool:
-        """Whoever has won is followed."""
+        """Return True, because any winner is followed."""
         return True

@@ -36,19 +36,19 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Token:
-    """Goes round the ring; the candidate that it comes back to has won."""
+    """The election token. Its `candidate` wins if it travels all the way around the ring."""
 
     candidate: str
 
 
 @dataclass(frozen=True)
 class Receipt:
-    """Says that a token has arrived."""
+    """Acknowledges a `Token`."""
 
 
 @dataclass(frozen=True)
 class Passed:
-    """Of a member that has passed on the token of its term: whose, and to whom it last did."""
+    """A member's record of the token that it last forwarded in this term, and to whom."""
 
     candidate: str
     to: str
@@ -57,26 +57,29 @@ class Passed:
 
 @dataclass(frozen=True)
 class RingStrategy:
-    """The most senior member on the ring at the time of the election leads, and stays.
+    """Ring election: the highest-ranked member on the ring wins, and leads until it fails.
 
-    The ring runs in order of seniority. `receipt_seconds` must be more than a round trip, or a
-    living member is skipped.
+    The ring is ordered by rank. A token must travel around it within `leader_seconds`.
+
+    Args:
+        receipt_seconds: How long to wait for a `Receipt`. It must exceed a round trip, or live
+            members are skipped.
     """
 
     receipt_seconds: float = 0.05
 
     @property
     def patience_seconds(self) -> float:
-        """How long an answer is waited for at most."""
+        """The longest wait for a response."""
         return self.receipt_seconds
 
     def stand(self, member: LeaderElection, host: Host) -> None:
-        """Send a token round, for oneself."""
+        """Send a token around the ring with `member` as its candidate."""
         member.enter(host, member.own_term(host))
         self.pass_on(member, host, member.name, after=member.name)
 
     def pass_on(self, member: LeaderElection, host: Host, candidate: str, after: str) -> None:
-        """Give the token to the next member; `after` is the last that it was offered to."""
+        """Send the token of `candidate` to the member that follows `after` on the ring."""
         everyone = member.everyone(host)
         to = everyone[(everyone.index(after) + 1) % len(everyone)]
         if to == member.name and candidate == member.name:
@@ -87,7 +90,7 @@ class RingStrategy:
             member.wait(host, self.receipt_seconds)
 
     def heed(self, member: LeaderElection, host: Host, sender: str, campaign: Campaign) -> None:
-        """Acknowledge a token, and pass on the more senior candidate, oneself or another."""
+        """Acknowledge a token, and forward the higher-ranked of its candidate and `member`."""
         if isinstance(campaign.step, Token):
             # In the member's term: the sender of a token of an older one learns of the newer.
             member.say(host, sender, Receipt())
@@ -97,7 +100,7 @@ class RingStrategy:
             self.note_receipt(member, host, sender)
 
     def take(self, member: LeaderElection, host: Host, candidate: str) -> None:
-        """Chang and Roberts' rule: a more senior candidate passes, a junior one is replaced."""
+        """Forward a higher-ranked `candidate`, and replace a lower one (Chang and Roberts)."""
         if candidate == member.name:
             if not member.is_leader:
                 member.lead(host)
@@ -108,16 +111,16 @@ class RingStrategy:
             self.pass_on(member, host, candidate, after=member.name)
 
     def note_receipt(self, member: LeaderElection, host: Host, sender: str) -> None:
-        """The token goes its way. Should it get lost on it, this member stands."""
+        """Record the receipt. If the token is lost later, `member` starts a new election."""
         passed = member.campaign
         if isinstance(passed, Passed) and passed.to == sender and not passed.is_received:
             member.campaign = replace(passed, is_received=True)
             member.await_leader(host)
 
     def expire(self, member: LeaderElection, host: Host) -> None:
-        """No receipt: repair the ring, skip that member."""
+        """Repair the ring by skipping the member that sent no receipt."""
         self.pass_on(member, host, member.campaign.candidate, after=member.campaign.to)
 
     def accepts(self, member: LeaderElection, leader: str) -> bool:
-        """Whoever has won is followed."""
+        """Return True, because any winner is followed."""
         return True

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 
 def seniority(name: str) -> tuple[int, str]:
-    """The more senior member has the larger key: by length of name, then by text.
+    """Return the sort key for the rank of `name`: its length, then its text.
 
-    So n10 is senior to n9, as one would number them.
+    A larger key is a higher rank, so n10 outranks n9.
     """
     return len(name), name

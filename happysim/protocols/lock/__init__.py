@@ -1,8 +1,26 @@
-"""Locks: one holder at a time, leases, and tokens by which a store fences off holders of before.
+"""Distributed locks with leases and fencing tokens.
 
-`server` is a lock server that stands alone, `store` the store. `table` is the state machine of a
-lock that a cluster keeps by consensus, `commands` what its log holds, `distributed` and `grant`
-what its clients hold in their hands.
+`DistributedLock` replicates a `LockTable` with Raft or Multi-Paxos. `LockServer` is a single
+server. `FencedStore` checks the tokens of either.
+
+**Source**: Burrows, *The Chubby lock service for loosely-coupled distributed systems*, OSDI 2006,
+sections 2.4 and 2.8; Gray and Cheriton, *Leases*, SOSP 1989; Kleppmann, *How to do distributed
+locking*, 2016.
+
+**Assumes**: messages may be lost, delayed, reordered and duplicated. Nodes crash, and restart with
+what they have synced. A client of `DistributedLock` has one outstanding operation at a time. A
+client of `LockServer` never reuses a hold number, even after a restart.
+
+**Deviates**:
+
+- Leases age in rounds of `lease_seconds`, and expire at the second end of a round without a
+  renewal. In a cluster, the leader ends each round by proposing `Expire`, so all servers expire a
+  lease at the same log position. A new leader starts a full round.
+- Each hold has its own lease; sessions have none. So a hold whose release was lost expires, even if
+  its client keeps acquiring the lock.
+- One counter supplies the tokens of all locks. There is no lock-delay.
+- `LockServer` keeps leases in memory, and grants again immediately after a restart. Its durable
+  tokens make that safe for a store that checks them.
 """
 
 from happysim.protocols.lock.commands import (

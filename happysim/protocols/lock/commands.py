@@ -10,10 +10,16 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class AcquireLock:
-    """Ask for a lock; answered with a `Grant`, once it is free. The holder may ask again.
+    """A command to acquire `lock`. The response is a `Grant`, once the lock is free.
 
-    Each such hold has a number, that of the operation. `again`: this is a repetition of the
-    client's call of so many calls ago, so it asks for that hold, and keeps its place in the queue.
+    The lock is reentrant. Each hold is identified by the number of its operation. A node sends
+    `ClientRequest(AcquireLock("mutex"), serial=1)` to any server, retries with the same serial, and
+    receives `Answered`.
+
+    Attributes:
+        lock: The name of the lock.
+        again: If positive, this retries the client's call from that many calls ago, and keeps its
+            hold number and its place in the queue.
     """
 
     lock: str
@@ -22,14 +28,14 @@ class AcquireLock:
 
 @dataclass(frozen=True)
 class TryLock:
-    """Ask for a lock; answered at once, with a `Grant` or `LockBusy`."""
+    """A command to acquire `lock` without queueing. The response is a `Grant` or `LockBusy`."""
 
     lock: str
 
 
 @dataclass(frozen=True)
 class ReleaseLock:
-    """Let go of one hold; answered with `Released`, or with `LockLost` where the grant is over."""
+    """A command to release one hold. The response is `Released`, or `LockLost` if it has ended."""
 
     lock: str
     token: int
@@ -38,7 +44,7 @@ class ReleaseLock:
 
 @dataclass(frozen=True)
 class RenewLock:
-    """Ask for a fresh lease for one hold; answered with `Renewed`, or `LockLost` if it is over."""
+    """A command to renew one hold's lease. The response is `Renewed` or `LockLost`."""
 
     lock: str
     token: int
@@ -47,7 +53,7 @@ class RenewLock:
 
 @dataclass(frozen=True)
 class WithdrawLock:
-    """Take back what the client asked so many calls ago, granted or not: it waits no more."""
+    """A command to cancel the client's request from `back` calls ago, even if it was granted."""
 
     lock: str
     back: int = 1
@@ -55,9 +61,10 @@ class WithdrawLock:
 
 @dataclass(frozen=True)
 class Expire:
-    """A round is over: leases that were not renewed since the one before are over, too.
+    """A command that ends a round, and expires the leases not renewed since the previous one.
 
-    So many `rounds` were over when it was proposed. It counts only if no other has been since.
+    `rounds` is the number of rounds completed when it was proposed. The command is ignored if
+    another round has ended since.
     """
 
     rounds: int = 0

@@ -27,25 +27,27 @@ Server = RaftNode | MultiPaxosNode
 
 @dataclass(frozen=True, init=False)
 class DistributedLock:
-    """A lock of this name, kept by `nodes`: one holder at a time, and tokens that only grow.
+    """A client's handle on a lock that a Raft or Multi-Paxos cluster replicates.
 
-    It makes the nodes, before a world is made of them, servers of a `LockTable`, patient ones: a
-    request may be given to any of them, also while there is no leader. They join the `network`, if
-    they have not. Of the nodes it keeps the names.
-
-    A lease lasts for at least `lease_seconds` since it was asked for, and for at most twice that
-    since it was granted or renewed. While nobody leads, it goes on.
-
-    For client scripts:
+    Create it before `World.of`, because it gives the nodes a `LockTable` as their state machine and
+    sets `patient=True`. Clients can then contact any server, even while there is no leader::
 
         grant = yield from lock.acquiring()
         grant.release()
 
-    The other methods make one request each, which a script yields. `to` names the server that is
-    asked, by default the first. Without a `timeout` a request that is lost, on the network or by a
-    server that crashes, is awaited for ever.
+    `acquire`, `try_acquire` and `withdraw` each return one request for the script to yield. It goes
+    to the server `to`, by default the first. Without a `timeout`, the script waits forever if the
+    request or its response is lost.
 
-    Raises `ProtocolError` for nodes that cannot keep a lock, and a lease that lasts no time.
+    Args:
+        name: The name of the lock.
+        nodes: The servers. Only their names are kept.
+        network: A `Network` for the nodes to join, if they have not.
+        lease_seconds: A lease lasts at least this long from the request, and at most twice as long
+            from the grant or renewal. It does not expire while there is no leader.
+
+    Raises:
+        ProtocolError: If the nodes cannot replicate a lock, or `lease_seconds` is not positive.
     """
 
     name: str
@@ -65,10 +67,10 @@ class DistributedLock:
         if not servers:
             raise ProtocolError(f"DistributedLock {name!r}: give it nodes=[RaftNode('n1'), ...]")
         if network is not None and not isinstance(network, Network):
-            raise ProtocolError(f"DistributedLock {name!r}: network={network!r} is no Network")
+            raise ProtocolError(f"DistributedLock {name!r}: network={network!r} is not a Network")
         if not lease_seconds > 0:
             raise ProtocolError(
-                f"DistributedLock {name!r}: lease_seconds={lease_seconds}; give more than 0"
+                f"DistributedLock {name!r}: lease_seconds={lease_seconds}; it must be positive"
             )
         object.__setattr__(self, "name", name)
         object.__setattr__(self, "servers", tuple(each.name for each in servers))
@@ -77,48 +79,52 @@ class DistributedLock:
             # Nodes that were given no machine replicate a journal.
             if each.machine not in (Journal(), table):
                 raise ProtocolError(
-                    f"DistributedLock {name!r}: {each.name} replicates {each.machine!r} already; "
-                    "for further locks of one cluster write lock.named('other')"
+                    f"DistributedLock {name!r}: {each.name} already replicates {each.machine!r}; "
+                    "for another lock on the same cluster, use lock.named('other')"
                 )
             each.machine, each.patient = table, True
             if network is not None and not any(each is known for known in network.members):
                 network.join(each)
 
     def named(self, name: str) -> DistributedLock:
-        """Another lock, kept by the same nodes in the same table."""
+        """Return the lock `name` in the same table, on the same nodes."""
         other = object.__new__(DistributedLock)
         object.__setattr__(other, "name", name)
         object.__setattr__(other, "servers", self.servers)
         return other
 
     def acquire(self, timeout: float | None = None, *, to: str | None = None) -> Request:
-        """Wait for the lock; the answer is a grant.
+        """Return a request that waits for the lock. The response is a grant.
 
-        After `timeout` seconds it is `TimedOut()` instead. Whatever the client asks next says that
-        it waits no more. It may have been granted the lock, though: `withdraw` gives it back.
+        After `timeout` seconds the response is a falsy `TimedOut()`, and the client's next request
+        removes it from the queue. The lock may have been granted anyway; `withdraw` releases it.
         """
         return self.ask(AcquireLock(self.name), timeout, to)
 
     def try_acquire(self, timeout: float | None = None, *, to: str | None = None) -> Request:
-        """Take the lock if it can be had at once; the answer is a grant or `LockBusy`, falsy."""
+        """Return a request that does not queue. The response is a grant or a falsy `LockBusy`."""
         return self.ask(TryLock(self.name), timeout, to)
 
     def withdraw(
         self, timeout: float | None = None, *, to: str | None = None, back: int = 1
     ) -> Request:
-        """Take back the call before this one, or `back` calls ago; the answer is `Withdrawn`.
+        """Return a request that cancels the call from `back` calls ago, granted or not.
 
-        For an acquire that has timed out: the client then neither waits nor holds by it.
+        Use it after an `acquire` has timed out. The response is `Withdrawn`.
         """
         return self.ask(WithdrawLock(self.name, back), timeout, to)
 
     def acquiring(
         self, timeout: float | None = None, *, attempt_seconds: float = 1.0
     ) -> Generator[Request, Any, LockGrant | None]:
-        """Ask one server after the other until there is a grant, under one place in the queue.
+        """Acquire the lock, retrying across servers without losing the place in the queue.
 
-        For scripts: `grant = yield from lock.acquiring(timeout=5.0)`. None once the time is over;
-        the request is then taken back.
+        Use it as `grant = yield from lock.acquiring()`.
+
+        Args:
+            timeout: Seconds after which to withdraw the request and return None. The default is to
+                retry forever.
+            attempt_seconds: How long to wait for each server.
         """
         attempts = None if timeout is None else max(1, ceil(timeout / attempt_seconds))
         again = 0
@@ -139,11 +145,11 @@ class DistributedLock:
         return None
 
     def ask(self, command: Any, timeout: float | None, to: str | None) -> Request:
-        """The request for a command of the table."""
+        """Return the request that sends `command` to the lock table."""
         if to is not None and to not in self.servers:
             known = ", ".join(self.servers)
             raise ProtocolError(
-                f"DistributedLock {self.name!r}: {to!r} is no server; it has {known}"
+                f"DistributedLock {self.name!r}: {to!r} is not one of its servers: {known}"
             )
         return call(to or self.servers[0], ClientRequest(command), timeout)
 
@@ -152,6 +158,6 @@ def check_server(name: str, node: object) -> None:
     """Raise `ProtocolError` for what cannot keep a lock."""
     if not isinstance(node, RaftNode | MultiPaxosNode):
         raise ProtocolError(
-            f"DistributedLock {name!r}: {node!r} keeps no replicated log; give it nodes, such as "
-            "RaftNode('n1')"
+            f"DistributedLock {name!r}: {node!r} is not a Raft or Multi-Paxos node; use for "
+            "example RaftNode('n1')"
         )

@@ -19,7 +19,7 @@ from happysim.protocols.requests import ClientRequest
 
 @message
 class LockBusy:
-    """Another client holds the lock. It is falsy."""
+    """Another client holds the lock. This response is falsy."""
 
     lock: str
 
@@ -29,7 +29,7 @@ class LockBusy:
 
 @message
 class Withdrawn:
-    """The client neither waits for the lock nor has it by the call that it took back."""
+    """The cancelled call no longer waits for the lock or holds it."""
 
     lock: str
 
@@ -49,27 +49,27 @@ class Grant(LockGrant):
 
 @dataclass(frozen=True)
 class HeldLock(LockGrant):
-    """A grant in the hands of a client script.
+    """A grant as a client script receives it, with methods to release and renew it.
 
-    Its requests go to one of the servers, `to` or the first. `grant.release()` sends one and goes
-    on; `yield grant.release()` awaits the answer.
+    Its requests go to the server `to`, by default the first. `grant.release()` sends the request
+    and continues; `yield grant.release()` waits for the response.
     """
 
     servers: tuple[str, ...]
     outbox: list[Any] = field(repr=False, compare=False)
 
     def release(self, *, timeout: float | None = None, to: str | None = None) -> Request:
-        """Let go. Answered with `Released`; or with `LockLost`, where the grant was over."""
+        """Release this hold. The response is `Released`, or `LockLost` if it had already ended."""
         return self.ask(ReleaseLock(self.lock, self.token, self.hold), timeout, to)
 
     def renew(self, *, timeout: float | None = None, to: str | None = None) -> Request:
-        """Let the lease begin anew. Answered with `Renewed`, or `LockLost`, which is falsy."""
+        """Renew the lease, in one attempt. The response is `Renewed` or a falsy `LockLost`."""
         return self.ask(RenewLock(self.lock, self.token, self.hold), timeout, to)
 
     def renewing(
         self, *, attempt_seconds: float = 1.0
     ) -> Generator[Request, Any, Renewed | LockLost]:
-        """Ask one server after the other until one has answered: `yield from grant.renewing()`."""
+        """Renew the lease, trying each server for `attempt_seconds`. Use it with `yield from`."""
         for to in cycle(self.servers):
             answer = yield self.renew(timeout=attempt_seconds, to=to)
             if isinstance(answer, Renewed | LockLost):
@@ -77,7 +77,7 @@ class HeldLock(LockGrant):
         raise AssertionError("a lock has a server")
 
     def ask(self, command: Any, timeout: float | None, to: str | None) -> Request:
-        """A request that is sent also where the script does not yield it."""
+        """Return a request for `command` that is sent even if the script does not yield it."""
         request = call(to or self.servers[0], ClientRequest(command), timeout)
         self.outbox.append(request)
         return request

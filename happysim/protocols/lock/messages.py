@@ -14,10 +14,10 @@ from happysim.model.message import message
 
 @message
 class Acquire:
-    """Ask for a lock; answered with `LockGrant`, once it is free.
+    """Asks a `LockServer` for `lock`. The response is a `LockGrant`, once the lock is free.
 
-    The holder may ask again, for a further hold. `hold` is the number of this one, so that a copy
-    of the request counts once. Unanswered, ask again under the same number.
+    The lock is reentrant. The client gives each `hold` a new number, and reuses it for retries so
+    that they count once.
     """
 
     lock: str
@@ -26,9 +26,13 @@ class Acquire:
 
 @message
 class LockGrant:
-    """The lock is the receiver's. A hold that it does not want any more it releases.
+    """The receiver holds the lock. It should release any hold that it no longer wants.
 
-    `token` is the same for all holds of one grant, and larger than that of every earlier grant.
+    Attributes:
+        lock: The name of the lock.
+        token: The fencing token. It is the same for all holds of one grant, and higher than that of
+            every earlier grant.
+        hold: The number of this hold.
     """
 
     lock: str
@@ -38,7 +42,7 @@ class LockGrant:
 
 @message
 class Release:
-    """Let go of one hold; always answered with `Released`. The last hold let go frees the lock."""
+    """Releases one hold; the last one frees the lock. The response is always `Released`."""
 
     lock: str
     token: int
@@ -47,7 +51,7 @@ class Release:
 
 @message
 class Released:
-    """The receiver does not have this hold, whether or not it had it before."""
+    """The receiver no longer has this hold, if it ever did."""
 
     lock: str
     token: int
@@ -56,7 +60,7 @@ class Released:
 
 @message
 class Renew:
-    """Ask for a fresh lease for one hold; answered with `Renewed`, or `LockLost` if it is over."""
+    """Renews one hold's lease. The response is `Renewed`, or `LockLost` if it has ended."""
 
     lock: str
     token: int
@@ -65,13 +69,15 @@ class Renew:
 
 @message
 class Renewed:
+    """The lease has been renewed."""
+
     lock: str
     token: int
 
 
 @message
 class LockLost:
-    """The grant of this token is over. It is falsy."""
+    """The grant with this token has ended. This response is falsy."""
 
     lock: str
     token: int
@@ -85,7 +91,7 @@ class LockLost:
 
 @message
 class FencedWrite:
-    """Set the store to `value`, an immutable one, under the token of the writer's grant."""
+    """Sets a `FencedStore` to the immutable `value`, under the writer's fencing `token`."""
 
     token: int
     value: Any
@@ -93,12 +99,14 @@ class FencedWrite:
 
 @message
 class WriteAccepted:
+    """The store has accepted the write with this `token`."""
+
     token: int
 
 
 @message
 class WriteRefused:
-    """The write was under `token`, and the store has seen the larger token `newest`."""
+    """The store rejected the write with `token`, because it has seen the higher token `newest`."""
 
     token: int
     newest: int

@@ -44,9 +44,9 @@ from happysim.protocols.status import ServerStatus, TellsStatus
 
 @dataclass
 class Lease:
-    """Who holds a lock, under which token, and by which holds.
+    """The holder of a lock on a `LockServer`, with its token and holds.
 
-    `aged`: the holds that were not asked for or renewed since the last round; the next ends them.
+    `aged` has the holds that were not acquired or renewed in this round, and expire at its end.
     """
 
     token: int
@@ -57,7 +57,7 @@ class Lease:
 
 @dataclass(frozen=True)
 class Waiter:
-    """An acquire that is not answered yet. `operation` is the address of a client script."""
+    """A queued `Acquire`. `operation` is set if the client is a script."""
 
     lock: str
     client: str
@@ -66,10 +66,12 @@ class Waiter:
 
 
 class LockServer(Node, TellsStatus):
-    """Grants each lock to one client at a time, in order of asking, with a token that only grows.
+    """A single server that grants named locks in FIFO order, with increasing fencing tokens.
 
-    The lease timer is set exactly while some lock is held. So a lock is free again, or its next
-    waiter's, at most two rounds of it after the holder was last heard of.
+    It handles `Acquire`, `Renew` and `Release`. Its timer runs only while a lock is held.
+
+    Args:
+        lease_seconds: A lease that is not renewed lasts between one and two times this long.
     """
 
     lease_seconds: float = 10.0

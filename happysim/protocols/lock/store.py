@@ -22,10 +22,14 @@ from happysim.protocols.lock.messages import FencedWrite, WriteAccepted, WriteRe
 
 
 class FencedStore(Node):
-    """Holds one value, and refuses a write under a token smaller than one that it has seen.
+    """A register that rejects a `FencedWrite` whose token is lower than one it has seen.
 
-    Tokens put grants in order, and not the writes under one: a client that writes more than once
-    under a grant awaits each answer, and takes care of late copies by what it writes.
+    Tokens order grants, not the writes within one grant. A client that writes several times under
+    one token must wait for each response, and tolerate late duplicates.
+
+    Attributes:
+        token: The highest token seen.
+        value: The stored value.
     """
 
     token: int = durable(0)  # newest seen

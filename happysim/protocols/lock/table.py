@@ -41,9 +41,9 @@ from happysim.protocols.machine import Addressed, Answers
 
 @dataclass(frozen=True)
 class Held:
-    """A lock that is held: under which token, by whom, by which holds.
+    """A held lock, with its token, client and holds.
 
-    `aged`: the holds that were not asked for or renewed since the last round; the next ends them.
+    `aged` has the holds that were not acquired or renewed in this round, and expire at its end.
     """
 
     lock: str
@@ -55,7 +55,7 @@ class Held:
 
 @dataclass(frozen=True)
 class Waiting:
-    """A client that waits for a lock, and the operation to answer."""
+    """A queued client, with the operation to respond to."""
 
     lock: str
     hold: int
@@ -64,9 +64,13 @@ class Waiting:
 
 @dataclass(frozen=True)
 class Locks:
-    """The whole table. `token` is the newest one granted, for any lock.
+    """The state of a `LockTable`.
 
-    `rounds` is how many are over. `held` is in order of locks, `waiting` in order of asking.
+    Attributes:
+        token: The latest token granted, for any lock.
+        rounds: The number of completed rounds.
+        held: The held locks, sorted by name.
+        waiting: The queued clients, in order of arrival.
     """
 
     token: int = 0
@@ -75,15 +79,15 @@ class Locks:
     waiting: tuple[Waiting, ...] = ()
 
     def holding(self, lock: str) -> Held | None:
-        """How a lock is held; None where it is free."""
+        """Return the entry for `lock`, or None if it is free."""
         return next((held for held in self.held if held.lock == lock), None)
 
     def queue(self, lock: str) -> tuple[Waiting, ...]:
-        """Who waits for a lock, longest waiting first."""
+        """Return the clients waiting for `lock`, in order of arrival."""
         return tuple(each for each in self.waiting if each.lock == lock)
 
     def with_held(self, lock: str, held: Held | None) -> Locks:
-        """The table in which a lock is held so; None: by nobody."""
+        """Return the state with `held` as the entry for `lock`. None frees the lock."""
         others = [each for each in self.held if each.lock != lock]
         if held is not None:
             others.append(held)
@@ -95,10 +99,14 @@ class Locks:
 
 @dataclass(frozen=True)
 class LockTable:
-    """The machine that keeps named locks: a `Service` of `happysim.protocols.machine`.
+    """The state machine of `DistributedLock`, a `Service` whose state is `Locks`.
 
-    Its commands are those of `commands`, and its state is `Locks`. `servers` are the names of those
-    that keep it: a grant says where to release it. Raises `ProtocolError` for any other command.
+    It takes `AcquireLock`, `TryLock`, `ReleaseLock`, `RenewLock`, `WithdrawLock` and `Expire`, and
+    raises `ProtocolError` for any other command.
+
+    Args:
+        servers: The servers that replicate it, which each grant lists for its release.
+        round_seconds: The length of a round. A lease lasts between one and two rounds.
     """
 
     servers: tuple[str, ...] = ()
@@ -107,7 +115,7 @@ class LockTable:
     initial = Locks()
 
     def apply(self, state: Locks, command: Any) -> tuple[Locks, Answers]:
-        """The table after `command`, and who is to be answered what."""
+        """Return the state after `command`, and the responses that are due."""
         if isinstance(command, Addressed):
             state = self.given_up(state, command)
             return self.serve(state, command.command, command.operation)
@@ -124,7 +132,7 @@ class LockTable:
         raise self.unknown(command)
 
     def serve(self, state: Locks, command: Any, operation: Operation) -> tuple[Locks, Answers]:
-        """A command of a client that awaits an answer."""
+        """Apply `command` for a client that waits for the response to `operation`."""
         result: Any
         answers: Answers = ()
         match command:
@@ -148,14 +156,14 @@ class LockTable:
         return state, ((operation, result), *answers)
 
     def unknown(self, command: Any) -> ProtocolError:
-        """What is raised for a command that is none of a lock's."""
+        """Return the error for an unsupported `command`."""
         return ProtocolError(
             f"LockTable does not take {command!r}; it takes AcquireLock, TryLock, ReleaseLock, "
             "RenewLock, WithdrawLock and Expire of happysim.protocols.lock"
         )
 
     def given_up(self, state: Locks, asked: Addressed) -> Locks:
-        """Who asks anew waits for nothing of before: but for a repetition of the same request."""
+        """Remove the client of `asked` from the queue, unless it is retrying the same request."""
         client, command = asked.operation.client, asked.command
         again = command.again if isinstance(command, AcquireLock) else 0
         kept = tuple(
@@ -169,7 +177,7 @@ class LockTable:
     # -- asking ----------------------------------------------------------------------------------
 
     def acquire(self, state: Locks, asking: Waiting) -> tuple[Locks, Answers]:
-        """Grant the lock if it is free or the client's own; else the client waits for it."""
+        """Grant the lock if it is free or already the client's; otherwise queue the client."""
         held = state.holding(asking.lock)
         if held is None:
             return self.grant(state, asking)
@@ -180,7 +188,7 @@ class LockTable:
         return self.queue(state, asking), ()
 
     def queue(self, state: Locks, asking: Waiting) -> Locks:
-        """At the end of the queue; a repetition keeps its place, and is answered instead."""
+        """Append `asking` to the queue. A retry replaces the original request in its place."""
         for at, each in enumerate(state.waiting):
             if (each.operation.client, each.hold) == (asking.operation.client, asking.hold):
                 waiting = (*state.waiting[:at], asking, *state.waiting[at + 1 :])
@@ -188,29 +196,29 @@ class LockTable:
         return replace(state, waiting=(*state.waiting, asking))
 
     def grant(self, state: Locks, asking: Waiting) -> tuple[Locks, Answers]:
-        """Each grant has a token that is larger than all before, whichever server leads."""
+        """Grant the lock to `asking`, with a token higher than all earlier ones."""
         token = self.next_token(state)
         held = Held(asking.lock, token, asking.operation.client, (asking.hold,))
         state = replace(state, token=token).with_held(held.lock, held)
         return state, (self.granted(held, asking),)
 
     def next_token(self, state: Locks) -> int:
-        """The counter is part of the state: it is where the log is, and outlives any server."""
+        """Return the next token. The counter is replicated, so it survives failovers."""
         return state.token + 1
 
     def granted(self, held: Held, asking: Waiting) -> tuple[Operation, Grant]:
-        """The answer to whom a lock is granted."""
+        """Return the response that tells `asking` about its grant."""
         return asking.operation, Grant(held.lock, held.token, asking.hold, self.servers)
 
     # -- letting go ------------------------------------------------------------------------------
 
     def current(self, state: Locks, lock: str, token: int) -> Held | None:
-        """How a lock is held under this token; None where that grant is over."""
+        """Return the entry for `lock` if it is still held under `token`, or else None."""
         held = state.holding(lock)
         return held if held is not None and held.token == token else None
 
     def let_go(self, state: Locks, command: ReleaseLock) -> tuple[Locks, Any, Answers]:
-        """Without its last hold a lock is free. A late release of an old grant does nothing."""
+        """Release one hold. A late release of an old grant has no effect."""
         held = self.current(state, command.lock, command.token)
         if held is None:
             return state, LockLost(command.lock, command.token), ()
@@ -219,7 +227,7 @@ class LockTable:
         return state, released, answers
 
     def without(self, state: Locks, held: Held, hold: int) -> tuple[Locks, Answers]:
-        """The table without one hold of a lock."""
+        """Remove one `hold`, and free the lock if it was the last."""
         holds = but(held.holds, hold)
         if holds:
             held = replace(held, holds=holds, aged=but(held.aged, hold))
@@ -227,7 +235,7 @@ class LockTable:
         return self.free(state, held.lock)
 
     def free(self, state: Locks, lock: str) -> tuple[Locks, Answers]:
-        """A lock is free: who has waited longest is next."""
+        """Free `lock`, and grant it to the first waiter."""
         state = state.with_held(lock, None)
         first = next(iter(state.queue(lock)), None)
         if first is None:
@@ -238,7 +246,7 @@ class LockTable:
     def withdraw(
         self, state: Locks, lock: str, hold: int, operation: Operation
     ) -> tuple[Locks, Answers]:
-        """The client waits no more (it asks something else), and wants no late grant either."""
+        """Cancel the request for `hold`, and release it if it was granted."""
         held = state.holding(lock)
         if held is None or held.session != operation.client or hold not in held.holds:
             return state, ()
@@ -247,7 +255,7 @@ class LockTable:
     # -- leases ----------------------------------------------------------------------------------
 
     def renew(self, state: Locks, command: RenewLock) -> tuple[Locks, Renewed | LockLost]:
-        """The lease of this hold begins anew, unless it is over."""
+        """Restart the lease of a hold, unless it has ended."""
         held = self.current(state, command.lock, command.token)
         if held is None or command.hold not in held.holds:
             return state, LockLost(command.lock, command.token)
@@ -255,21 +263,22 @@ class LockTable:
         return state.with_held(held.lock, held), Renewed(command.lock, command.token)
 
     def round_over(self, state: Locks) -> Expire | None:
-        """What the leader proposes at the end of a round."""
+        """Return the command that ends this round, or None if no lock is held."""
         return Expire(state.rounds) if state.held else None
 
     def is_next(self, state: Locks, rounds: int) -> bool:
-        """False for a round that an earlier leader proposed, and that is chosen behind a later one.
+        """Return whether an `Expire` with these `rounds` ends the current round.
 
-        Paxos may do so when leaders change. Two rounds in a row would end a lease at once.
+        After a change of leader, Paxos may choose an old `Expire` after a newer one. Counting both
+        would end a lease early.
         """
         return rounds == state.rounds
 
     def expire(self, state: Locks) -> tuple[Locks, Answers]:
-        """Gray and Cheriton: whom the server has not heard from in time has lost its lease.
+        """End a round, and expire the holds that were not renewed in time (Gray and Cheriton).
 
-        Each hold has a lease of its own. Else a client that goes on to ask would keep those that it
-        does not know of, or whose release was lost, and nobody else would have the lock again.
+        Each hold has its own lease. Otherwise a client that keeps acquiring would also renew holds
+        that it does not know about or whose release was lost, and would keep the lock forever.
         """
         held = [replace(each, holds=but(each.holds, *each.aged)) for each in state.held]
         held = [replace(each, aged=each.holds) for each in held]

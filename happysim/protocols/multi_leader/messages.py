@@ -17,11 +17,11 @@ Records: TypeAlias = tuple[tuple[str, Record], ...]
 
 @message
 class Put:
-    """Write a key. A client script is answered `Done`.
+    """Writes `value` to `key`. A client script receives `Done`.
 
-    `context` is what the writer has read: the write overwrites that, and is a sibling of the rest.
-    Who has read at several leaders gives their contexts one behind the other. Without one the write
-    overwrites all that the leader has.
+    `context` comes from an earlier response. The write replaces the versions that it covers, and
+    becomes a sibling of the rest. After reading at several leaders, concatenate their contexts.
+    With None, the write replaces every version that the leader has.
     """
 
     key: str
@@ -31,7 +31,7 @@ class Put:
 
 @message
 class Delete:
-    """Take a key away. Answered and understood as `Put`."""
+    """Deletes `key`, leaving a tombstone. The context and the response are as for `Put`."""
 
     key: str
     context: Context | None = None
@@ -39,10 +39,10 @@ class Delete:
 
 @message
 class Get:
-    """Read a key. A client script is answered `Found`; `NotYet`, if the leader is behind `after`.
+    """Reads `key`. A client script receives `Found`, or `NotYet` if the leader is behind `after`.
 
-    With the contexts of its earlier answers as `after`, a client reads its own writes, and never
-    goes back, at whichever leader it reads.
+    Pass the contexts of earlier responses as `after` to get read-your-writes and monotonic reads at
+    any leader.
     """
 
     key: str
@@ -51,9 +51,10 @@ class Get:
 
 @message
 class Done:
-    """The write has been taken on. `value` and `context` are those of a read right after it.
+    """The write was accepted. `value` and `context` are those of a read immediately after it.
 
-    So a client may write with this context next: it has been shown the siblings of its write.
+    The value includes the write's siblings, so the client can use this context for its next write
+    without overwriting anything that it has not seen.
     """
 
     value: Any
@@ -62,7 +63,7 @@ class Done:
 
 @message
 class Found:
-    """What the resolver says of the key, and what the leader had seen of it."""
+    """The resolved `value` of a key, and the causal `context` that the leader has seen for it."""
 
     value: Any
     context: Context
@@ -70,7 +71,7 @@ class Found:
 
 @message
 class NotYet:
-    """The leader has not seen all that the client has. Ask again later, or elsewhere."""
+    """The leader has not seen everything that the client has. Retry later or at another leader."""
 
 
 # -- leaders -------------------------------------------------------------------------------------
@@ -78,28 +79,28 @@ class NotYet:
 
 @message
 class Push:
-    """What the sender has of some keys, which have just been written."""
+    """Replicates the sender's records of keys that were just written."""
 
     records: Records
 
 
 @message
 class Compare:
-    """Digests of the sender's hash tree, by path. The receiver goes on where they differ."""
+    """Digests of the sender's Merkle tree, by path. The receiver follows those that differ."""
 
     digests: tuple[tuple[str, str], ...]
 
 
 @message
 class Equal:
-    """The receiver's tree had this root when it sent it, and the sender's had the same."""
+    """The `root` that the receiver sent matched the sender's."""
 
     root: str
 
 
 @message
 class Leaf:
-    """All that the sender has in one leaf. `is_answer`: it does not want the receiver's in turn."""
+    """The sender's records in one leaf. Unless `is_answer`, the receiver replies with its own."""
 
     path: str
     records: Records

@@ -63,15 +63,23 @@ from happysim.protocols.session_table import is_expired, with_session
 
 
 class MultiLeaderNode(Node, CallsTheRoll):
-    """A leader. All of a world have one `resolver` and one `tree_depth`.
+    """A replica of a key-value store that accepts writes without coordination.
 
-    The anti-entropy timer is set exactly while some peer may have something else, so that a system
-    without writes comes to rest. With `hybrid` timestamps follow `host.now`; without, they count.
+    Args:
+        resolver: The `Resolver` for concurrent writes. All leaders must have the same.
+        tree_depth: The depth of the Merkle tree, from 0 to 32. All leaders must have the same.
+        hybrid: Take timestamps from a hybrid logical clock based on `host.now`, instead of a
+            Lamport clock.
+        anti_entropy_seconds: The repair interval. The timer runs only while a peer may differ, so
+            an idle system becomes quiescent.
+        peers: The names of the other leaders. The default is every other leader in the scenario.
+        roll_call: A `RollCall`, to make `status()` report the live leaders.
 
-    `peers` names the others, where they are not all of this kind.
-    With `roll_call=RollCall()` its `status` says who is alive.
+    Attributes:
+        records: The `Record` of each key.
 
-    Raises `ProtocolError` where `tree_depth` is not in 0 .. 32.
+    Raises:
+        ProtocolError: If `tree_depth` is out of range.
     """
 
     resolver: Resolver = Siblings()

@@ -27,7 +27,7 @@ Context: TypeAlias = tuple[Dot, ...]
 
 @dataclass(frozen=True)
 class Version:
-    """One write. `is_deleted` marks a tombstone: the write took the key away."""
+    """One write, identified by its `dot` (leader, timestamp). `is_deleted` marks a tombstone."""
 
     dot: Dot
     value: Any
@@ -35,13 +35,13 @@ class Version:
 
     @property
     def timestamp(self) -> int:
-        """Above those of all writes that this one has seen."""
+        """The write's timestamp, which exceeds those of all writes that it has seen."""
         return self.dot[1]
 
 
 @dataclass(frozen=True)
 class Record:
-    """The versions of a key, in order of their dots, and the context that they are read with."""
+    """The current `versions` of a key, sorted by dot, and the causal context `seen` for it."""
 
     seen: Context = ()
     versions: tuple[Version, ...] = ()

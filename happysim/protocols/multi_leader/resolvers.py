@@ -24,58 +24,65 @@ from happysim.protocols.multi_leader.records import Version
 
 
 class Resolver(Protocol):
-    """Which siblings stay, and what a reader sees of them. Versions come in order of their dots."""
+    """The interface of a conflict resolver. Implement it as a frozen dataclass.
+
+    Both methods receive the siblings sorted by dot, and must depend on nothing else.
+    """
 
     def keep(self, versions: tuple[Version, ...]) -> tuple[Version, ...]:
-        """Those that stay. Whatever it drops, it must drop wherever the one it stays for is known.
+        """Return the versions to keep.
 
-        So it picks by a total order of writes, in which a write is above all that it has seen.
+        All leaders must drop the same ones, so choose by a total order that is consistent with
+        causality.
         """
 
     def read(self, versions: tuple[Version, ...]) -> Any:
-        """What a reader sees; hashable. No version, or tombstones alone: the key is not there."""
+        """Return the hashable value that a reader sees.
+
+        The key is absent if `versions` is empty or has only tombstones.
+        """
 
 
 @dataclass(frozen=True)
 class Siblings:
-    """All stay. A reader gets a tuple of their values and is to write what becomes of them."""
+    """Keeps all concurrent writes. A reader gets a tuple, and should write back one value."""
 
     def keep(self, versions: tuple[Version, ...]) -> tuple[Version, ...]:
-        """All of them."""
+        """Return all versions."""
         return versions
 
     def read(self, versions: tuple[Version, ...]) -> Any:
-        """The values, each once, in order of content."""
+        """Return the distinct values, in canonical order."""
         return live_values(versions)
 
 
 @dataclass(frozen=True)
 class LastWriterWins:
-    """The newest stays: the one with the largest timestamp, and of these the largest leader's."""
+    """Keeps the write with the highest timestamp. The higher leader name breaks ties."""
 
     def keep(self, versions: tuple[Version, ...]) -> tuple[Version, ...]:
-        """The newest."""
+        """Return only the newest version."""
         return tuple(sorted(versions, key=lambda each: (each.timestamp, each.dot))[-1:])
 
     def read(self, versions: tuple[Version, ...]) -> Any:
-        """Its value; None where the key is not there."""
+        """Return the newest value, or None if the key is absent."""
         return next(iter(live_values(versions)), None)
 
 
 @dataclass(frozen=True)
 class Merged:
-    """All stay, and a reader sees their merge. Subclass it and write `merge`."""
+    """Keeps all concurrent writes, and merges them on read. Override `merge` to customize that."""
 
     def merge(self, one: Any, other: Any) -> Any:
-        """The merge of two values. Here: their union, for values that have one."""
+        """Return the merge of two values. The default is their union."""
         return one | other
 
     def keep(self, versions: tuple[Version, ...]) -> tuple[Version, ...]:
-        """All of them."""
+        """Return all versions."""
         return versions
 
     def read(self, versions: tuple[Version, ...]) -> Any:
-        """The merge of all values, taken in order of content; None where the key is not there."""
+        """Return the merge of all values in canonical order, or None if the key is absent."""
         values = live_values(versions)
         return reduce(self.merge, values) if values else None
 

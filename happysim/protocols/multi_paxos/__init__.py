@@ -1,8 +1,22 @@
-"""Multi-Paxos: a log of commands, each slot chosen by Paxos, under one leader at a time.
+"""Multi-Paxos: a replicated log in which Paxos chooses each slot, under one leader at a time.
 
-`messages` holds what clients and servers tell each other, `server` the server itself, with the
-papers that it follows, what it assumes and where it deviates. What it does at more length is in
-`elections`, `learning`, `clients` and `phases`.
+**Source**: Lamport, *Paxos made simple*, 2001, section 3; van Renesse and Altinbuken, *Paxos made
+moderately complex*, 2015.
+
+**Assumes**: messages may be lost, delayed, reordered and duplicated. Servers crash, and restart
+with what they have synced. Membership is fixed. A client has one outstanding command at a time.
+
+**Deviates**:
+
+- Every server is a proposer, an acceptor and a learner. It promises any higher ballot that it sees.
+- Only the leader counts acceptances. The others learn what is chosen from each `Accept` and
+  `Heartbeat`, and ask for entries that they did not accept in that ballot.
+- A leader that makes no progress steps down.
+- A client whose command loses its slot receives `Overwritten`.
+- Reads go through the log. There are no leases, snapshots or membership changes, and no limit on
+  open slots.
+
+The submodule `server` gives the details.
 """
 
 from happysim.protocols.multi_paxos.elections import Role

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 class Role(enum.StrEnum):
-    """What a server is at present."""
+    """A server's current role."""
 
     FOLLOWER = "follower"
     CANDIDATE = "candidate"

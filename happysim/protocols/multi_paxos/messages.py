@@ -14,10 +14,14 @@ from happysim.protocols.ballot import Ballot
 
 @message
 class Entry:
-    """What a leader proposed for a slot: a command, whom to answer, and which of that client's.
+    """A leader's proposal for a slot.
 
-    Without an `operation` nobody awaits an answer; without a command either it is a no-op, which
-    fills a gap.
+    Attributes:
+        ballot: The ballot in which it was proposed.
+        command: The command. An entry with neither a command nor an operation is a no-op that fills
+            a gap.
+        operation: The operation to respond to, or None if no response is expected.
+        serial: The client's number for the command.
     """
 
     ballot: Ballot
@@ -28,10 +32,7 @@ class Entry:
 
 @message
 class Prepare:
-    """Phase 1a, for all slots at once: the sender stands for leader of `ballot`.
-
-    It knows what is chosen below the slot `first`.
-    """
+    """Phase 1a for all slots from `first` on. The sender knows what is chosen in earlier ones."""
 
     ballot: Ballot
     first: int
@@ -39,7 +40,7 @@ class Prepare:
 
 @message
 class Promise:
-    """Phase 1b: nothing below `ballot` any more. `entries`: (slot, what the sender accepted)."""
+    """Phase 1b: promises `ballot`, and reports the accepted `entries` as (slot, entry) pairs."""
 
     ballot: Ballot
     entries: tuple[tuple[int, Entry], ...]
@@ -47,7 +48,7 @@ class Promise:
 
 @message
 class Accept:
-    """Phase 2a: accept `entry` for `slot`. All slots up to `chosen` are, as the leader knows."""
+    """Phase 2a: asks to accept `entry` for `slot`. All slots up to `chosen` are chosen."""
 
     slot: int
     entry: Entry
@@ -56,7 +57,7 @@ class Accept:
 
 @message
 class Accepted:
-    """Phase 2b: the sender has accepted what the leader of `ballot` proposed for `slot`."""
+    """Phase 2b: the sender has accepted the proposal of `ballot` for `slot`."""
 
     ballot: Ballot
     slot: int
@@ -64,14 +65,14 @@ class Accepted:
 
 @message
 class Rejected:
-    """The answer to what is below `ballot`, which the sender has promised."""
+    """The response to a message below `ballot`, which the sender has promised."""
 
     ballot: Ballot
 
 
 @message
 class Heartbeat:
-    """The leader of `ballot` is there, and knows that all slots up to `chosen` are chosen."""
+    """The leader of `ballot` is alive, and all slots up to `chosen` are chosen."""
 
     ballot: Ballot
     chosen: int
@@ -79,14 +80,14 @@ class Heartbeat:
 
 @message
 class Missing:
-    """The sender does not know what was chosen for the slots after `chosen`, and asks."""
+    """Asks for the chosen entries after the slot `chosen`."""
 
     chosen: int
 
 
 @message
 class Chosen:
-    """These entries were chosen, for the slots from `first` on."""
+    """The chosen entries from the slot `first` on."""
 
     first: int
     entries: tuple[Entry, ...]

@@ -41,6 +41,6 @@ def check_meeting(name: str, phase_1: Quorums, phase_2: Quorums) -> None:
     if found is not None:
         one, other = ("{" + ", ".join(quorum) + "}" for quorum in found)
         raise ProtocolError(
-            f"{name}: a new leader elected by {one} may not hear what {other} chose; "
-            "make every quorum of phase_1 meet every quorum of phase_2"
+            f"{name}: a new leader elected by {one} could miss what {other} chose; "
+            "make every quorum of phase_1 intersect every quorum of phase_2"
         )

@@ -55,29 +55,38 @@ from happysim.protocols.requests import ClientRequest, Forwarded, NotLeader, ans
 
 
 class MultiPaxosNode(MultiPaxosState):
-    """A server. All of a world form one cluster, unless `peers` names the others.
+    """A Multi-Paxos server.
 
-    `machine` is what the log drives. Timeouts are in seconds; the pause between elections is a draw
-    from a range that grows. `heartbeat_seconds=None` turns heartbeats off, and with them the
-    repetition of lost messages. An exhaustive search wants it so, except on a duplicating network:
-    heartbeats in flight have no bound.
+    Args:
+        machine: The state machine, which may be a `Service` of `happysim.protocols.machine`.
+        peers: The names of the other servers. The default is every other server of this class in
+            the scenario.
+        election_seconds: The range of the election timeout. It grows with each failed attempt.
+        heartbeat_seconds: The heartbeat interval. None turns off heartbeats and retransmission. Use
+            None in an exhaustive search, unless the network is `duplicating()`, because heartbeats
+            make the state space infinite.
+        progress_seconds: A leader with open proposals steps down if nothing is chosen for this
+            long, because a leader that can send but not receive would block elections. None turns
+            this off.
+        phase_1: The quorums that elect a leader: a number of servers, a quorum system from
+            `happysim.protocols.flexible_paxos`, or None for majorities.
+        phase_2: The quorums that choose a command, in the same form.
+        patient: Hold each request until it is applied, and forward it to each new leader, instead
+            of responding with `NotLeader`.
+        network: A `Network` to join.
+        roll_call: A `RollCall`, to make `status()` report the live servers.
 
-    A server that does not lead refuses what clients ask, and names the leader. With `patient` it
-    keeps a request until it has applied it: it waits for a leader, passes the request on, and tells
-    the next one where that one fails. A `machine` may be a Service (`happysim.protocols.machine`).
-    `network`, where given, is asked to `join(self)`.
+    Attributes:
+        ballot: The highest ballot that this server has promised.
+        role: Its `Role`.
+        leader: The leader's name, if known.
+        chosen: The slot up to which it knows the log to be chosen, and has applied it.
+        state: The state of `machine` at that slot.
 
-    A leader that has proposed, and for `progress_seconds` learns of no choice, gives way: others
-    may hear it, and stay quiet, and it not hear them. None turns that off.
-
-    `phase_1` and `phase_2` say which sets of servers elect a leader, and which choose a command: by
-    default a majority; a number is any so many servers. See `flexible_paxos`.
-
-    With `roll_call=RollCall()` its `status` says who is alive.
-
-    Raises `ProtocolError` where `peers` names this server or one twice, heartbeats are too slow, a
-    `machine` is none or has a mutable state, or a quorum of phase 1 and one of phase 2 need not
-    meet.
+    Raises:
+        ProtocolError: If `peers` contains this server or a duplicate, heartbeats are too slow for
+            the election timeout, `machine` is invalid, or quorums of the two phases can be
+            disjoint.
     """
 
     # -- starting, and giving way --------------------------------------------------------------

@@ -22,13 +22,12 @@ Place: TypeAlias = tuple[int, int]
 
 
 class Mode(enum.StrEnum):
-    """How many backups must have a command before its client is answered.
+    """How many backups must have a command before it is acknowledged.
 
-    | mode | answered once it is on | survives |
-    |---|---|---|
-    | `SYNC` | every backup of the view | as long as one server of the view is left |
-    | `SEMI_SYNC` | one backup of the view | as long as the primary or all backups are left |
-    | `ASYNC` | the primary | as long as the primary is left |
+    Attributes:
+        SYNC: Every backup in the view. The command survives as long as any of its servers does.
+        SEMI_SYNC: One backup. The command survives as long as the primary does, or all backups do.
+        ASYNC: No backup. The command survives as long as the primary does.
     """
 
     SYNC = "sync"
@@ -36,13 +35,13 @@ class Mode(enum.StrEnum):
     ASYNC = "async"
 
     def backups_needed(self, backups: int) -> int:
-        """How many of that many backups must have a command before its client is answered."""
+        """Return how many of `backups` backups must have a command before it is acknowledged."""
         return {Mode.SYNC: backups, Mode.SEMI_SYNC: min(1, backups), Mode.ASYNC: 0}[self]
 
 
 @dataclass(frozen=True)
 class View:
-    """Who is who in one epoch. Every epoch has at most one view, and so one primary."""
+    """The primary and backups of one epoch. Each epoch has at most one view."""
 
     epoch: int
     primary: str
@@ -50,17 +49,18 @@ class View:
 
     @property
     def members(self) -> tuple[str, ...]:
-        """The primary, and its backups."""
+        """The primary, followed by its backups."""
         return (self.primary, *self.backups)
 
 
 def first_view(*servers: str) -> View:
-    """The view of epoch 1, in which the first server is the primary.
+    """Return the view of epoch 1, with the first of `servers` as the primary.
 
-    Raises `ProtocolError` where there is no server, or one twice.
+    Raises:
+        ProtocolError: If `servers` is empty or has a duplicate.
     """
     if not servers or len(set(servers)) < len(servers):
-        raise ProtocolError(f"first_view{servers!r}: name each server of the view, once")
+        raise ProtocolError(f"first_view{servers!r}: give one or more distinct server names")
     return View(1, servers[0], servers[1:])
 
 
@@ -69,9 +69,9 @@ def first_view(*servers: str) -> View:
 
 @message
 class ClientRequest(CommandRequest):
-    """A client script asks for `command`; the answer is its result, or `NotPrimary`.
+    """A client script's request for `command`. The response is its result or `NotPrimary`.
 
-    One that may ask again for the same, or is a node, sends that of `happysim`, which has a serial.
+    A client that retries, or that is a node, needs `happysim.ClientRequest`, which has a serial.
     """
 
     command: Any
@@ -79,17 +79,17 @@ class ClientRequest(CommandRequest):
 
 @message
 class NotPrimary(Refusal):
-    """The answer of a server that is no primary, or was deposed; `primary` may be one.
+    """The server is not the primary, or has been deposed. Try `primary` instead.
 
-    A command that a deposed primary had taken on may still take effect, or never. On a network that
-    copies messages this is said of one copy of the request only.
+    A command that a deposed primary had accepted may still take effect. If the network duplicates
+    messages, this describes only one copy of the request.
     """
 
     primary: str | None
 
     @property
     def better(self) -> str | None:
-        """Who may be primary."""
+        """The primary, as far as the server knows."""
         return self.primary
 
 
@@ -98,7 +98,7 @@ class NotPrimary(Refusal):
 
 @message
 class Entry:
-    """A command, its place, and which one of which client it is."""
+    """A log entry, with its position (epoch, number) and the client's operation."""
 
     place: Place
     command: Any
@@ -107,7 +107,7 @@ class Entry:
 
 @message
 class Replicate:
-    """The primary of `epoch` wants `entries` right behind the entry at `previous`."""
+    """Asks a backup to append `entries` after the entry at `previous`."""
 
     epoch: int
     previous: Place
@@ -116,9 +116,9 @@ class Replicate:
 
 @message
 class Confirm:
-    """The sender's log ends at `last`, and it obeys the primary of `epoch`.
+    """The sender follows the primary of `epoch`, and its log ends at `last`.
 
-    `is_joined`: the log is known to be a part of that primary's.
+    `is_joined` is true if that log is known to be a prefix of the primary's.
     """
 
     epoch: int
@@ -128,7 +128,7 @@ class Confirm:
 
 @message
 class Snapshot:
-    """The primary's state at `last`, in the place of whatever the receiver has."""
+    """The primary's state at `last`, which replaces the receiver's."""
 
     epoch: int
     last: Place
@@ -138,7 +138,7 @@ class Snapshot:
 
 @message
 class Retired:
-    """The answer to a message of an older epoch: its sender is no primary any more."""
+    """The response to a message from an older epoch, whose sender is no longer the primary."""
 
     epoch: int
 
@@ -148,7 +148,7 @@ class Retired:
 
 @message
 class CurrentView:
-    """The newest view, and whether it has begun to answer clients. Answered with `Here`."""
+    """The latest view, and whether it may serve clients. The response is `Here`."""
 
     view: View
     is_settled: bool
@@ -161,16 +161,16 @@ class Here:
 
 @message
 class Seal:
-    """The receiver shall obey no primary of an epoch before this one. Answered with `Sealed`."""
+    """Asks the receiver to ignore primaries of epochs before `epoch`. The response is `Sealed`."""
 
     epoch: int
 
 
 @message
 class Sealed:
-    """So it is. The sender's log is that of the primary of epoch `joined`, as far as `last`.
+    """The sender has sealed `epoch`. Its log matches the primary of epoch `joined` up to `last`.
 
-    `mode` is the sender's, and says how many backups have what was answered.
+    `mode` is the sender's, and tells the service how many backups have each acknowledged command.
     """
 
     epoch: int
@@ -180,16 +180,16 @@ class Sealed:
 
     @property
     def log(self) -> tuple[int, Place]:
-        """How new the log is: of two logs the one with the larger value has all that was answered.
+        """The rank of the log. Of two logs, the higher has every acknowledged command of the lower.
 
-        The epoch of the last entry alone says less. A deposed primary has entries of its own epoch,
-        and may lack what was answered since in the place of them.
+        It compares `joined` first, and then `last`. The last entry's epoch is not enough, because a
+        deposed primary may have its own entries in place of acknowledged ones.
         """
         return self.joined, self.last
 
 
 @message
 class Settled:
-    """The log with which the primary of `epoch` began is on enough of its backups."""
+    """The initial log of the primary of `epoch` is on enough backups."""
 
     epoch: int

@@ -61,13 +61,23 @@ from happysim.protocols.session_table import is_expired
 
 
 class PrimaryBackupServer(PrimaryBackupState):
-    """A primary or a backup, by the newest `view` that it has heard of; `first_view` makes one.
+    """A primary or a backup, according to the latest view that it knows.
 
-    All servers have one `mode`. `log_max` entries are kept to bring a backup up to date; one that
-    lacks more gets a snapshot. The resend timer is set exactly while this server is primary and
-    something is unconfirmed.
+    Args:
+        view: The initial view, from `first_view`.
+        mode: The `Mode` of replication. All servers must have the same.
+        service: The name of the `ViewService`.
+        machine: The state machine.
+        log_max: The number of entries kept for catching up. A backup that lags further gets a
+            snapshot.
+        resend_seconds: The retransmission interval. The timer runs only on a primary with
+            unconfirmed messages.
 
-    Raises `ProtocolError` where `log_max` is negative, or `mode` is none.
+    Attributes:
+        state: The state of `machine` after the last entry in this server's log.
+
+    Raises:
+        ProtocolError: If `log_max` is negative, or `mode` is invalid.
     """
 
     def on_start(self, host: Host) -> None:

@@ -27,12 +27,16 @@ from happysim.protocols.status import ServerStatus, TellsStatus
 
 
 class ViewService(Node, TellsStatus):
-    """Moves from view to view as servers seem to die and come back. The first is of all `servers`.
+    """The configuration master, which changes the view as servers fail and recover.
 
-    Every `check_seconds` it pings all servers, and makes a new view if one of the newest view has
-    not answered the last ping, or another server has. None turns that off.
+    Args:
+        servers: The names of all servers. The initial view has all of them, with the first as the
+            primary.
+        check_seconds: The ping interval. The view changes if a member missed the last ping, or a
+            non-member responded to it. None turns this off.
 
-    Raises `ProtocolError` where `servers` is empty or names one twice.
+    Raises:
+        ProtocolError: If `servers` is empty or has a duplicate.
     """
 
     servers: tuple[str, ...]

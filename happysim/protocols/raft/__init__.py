@@ -1,10 +1,33 @@
-"""Raft: one log of commands, kept by a majority of servers through crashes and lost messages.
+"""Raft: a log of commands replicated on a majority of servers, despite crashes and message loss.
 
-`server` is the server itself: figure 2 of the paper that it follows, what it assumes and where it
-deviates. `state` has its fields, `messages` what clients and servers tell each other; `log` and
-`configuration` are the values that a server keeps, and `machine` is a map for it to drive. What it
-does at more length, or beyond figure 2, is in `elections`, `replication`, `applying`, `clients`,
-`snapshots`, `membership`, `transfer` and `reads`.
+**Source**: Ongaro and Ousterhout, *In search of an understandable consensus algorithm (extended
+version)*, 2014. From Ongaro, *Consensus: bridging theory and practice*, 2014: leadership transfer,
+membership changes, snapshots, client sessions, read index, leases, pre-vote and pipelining.
+
+**Assumes**: messages may be lost, delayed, reordered and duplicated. Servers crash, and restart
+with what they have synced. A client has one outstanding command at a time. Progress needs a
+connected majority. Only lease reads depend on clocks.
+
+**Deviates**:
+
+- Servers exchange messages instead of RPCs. A denied vote gets no response.
+- An entry is applied in the step that commits it, and whichever leader commits it responds. That
+  includes a membership change begun by another leader.
+- A client whose entry is removed from a log receives `Overwritten` instead of timing out.
+- Clients do not register sessions; they are identified by name.
+- A new server catches up as a learner, in a membership change of its own.
+- A snapshot is sent as one message, and followers do not serve reads.
+
+The submodules give the details of each feature.
+
+**Lease reads and clock drift**: let E be the shortest election timeout, l the minimum latency, and
+d the drift. A follower starts an election at `l + E (1 - d)` at the earliest, and a stale read
+takes nine more messages. So a lease is unsafe if `E (1 - d) + 10 l <= lease (1 + d)`. A lease of E
+fails from `d = 5 l / E`, which is 1/300 for 0.1 ms and 150 ms. `RaftNode` uses
+`E (1 - c) / (1 + c)` for a `clock_drift` of c, which is safe while `d <= c`. To check this, run
+`happysim realise TRACE --latency 0.0001:0.01 --drift 0.01 --reorder` on
+`traces/raft_leases/a_lease_without_margin_is_trusted--15823713.trace`, and again with
+`--drift 0.003`.
 """
 
 from happysim.protocols.machine import Journal, Machine

@@ -17,10 +17,14 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Configuration:
-    """The members of a cluster: voters, and learners, who keep the log but do not count.
+    """The members of a cluster.
 
-    A server that has none yet waits to be added: it has no voters. One with `old_voters` is joint
-    (section 4.3): both the old and the new voters decide, each by a majority of their own.
+    Attributes:
+        voters: The servers that count towards a quorum. Empty on a server that is waiting to be
+            added.
+        learners: The servers that receive the log but do not vote.
+        old_voters: The previous voters, during joint consensus (section 4.3). A decision then needs
+            a majority of both sets.
     """
 
     voters: frozenset[str] = frozenset()
@@ -29,38 +33,38 @@ class Configuration:
 
     @property
     def is_joint(self) -> bool:
-        """True on the way from one set of voters to another."""
+        """Whether this is a joint configuration, between two sets of voters."""
         return bool(self.old_voters)
 
     @property
     def electorates(self) -> tuple[frozenset[str], ...]:
-        """The sets of servers of which each has to agree by a majority of its own."""
+        """The sets of voters, each of which must agree by its own majority."""
         return (self.voters, self.old_voters) if self.old_voters else (self.voters,)
 
     @property
     def members(self) -> frozenset[str]:
-        """All servers that get the log."""
+        """All servers that receive the log."""
         return self.voters | self.learners | self.old_voters
 
     def has_vote(self, server: str) -> bool:
-        """True for a server whose vote counts."""
+        """Return whether `server` is a voter, old or new."""
         return server in self.voters or server in self.old_voters
 
     def step_to(self, target: Configuration) -> Configuration:
-        """What follows on the way to `target`: itself, or first the two sets of voters jointly."""
+        """Return the next configuration towards `target`, which is that or a joint one."""
         if len(self.voters ^ target.voters) <= 1:
             return target
         return Configuration(target.voters, target.learners, self.voters)
 
     @property
     def settled(self) -> Configuration:
-        """Section 4.3: what follows a joint configuration."""
+        """Return the configuration that follows this joint one."""
         return Configuration(self.voters, self.learners)
 
     def objection_to(self, target: Configuration, joint: bool) -> str | None:
-        """Why one may not go from this configuration to `target`; None where one may.
+        """Return why a change to `target` is not allowed, or None if it is.
 
-        With `joint` consensus any voters may follow any others, else one vote changes at a time.
+        Unless `joint` is true, only one voter may change at a time.
         """
         if not target.voters:
             return "a cluster needs a voter"

@@ -35,7 +35,7 @@ AnyVote = RequestVote | RequestVoteAtOnce
 
 
 class Role(enum.StrEnum):
-    """What a server is at present."""
+    """A server's current role."""
 
     FOLLOWER = "follower"
     PRE_CANDIDATE = "pre_candidate"

@@ -25,10 +25,12 @@ def _term(entry: Entry) -> int:
 
 @dataclass
 class Log:
-    """The entries at offset + 1, offset + 2, ...; those up to `offset` have been discarded.
+    """A server's log, indexed from 1. Terms never decrease from one entry to the next.
 
-    Terms never decrease from one entry to the next. `offset_term` is the term of the last entry
-    that was discarded (dissertation, section 5.1); both are 0 where none was.
+    Attributes:
+        entries: The entries from index `offset + 1` on.
+        offset: The index of the last entry discarded by compaction, or 0.
+        offset_term: The term of that entry, or 0 (dissertation, section 5.1).
     """
 
     entries: list[Entry] = field(default_factory=list)
@@ -37,61 +39,61 @@ class Log:
 
     @property
     def last_index(self) -> int:
-        """The index of the last entry; 0 where there never was one."""
+        """The index of the last entry, or 0 if there has never been one."""
         return self.offset + len(self.entries)
 
     @property
     def last_term(self) -> int:
-        """The term of the last entry; 0 where there never was one."""
+        """The term of the last entry, or 0 if there has never been one."""
         return self.entries[-1].term if self.entries else self.offset_term
 
     def entry(self, index: int) -> Entry:
-        """The entry at `index`. Raises `IndexError` where it is not kept."""
+        """Return the entry at `index`, or raise `IndexError` if the log does not hold it."""
         if not self.offset < index <= self.last_index:
-            raise IndexError(f"no entry at {index}; the log has {self.offset + 1} and on")
+            raise IndexError(f"no entry at {index}; the log starts at {self.offset + 1}")
         return self.entries[index - self.offset - 1]
 
     def term_at(self, index: int) -> int:
-        """The term of the entry at `index`. Raises `IndexError` before the offset."""
+        """Return the term of the entry at `index`, or raise `IndexError` before the offset."""
         return self.offset_term if index == self.offset else self.entry(index).term
 
     def agrees(self, index: int, term: int) -> bool:
-        """True where the entry at `index` has that term, or has been discarded.
+        """Return whether the entry at `index` has this `term` or has been discarded.
 
-        Only what is committed is discarded, and that is the same in all logs.
+        Discarded entries are committed, so they are the same in all logs.
         """
         if index < self.offset:
             return True
         return index <= self.last_index and self.term_at(index) == term
 
     def behind(self, index: int, limit: int | None = None) -> tuple[Entry, ...]:
-        """The entries from index + 1 on: all of them, or the first `limit`."""
+        """Return the entries after `index`, at most `limit` of them."""
         start = index - self.offset
         return tuple(self.entries[start : None if limit is None else start + limit])
 
     def first_of_same_term(self, index: int) -> int:
-        """The first index that is kept whose entry has the term of the one at `index`."""
+        """Return the first retained index whose entry has the same term as the one at `index`."""
         return self.offset + 1 + bisect_left(self.entries, self.term_at(index), key=_term)
 
     def last_of_term(self, term: int) -> int:
-        """The index of the last entry with that term; 0 where none has it."""
+        """Return the index of the last entry of `term`, or 0 if there is none."""
         count = bisect_right(self.entries, term, key=_term)
         index = self.offset + count
         return index if index and self.term_at(index) == term else 0
 
     def append(self, entry: Entry) -> None:
-        """Put an entry behind the last."""
+        """Append `entry`."""
         self.entries.append(entry)
 
     def truncate(self, index: int) -> list[Entry]:
-        """Remove the entry at `index` and all that follow; returns them."""
+        """Remove and return the entries from `index` on."""
         at = index - self.offset - 1
         removed = self.entries[at:]
         del self.entries[at:]
         return removed
 
     def discard(self, index: int) -> None:
-        """Forget the entries up to `index`, where they are still kept."""
+        """Discard the entries up to and including `index`."""
         if index <= self.offset:
             return
         self.offset_term = self.term_at(index)

@@ -14,22 +14,22 @@ __all__ = ["Cas", "Delete", "Get", "KeyValue", "Set"]
 
 @dataclass(frozen=True)
 class Cas(PutIf):
-    """`PutIf` by another name, which saved traces have."""
+    """Another name for `PutIf`, which saved traces use."""
 
 
 @dataclass(frozen=True)
 class KeyValue:
-    """The machine that maps keys to values: `Get`, `Put`, `Delete` and `PutIf`.
+    """A key-value state machine for `Get`, `Put` (also named `Set`), `Delete` and `PutIf`.
 
-    Unlike `happysim.KeyValue`, it answers `Delete` with whether the key was there.
-    The state is a tuple of (key, value) pairs, in order of the keys. A value is never None: to
-    `Put` it removes the key. Raises `ProtocolError` for any other command.
+    Unlike `happysim.KeyValue`, it responds to `Delete` with whether the key existed. The state is a
+    tuple of (key, value) pairs, sorted by key. Putting None removes the key. Any other command
+    raises `ProtocolError`.
     """
 
     initial = ()
 
     def apply(self, state: Any, command: Any) -> tuple[Any, Any]:
-        """The map after `command`, and its result."""
+        """Return the next state and the result of `command`."""
         if not isinstance(command, Get | Put | Delete | PutIf):
             raise ProtocolError(
                 f"KeyValue does not take {command!r}; it takes Get, Put, Delete and PutIf"

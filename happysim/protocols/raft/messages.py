@@ -19,9 +19,9 @@ from happysim.protocols.requests import check_serial
 
 @message
 class ReadRequest(CommandRequest):
-    """A client script asks for the result of a command that changes nothing.
+    """A client script's request for a read-only `command`, which bypasses the log and the disk.
 
-    The answer is the result, or NotLeader. It costs no place in the log and no write to disk.
+    The response is the result or `NotLeader`.
     """
 
     command: Any
@@ -29,10 +29,10 @@ class ReadRequest(CommandRequest):
 
 @message
 class ChangeMembership:
-    """A client script asks for these voters and learners, and for no others.
+    """A client script's request to make these the only `voters` and `learners`.
 
-    The answer is the Configuration, once it is committed, or ChangeRefused, NotLeader, Overwritten.
-    `serial` is as in ClientRequest.
+    The response is the `Configuration` once it is committed, or `ChangeRefused`, `NotLeader` or
+    `Overwritten`. `serial` is as in `ClientRequest`.
     """
 
     voters: tuple[str, ...]
@@ -48,16 +48,17 @@ class ChangeMembership:
 
 @message
 class ChangeRefused:
-    """The answer to a change of membership that this leader does not make, and why not."""
+    """The leader rejected a `ChangeMembership`, for this `reason`."""
 
     reason: str
 
 
 @message
 class TransferLeadership:
-    """A client script asks the leader to hand over to the server `to`.
+    """A client script's request that the leader hand over to the server `to`.
 
-    The answer is True once that server was told to stand; or TransferRefused, or NotLeader.
+    The response is True once that server has been told to start an election, or `TransferRefused`
+    or `NotLeader`.
     """
 
     to: str
@@ -65,7 +66,7 @@ class TransferLeadership:
 
 @message
 class TransferRefused:
-    """The answer to a transfer that does not take place, and why not."""
+    """The leader rejected or abandoned a `TransferLeadership`, for this `reason`."""
 
     reason: str
 
@@ -75,11 +76,14 @@ class TransferRefused:
 
 @message
 class Entry:
-    """One place of the log: a command, whom to answer, and which of that client's commands it is.
+    """A log entry.
 
-    Without an `operation` nobody awaits an answer; without a command either it is a no-op, a
-    leader's first entry. Where the command is a Configuration, it is that of the cluster from here
-    on.
+    Attributes:
+        term: The term in which it was appended.
+        command: The command. A `Configuration` changes the membership. An entry with neither a
+            command nor an operation is a new leader's no-op.
+        operation: The operation to respond to, or None if no response is expected.
+        serial: The client's number for the command.
     """
 
     term: int
@@ -90,7 +94,7 @@ class Entry:
 
 @message
 class RequestVote:
-    """The sender stands for leader of `term`; its log ends in this entry (0, 0 where empty)."""
+    """A candidate's request for a vote in `term`, with its last log entry (0, 0 if none)."""
 
     term: int
     last_index: int
@@ -99,9 +103,9 @@ class RequestVote:
 
 @message
 class RequestVoteAtOnce:
-    """A RequestVote of a server that its leader has told to stand: no reason to wait for that one.
+    """A `RequestVote` during a leadership transfer, which followers of a live leader do not ignore.
 
-    (Dissertation, sections 3.10 and 4.2.3.)
+    See the dissertation, sections 3.10 and 4.2.3.
     """
 
     term: int
@@ -111,23 +115,23 @@ class RequestVoteAtOnce:
 
 @message
 class TimeoutNow:
-    """The leader of `term` hands over: the receiver is to stand without waiting."""
+    """Tells the target of a leadership transfer to start an election immediately."""
 
     term: int
 
 
 @message
 class Vote:
-    """The sender's vote in `term` is the receiver's."""
+    """Grants the sender's vote in `term` to the receiver."""
 
     term: int
 
 
 @message
 class PreVote:
-    """The sender would stand for leader of `term`, which it is not in yet: would this vote for it?
+    """Asks whether the receiver would vote for the sender in `term`, which has not started yet.
 
-    Its log ends in this entry, as in RequestVote. (Dissertation, section 9.6.)
+    The fields are as in `RequestVote`. See the dissertation, section 9.6.
     """
 
     term: int
@@ -144,7 +148,7 @@ class PreVoteGranted:
 
 @message
 class AppendEntries:
-    """The leader of `term` wants `entries` right behind the entry (prev_index, prev_term)."""
+    """Asks a follower to append `entries` after the entry (`prev_index`, `prev_term`)."""
 
     term: int
     prev_index: int
@@ -155,7 +159,7 @@ class AppendEntries:
 
 @message
 class AppendEntriesReply:
-    """The sender's log equals the leader's up to `index`."""
+    """The sender's log matches the leader's up to `index`."""
 
     term: int
     index: int
@@ -163,10 +167,10 @@ class AppendEntriesReply:
 
 @message
 class AppendEntriesRefusal:
-    """The sender's log does not fit at `index`, the prev_index of the request.
+    """The sender's log does not match at `index`, the `prev_index` of the request.
 
-    Its entry there has the term `conflict_term`, whose first entry it has at `first_index`. Where
-    its log is too short, they are 0 and the index behind its last entry.
+    Its entry there has `conflict_term`, and its first entry of that term is at `first_index`. If
+    its log is too short, these are 0 and the index after its last entry.
     """
 
     term: int
@@ -177,10 +181,13 @@ class AppendEntriesRefusal:
 
 @message
 class Snapshot:
-    """What stands for the entries up to `index`, the last of which has this `term` (section 5).
+    """Replaces the log up to the entry at `index`, which has this `term` (section 5).
 
-    `state` is that of the machine; `sessions` has (client, number of its last command, result), so
-    that a command is still applied once. `configuration` is the newest up to `index`.
+    Attributes:
+        state: The state machine's state.
+        sessions: (client, serial, result) for each client's last command, so that retries are still
+            applied once.
+        configuration: The latest configuration up to `index`.
     """
 
     index: int = 0
@@ -192,7 +199,7 @@ class Snapshot:
 
 @message
 class InstallSnapshot:
-    """The leader of `term` has discarded what the receiver lacks, and sends this instead."""
+    """Sends a snapshot to a follower that lacks entries which the leader has discarded."""
 
     term: int
     snapshot: Snapshot
@@ -200,7 +207,7 @@ class InstallSnapshot:
 
 @message
 class Probe:
-    """The leader of `term` asks whether it still is; this is its question of that number."""
+    """Asks a follower to confirm that the sender still leads `term`, before it serves reads."""
 
     term: int
     round: int
@@ -208,7 +215,7 @@ class Probe:
 
 @message
 class ProbeReply:
-    """In the sender's view the receiver led `term` when its question of that number came."""
+    """Confirms that the receiver was the sender's leader when the `Probe` of `round` arrived."""
 
     term: int
     round: int
@@ -216,6 +223,6 @@ class ProbeReply:
 
 @message
 class NewerTerm:
-    """The answer to a request between servers whose sender is in an older term."""
+    """The response to a server's request from an older term."""
 
     term: int

@@ -76,9 +76,53 @@ _FOLLOWER = Role.FOLLOWER
 
 
 class RaftNode(RaftState):
-    """A server. All RaftNodes of a world form one cluster, unless `peers` names the others.
+    """A Raft server. Section numbers refer to Ongaro's dissertation.
 
-    `RaftState` has its settings and its fields.
+    Args:
+        machine: The state machine, which may be a `Service` of `happysim.protocols.machine`.
+        peers: The names of the other servers in the initial configuration. The default is every
+            other `RaftNode` in the scenario.
+        joins: Start outside the cluster, until a `ChangeMembership` adds this server. The servers
+            of the initial configuration then need `peers`.
+        no_op: A new leader appends an empty entry, which commits the entries of earlier terms
+            without waiting for a command.
+        election_seconds: The range of the election timeout.
+        heartbeat_seconds: The heartbeat interval. With None, lost messages are not resent until the
+            next command or election. Use None in an exhaustive search, unless the network is
+            `duplicating()`, because heartbeats make the state space infinite.
+        pre_vote: Poll the voters before starting a new term (9.6).
+        check_quorum: A leader steps down after an election timeout without hearing from a majority
+            (6.2), and a server that hears from a leader ignores candidates (4.2.3). With
+            `pre_vote`, this keeps an isolated or removed server from deposing a working leader.
+        max_entries: The maximum number of entries in one `AppendEntries`.
+        pipeline: Send each entry once, and go back only after a rejection (10.2). If false, each
+            message carries the unacknowledged entries, which gives fewer states.
+        snapshot_entries: Take a snapshot after this many entries; None for never (5).
+        trailing_entries: The number of entries kept in the log after a snapshot.
+        learners_first: A new server must catch up as a learner before it can vote (4.2.1).
+        joint_consensus: Allow changing several voters at once (4.3), not only one (4.1).
+        lease_reads: The leader serves reads locally while its lease lasts (6.4.1). This needs
+            virtual time, heartbeats and `check_quorum`. No server's election timeout may be shorter
+            than the leader's.
+        clock_drift: The assumed bound on clock drift for leases, as a fraction.
+        forward: A follower forwards a request to the leader once, instead of responding with
+            `NotLeader`. If that message is lost, so is the request.
+        patient: Hold each `ClientRequest` until it is applied, and forward it to each new leader.
+            Its client then never receives `NotLeader` or `Overwritten`.
+        network: A `Network` to join.
+        roll_call: A `RollCall`, to make `status()` report the live servers.
+
+    Attributes:
+        current_term: The latest term that this server has seen.
+        role: Its `Role`; `is_leader` is a shorthand.
+        leader: The leader's name, if known.
+        log: Its `Log`.
+        commit_index: The index of the last entry that it knows to be committed, and has applied.
+        state: The state of `machine` at that index.
+
+    Raises:
+        ProtocolError: If `peers` contains this server or a duplicate, heartbeats are too slow for
+            the election timeout, `machine` is invalid, or an option is out of range.
     """
 
     # -- section 5.1: terms ----------------------------------------------------------------------

@@ -36,41 +36,7 @@ _LEADER = Role.LEADER
 
 
 class RaftState(Node, LogServer):
-    """The settings and the fields of a `RaftNode`.
-
-    A server that `joins` belongs to none until it is added to one by ChangeMembership; those of the
-    first configuration then need `peers`. With `learners_first` it must be a learner, and hold what
-    is committed, before it gets a vote. With `joint_consensus` many votes may change at once.
-
-    A server that does not lead refuses what clients ask, and names the leader; with `forward` it
-    passes it on to the leader, which answers. If that message is lost, so is the request. With
-    `lease_reads` a leader answers reads at once while its lease lasts, which needs clocks (so it is
-    for runs in virtual time), whose rates are off by no more than the fraction `clock_drift`.
-
-    With `patient` it keeps a ClientRequest until it has applied it: it waits for a leader, and
-    tells the next one where that one fails. Then no such client is refused, or told that it was
-    overwritten. A `machine` may be a Service (`happysim.protocols.machine`): one that answers when
-    it likes, and in which time passes. `network`, where given, is asked to `join(self)`.
-
-    Timeouts are in seconds. With `no_op` a new leader appends an empty entry at once, so that what
-    earlier leaders left is committed without waiting for a command. `heartbeat_seconds=None` turns
-    heartbeats off: what is lost then stays lost until the next command or election. An exhaustive
-    search wants it so, except on a duplicating network: heartbeats in flight have no bound.
-
-    With `pre_vote` a server asks whether it would be voted for before it begins a new term. With
-    `check_quorum` a leader that has not heard from a majority for an election timeout steps down,
-    and a server that hears from a leader takes no part in elections. Both together keep a server
-    that hears nobody, or was removed, from deposing a leader that works. An
-    AppendEntries carries at most `max_entries`. With `pipeline` a leader sends each entry once, and
-    goes back only when one is refused; without, whatever is not confirmed yet (fewer states to
-    search). Each `snapshot_entries` (None: never) a server replaces its log by a snapshot, but for
-    the last `trailing_entries`.
-
-    With `roll_call=RollCall()` its `status` says who is alive.
-
-    Raises `ProtocolError` where `peers` names this server or one twice, heartbeats are too slow, a
-    `machine` is none or has a mutable state, or a setting is out of its range.
-    """
+    """The settings and the fields of a `RaftNode`, which documents them."""
 
     happysim_fields_of = "RaftNode"
 
@@ -151,7 +117,7 @@ class RaftState(Node, LogServer):
         ):
             value = getattr(self, setting)
             if value is not None and value < least:
-                raise ProtocolError(f"{self.name}: {setting}={value} has to be at least {least}")
+                raise ProtocolError(f"{self.name}: {setting}={value} must be at least {least}")
         if network is not None:
             network.join(self)
 

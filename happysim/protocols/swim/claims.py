@@ -21,7 +21,7 @@ from typing import NamedTuple
 
 
 class Status(enum.IntEnum):
-    """What a claim says of a member; of equal incarnations the later one here stands."""
+    """A member's status. For equal incarnations, a higher value overrides a lower one."""
 
     ALIVE = 0
     SUSPECT = 1
@@ -30,14 +30,14 @@ class Status(enum.IntEnum):
 
 
 class Claim(NamedTuple):
-    """What is said of some member. Claims compare as they override each other."""
+    """A belief about a member. A greater claim overrides a lesser one."""
 
     incarnation: int
     status: Status
 
     @property
     def is_gone(self) -> bool:
-        """True for DEAD and LEFT: such a member is not probed."""
+        """Whether the status is DEAD or LEFT, which excludes the member from regular probes."""
         return self.status >= Status.DEAD
 
     def __str__(self) -> str:
@@ -45,7 +45,7 @@ class Claim(NamedTuple):
 
 
 class Update(NamedTuple):
-    """A claim and whom it is about, as members tell it each other."""
+    """A gossiped claim, with the member that it is about."""
 
     member: str
     incarnation: int
@@ -53,10 +53,10 @@ class Update(NamedTuple):
 
     @property
     def claim(self) -> Claim:
-        """The claim alone."""
+        """The claim, without the member."""
         return Claim(self.incarnation, self.status)
 
 
 def standing(known: Claim | None, heard: Claim) -> Claim:
-    """The claim that stands; None is what is known of a member never heard of."""
+    """Return the greater of two claims. `known` is None for a previously unknown member."""
     return heard if known is None else max(known, heard)

@@ -40,22 +40,35 @@ from happysim.protocols.swim.messages import Ack, Join, Leave, News, Ping, PingR
 
 
 class MembershipProtocol(MemberList):
-    """One member. It knows its `peers` from the start: by default all other members of the world.
+    """A member of a SWIM group.
 
-    With `seeds` it knows nobody, and joins through the members named there; `seeds=()` is for the
-    first member of such a group. `nodes` are seeds as well, as nodes or names. Nodes of any other
-    class are no members: this one watches their hosts, and judges of them alone.
+    Below, b is 1 + floor(log2 n) for a group of n members.
 
-    `period_seconds` is the protocol period; a direct ping is waited for `probe_seconds`, then so
-    many `delegates` are asked, for the rest of the period. Where the number of members has b bits,
-    which is 1 + floor(log2), a suspicion lasts `suspicion_factor` * b periods, and an update rides
-    on `gossip_factor` * b messages, at most `updates_max` on one.
-    `health_max` above 0 turns local health on: a member whose probes fail takes its time, up to
-    1 + `health_max` times as long.
+    Args:
+        seeds: Members through which to join, instead of knowing the group from the start. Pass `()`
+            for the first member of such a group.
+        period_seconds: The protocol period.
+        probe_seconds: The timeout of a direct ping. The rest of the period is for indirect probes.
+        delegates: The number of members asked to probe indirectly.
+        suspicion_factor: A suspicion lasts `suspicion_factor * b` periods.
+        gossip_factor: An update is piggybacked on `gossip_factor * b` messages.
+        updates_max: The maximum number of updates on one message.
+        health_max: Above 0, turns on Lifeguard's local health. A member whose probes fail slows
+            down by a factor of up to `1 + health_max`.
+        nodes: Seeds, as nodes or names. A node of another class is monitored instead: it responds
+            to pings but takes no part in the protocol, so each member decides alone whether it is
+            alive.
+        network: A `Network` to join.
+        peers: The names of the other members, known from the start. The default is every other
+            member in the scenario.
 
-    `network`, where given, is asked to `join(self)`.
+    Attributes:
+        alive_members: The members that it believes to be alive, including itself.
+        suspected_members: Those that failed a probe and have not refuted the suspicion.
+        dead_members: Those whose suspicion timed out.
 
-    Raises `ProtocolError` for parameters that cannot be meant.
+    Raises:
+        ProtocolError: If an option is out of range, or `seeds` is combined with `peers` or `nodes`.
     """
 
     # -- to come and to go -----------------------------------------------------------------------

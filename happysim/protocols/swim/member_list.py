@@ -19,7 +19,7 @@ from happysim.protocols.swim.claims import Claim, Status, Update, standing
 
 @dataclass(frozen=True)
 class Probe:
-    """The probe of this period. `is_indirect`: the delegates were asked, where there are any."""
+    """The current period's probe. `is_indirect` is true once the direct ping has timed out."""
 
     target: str
     sequence: int
@@ -71,8 +71,8 @@ class MemberList(Node, TellsStatus):
         check_peers(self.name, self.peers)
         if self.peers is not None and self.seeds is not None:
             raise ProtocolError(
-                f"{self.name}: peers={self.peers!r} are known from the start, and through "
-                f"seeds={self.seeds!r} it would join; give one of the two"
+                f"{self.name}: peers={self.peers!r} lists a known group, but "
+                f"seeds={self.seeds!r} joins an unknown one; give only one of the two"
             )
         if not 0 < self.probe_seconds < self.period_seconds:
             raise ProtocolError(
@@ -94,7 +94,7 @@ class MemberList(Node, TellsStatus):
         """The names of the other members among these; of `nodes` nothing else is kept."""
         if isinstance(nodes, str) or self.seeds is not None:
             raise ProtocolError(
-                f"{self.name}: nodes={nodes!r}, seeds={self.seeds!r}: give one of the two, "
+                f"{self.name}: nodes={nodes!r}, seeds={self.seeds!r}: give only one of the two, "
                 "as a list of nodes or names"
             )
         members = [each for each in nodes if isinstance(each, str | MemberList)]

@@ -11,7 +11,7 @@ from happysim.protocols.swim.claims import Update
 
 @message
 class Ping:
-    """Are you alive? `origin` is who wants to know; its number of the probe is `sequence`."""
+    """Asks whether the receiver is alive, for the probe numbered `sequence` of `origin`."""
 
     sequence: int
     origin: str
@@ -20,7 +20,7 @@ class Ping:
 
 @message
 class Ack:
-    """`member` is alive. Goes back the way of the ping; a delegate passes it on to `origin`."""
+    """Confirms that `member` is alive. After an indirect ping, a delegate relays it to `origin`."""
 
     sequence: int
     origin: str
@@ -30,7 +30,7 @@ class Ack:
 
 @message
 class PingRequest:
-    """To a delegate: ping `target` for me."""
+    """Asks a delegate to ping `target` on the sender's behalf."""
 
     sequence: int
     target: str
@@ -39,16 +39,18 @@ class PingRequest:
 
 @message
 class Join:
-    """To a member that is known: let me in. Answered with `News` of everyone."""
+    """Asks a known member to admit the sender. The response is `News` of all members."""
 
     incarnation: int
 
 
 @message
 class News:
+    """Membership updates in a message of their own, such as the response to `Join`."""
+
     updates: tuple[Update, ...]
 
 
 @message
 class Leave:
-    """To a member, from a client: leave the group."""
+    """A client's request that the receiver leave the group. A restart brings it back."""

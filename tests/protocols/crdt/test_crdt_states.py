@@ -39,7 +39,7 @@ class TestEveryType:
 
     def test_a_replica_id_is_a_name(self, kind: Any) -> None:
         for wrong, error in ((1, TypeError), (kind("a"), TypeError), ("", ValueError)):
-            with pytest.raises(error, match="a replica id is"):
+            with pytest.raises(error, match="a replica id must"):
                 kind(wrong)
 
     def test_a_replica_is_equal_by_id_and_state_and_not_hashable(self, kind: Any) -> None:
@@ -104,7 +104,7 @@ def leaf_types(plain: Any) -> set[type]:
 @pytest.mark.parametrize(
     ("kind", "parts", "says"),
     [
-        (GCounter, (None,), "counts of a GCounter state is a tuple"),
+        (GCounter, (None,), "counts of a GCounter state must be a tuple"),
         (GCounter, (("a", 1),), r"counts .* pairs \(replica id, count >= 1\), not 'a'"),
         (GCounter, ((("a", 0),),), "counts .* pairs"),
         (GCounter, ((("a", True),),), "counts .* pairs"),
@@ -113,7 +113,7 @@ def leaf_types(plain: Any) -> set[type]:
         (GCounter, ((("b", 1), ("a", 1)),), "canonical"),
         (GCounter, ((("a", 1), ("a", 2)),), "canonical"),
         (GCounter, ((["a", 1],),), "counts .* pairs"),
-        (PNCounter, ((), (("a", -1),)), "decrements of a PNCounter state holds pairs"),
+        (PNCounter, ((), (("a", -1),)), "decrements of a PNCounter state must be pairs"),
         (LWWRegister, (-1, "a", X), "timestamp of an LWWRegister state"),
         (LWWRegister, (True, "a", X), "timestamp of an LWWRegister state"),
         (LWWRegister, (1, None, X), "writer of an LWWRegister state"),
@@ -121,15 +121,15 @@ def leaf_types(plain: Any) -> set[type]:
         (LWWRegister, (1, "", ("none",)), "without a writer"),
         (LWWRegister, (0, "", X), "without a writer"),
         (MVRegister, ((), None), r"values .* pairs \(dot, tagged value\)"),
-        (MVRegister, ((("a", 1),), (("a", X),)), "values of an MVRegister state holds pairs"),
+        (MVRegister, ((("a", 1),), (("a", X),)), "values of an MVRegister state must be pairs"),
         (MVRegister, ((), ((("a", 1), X),)), "not in seen"),
         (MVRegister, ((("a", 1),), ((("a", 1), X), (("a", 1), X))), "a dot twice"),
-        (ORSet, ((), None), "elements of an ORSet state is a tuple"),
+        (ORSet, ((), None), "elements of an ORSet state must be a tuple"),
         (ORSet, ((), (X,)), "elements .* pairs"),
         (ORSet, ((("a", 1),), ((X, ()),)), "elements .* pairs"),
         (ORSet, ((("a", 1),), (("x", (("a", 1),)),)), "'x' is not a tagged value"),
-        (ORSet, ((), ((X, (("a", 1),)),)), "twice or not in seen"),
-        (ORSet, ((("a", 1),), ((X, (("a", 1), ("a", 1))),)), "twice or not in seen"),
+        (ORSet, ((), ((X, (("a", 1),)),)), "duplicated or not in seen"),
+        (ORSet, ((("a", 1),), ((X, (("a", 1), ("a", 1))),)), "duplicated or not in seen"),
         (ORSet, ((("a", 2),), ((X, (("a", 2), ("a", 1))),)), "canonical"),
         (ORSet, ((("a", 2),), ((X, (("a", 2),)), (("int", 1), (("a", 1),)))), "canonical"),
     ],
@@ -156,9 +156,9 @@ def test_a_delta_is_of_one_type(kind: Any) -> None:
 @pytest.mark.parametrize(
     ("parts", "says"),
     [
-        ((None, ()), "is about a tuple of dots"),
+        ((None, ()), "must cover a tuple of dots"),
         (((("a", 0),), ()), "dots of a delta"),
-        (((), ((("a", 1), X),)), "keeps others"),
+        (((), ((("a", 1), X),)), "has other dots"),
         (((("a", 1),), (("a", 1),)), "values of a delta"),
     ],
 )
@@ -192,7 +192,7 @@ def test_a_malformed_delta_is_refused_and_the_replica_unchanged(parts: Any, says
     ],
 )
 def test_what_is_not_exactly_a_tagged_value_is_refused(tagged: Any) -> None:
-    with pytest.raises(ValueError, match=r"is not a tagged value|is not how"):
+    with pytest.raises(ValueError, match=r"is not a tagged value|is not the encoding"):
         decode(tagged)
 
 

@@ -48,7 +48,7 @@ def test_a_write_is_above_all_that_were_seen_though_the_clock_is_behind() -> Non
 @pytest.mark.parametrize(
     ("arguments", "error", "says"),
     [
-        ({"now": 1.5}, TypeError, "now is an int"),
+        ({"now": 1.5}, TypeError, "now must be an int"),
         ({"now": 1, "timestamp": 1}, TypeError, "not both"),
     ],
 )

@@ -228,6 +228,6 @@ def test_with_digests_only_states_that_differ_travel() -> None:
 def test_two_stores_of_a_network_that_write_under_one_id_are_refused() -> None:
     network = Network()
     CRDTStore("a", node_id="b", network=network)
-    with pytest.raises(ProtocolError, match="a writes under the id 'b', too"):
+    with pytest.raises(ProtocolError, match="a has the same replica id 'b'"):
         CRDTStore("b", network=network)
     assert [each.name for each in network.members] == ["a"]

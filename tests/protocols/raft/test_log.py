@@ -60,7 +60,7 @@ def test_a_batch_has_at_most_as_many_entries_as_are_asked_for() -> None:
 
 @pytest.mark.parametrize("index", [0, 2, 7])
 def test_an_entry_that_is_not_kept_is_an_error(index: int) -> None:
-    with pytest.raises(IndexError, match=f"no entry at {index}; the log has 3 and on"):
+    with pytest.raises(IndexError, match=f"no entry at {index}; the log starts at 3"):
         log(2).entry(index)
 
 
