@@ -170,7 +170,7 @@ def group(kind: type[Member] = Member) -> World:
 
 @always(group)
 def no_two_lead_for_long(world: World) -> bool | str:
-    """A new coordinator may begin before the old one knows; four seconds later it does."""
+    """A new coordinator may start before the old one knows, but the overlap ends within 4 s."""
     leaders = [node for node in world.nodes(Member) if node.led_since]
     if len(leaders) < 2:
         return True

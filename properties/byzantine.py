@@ -110,7 +110,7 @@ no_two_members_deliver_different_values_where_names_are_forged = (
 
 @quiescent(the_source_is_silent_to_one)
 def whoever_was_told_delivers(world: World) -> bool:
-    """The source keeps two messages back: all members still echo, or one was never told."""
+    """If the source withholds two messages, all members still echo unless one was never told."""
     honest = [node for node in world.nodes(Member) if node.name != "s"]
     told = sum(node.has_echoed for node in honest)
     return told < 3 or all(node.delivered == 2 for node in honest)

@@ -285,7 +285,7 @@ def in_chain(world: World) -> list[NodeView]:
 
 @always(two_servers)
 def update_propagation_invariant(world: World) -> bool | str:
-    """What a server has is a prefix of what its predecessor has."""
+    """Each server's history is a prefix of its predecessor's."""
     for before, after in pairwise(in_chain(world)):
         if after.last > before.last:
             return f"{after.name} is at {after.last}, before {before.name} at {before.last}"
@@ -298,7 +298,7 @@ def update_propagation_invariant(world: World) -> bool | str:
 
 @always(two_servers)
 def states_are_what_sent_leads_to(world: World) -> bool | str:
-    """A server's updates have the numbers from the stable one on, none twice and none left out."""
+    """A server's pending updates follow the stable one, without gaps or duplicates."""
     for server in servers_of(world):
         numbers = [entry.number for entry in server.sent]
         is_whole = numbers == list(range(server.stable + 1, server.last + 1))
@@ -311,7 +311,7 @@ def states_are_what_sent_leads_to(world: World) -> bool | str:
 
 @always(two_servers)
 def what_is_stable_is_on_every_server(world: World) -> bool | str:
-    """Only what all servers of the chain have is answered, or taken for answered."""
+    """An update is acknowledged or marked stable only if every server in the chain has it."""
     for server in servers_of(world):
         for other in in_chain(world):
             if server.is_full and server.stable > other.last:
@@ -321,7 +321,7 @@ def what_is_stable_is_on_every_server(world: World) -> bool | str:
 
 @always(two_servers)
 def answered_updates_survive(world: World) -> bool | str:
-    """Some server of the newest chain has all of the state that a client was told of."""
+    """Some server in the latest chain has every acknowledged update."""
     chain = world["master"].chain
     full = [world[name] for name in chain.servers if world[name].is_full]
     for name, calls in world.history.lanes:
@@ -337,7 +337,7 @@ def answered_updates_survive(world: World) -> bool | str:
 
 @step_always(two_servers)
 def numbers_only_grow(before: World, after: World) -> bool | str:
-    """What a server has taken on stays, as long as it is in the chain, crash or not."""
+    """A server keeps its updates while it is in the chain, even across crashes."""
     for server in servers_of(before):
         now = after[server.name]
         if server.joined == now.joined and now.last < server.last:
@@ -347,7 +347,7 @@ def numbers_only_grow(before: World, after: World) -> bool | str:
 
 @always(two_servers)
 def clients_see_one_machine(world: World) -> bool | str:
-    """Linearizable: each command takes effect once, between its request and its answer."""
+    """Linearizability: each command takes effect once, between its request and its response."""
     return see_one_machine(world, KeyValue())
 
 
@@ -356,7 +356,7 @@ def clients_see_one_machine(world: World) -> bool | str:
 
 @always(a_message_is_lost)
 def what_is_not_stable_is_sent_again(world: World) -> bool | str:
-    """A server that is up and knows of more than the tail has its timer set."""
+    """A live server with updates that the tail may lack has its resend timer set."""
     for server in servers_of(world):
         lacks = server.is_full and not server.is_tail and server.stable < server.last
         if server.is_up and lacks and "resend" not in server.timers:
@@ -366,7 +366,7 @@ def what_is_not_stable_is_sent_again(world: World) -> bool | str:
 
 @quiescent(a_message_is_lost)
 def the_chain_agrees_in_the_end(world: World) -> bool | str:
-    """Every server of the newest chain that is up has everything, and knows that all have."""
+    """Every live server in the latest chain has all updates, and knows that they are stable."""
     servers = [world[name] for name in world["master"].chain.servers]
     ends = {(each.last, each.stable): each.state for each in servers if each.is_up}
     agreed = len(ends) == 1 and all(last == stable for last, stable in ends)
@@ -375,7 +375,7 @@ def the_chain_agrees_in_the_end(world: World) -> bool | str:
 
 @always(the_head_returns)
 def no_update_is_dropped_in_silence(world: World) -> bool | str:
-    """Some server has it, or its client is told."""
+    """Some server has each update, or its client is notified."""
 
     def is_known(world: World, asked: Operation) -> bool:
         sessions = [server.sessions.get(asked.client) for server in servers_of(world)]
@@ -400,19 +400,19 @@ every_property = together(a_message_is_lost, *THEOREMS)
 
 @reachable(three_servers)
 def a_write_passes_along(world: World) -> bool:
-    """The tail has answered it, and the head does not know yet."""
+    """The tail has acknowledged a write, and the head does not know yet."""
     return world["n3"].stable == 1 and world["n1"].stable == 0
 
 
 @reachable(a_server_fails, victim="n3")
 def a_new_tail_answers(world: World) -> bool:
-    """c1 got its answer though n3 never had the write."""
+    """c1 gets its response although n3 never had the write."""
     return world["n3"].last == 0 and any(each.done for each in world.history.of("c1"))
 
 
 @reachable(a_server_fails, victim="n2")
 def the_neighbours_of_a_failed_server_meet(world: World) -> bool:
-    """n1 has told n3 what n2 had not passed on."""
+    """n1 sends n3 the updates that n2 had not forwarded."""
     return world["n2"].last == 0 and world["n3"].last == 1
 
 
@@ -423,20 +423,20 @@ def a_new_head_goes_on(world: World) -> bool:
 
 @reachable(a_server_joins)
 def a_new_tail_gets_the_state(world: World) -> bool:
-    """n2 has a snapshot and an update on top of it, and has answered c2 with it."""
+    """n2 receives a snapshot and a later update, and serves c2 from them."""
     return any(each.result == 2 for each in world.history.of("c2") if each.done)
 
 
 @reachable(a_server_joins)
 def a_snapshot_is_copied(world: World) -> bool:
-    """Snapshots come late, too."""
+    """Snapshots can also arrive late."""
     sent = [each for each in world.in_flight if isinstance(each.message, Snapshot)]
     return world["n2"].last == 2 and bool(sent)
 
 
 @reachable(the_head_returns)
 def a_write_is_lost_and_its_client_sent_elsewhere(world: World) -> bool:
-    """n1 has the state of n2 in the place of its own."""
+    """n1 replaces its own state with that of n2."""
     c1 = world.history.of("c1")
     return isinstance(c1[0].result, Redirect) and world["n1"].is_full
 
@@ -461,7 +461,7 @@ def a_live_tail_is_taken_for_dead() -> World:
 
 @reachable(a_live_tail_is_taken_for_dead)
 def known_limit_a_live_tail_taken_for_dead_answers_from_the_past(world: World) -> bool:
-    """What fail-stop is assumed for: c2 reads 1, and then nothing."""
+    """Without the fail-stop assumption, c2 reads 1 and then a stale empty value."""
     return clients_see_one_machine(world) is not True
 
 

@@ -287,7 +287,7 @@ def news_is_lost(master: type[ChainMaster] = ChainMaster) -> World:
 
 @monitor(under_load)
 class counts_are_linearizable(CountsAreLinearizable):
-    """Clients see one machine; of queries that is owed where servers are fail-stop."""
+    """Linearizability. It covers queries only if servers are fail-stop."""
 
     def is_owed(self, world: World, command: Any) -> bool:
         return isinstance(command, Add) or world["master"].check_seconds is None
@@ -295,7 +295,7 @@ class counts_are_linearizable(CountsAreLinearizable):
 
 @monitor(with_leases)
 class all_counts_are_linearizable(CountsAreLinearizable):
-    """Queries too, though live servers are taken out; from when all have heard of leases."""
+    """Queries are linearizable once all servers use leases, even if live ones are removed."""
 
     def is_owed(self, world: World, command: Any) -> bool:
         return isinstance(command, Add) or all(each.has_leases for each in servers_of(world))
@@ -314,7 +314,7 @@ def one_lost_message_takes_nobody_out(world: World) -> bool:
 
 @monitor(under_load)
 class epochs_and_lives_only_grow:
-    """Through crashes too: what was told of an epoch is on disk."""
+    """Epochs and restart counts never decrease, even across crashes."""
 
     def __init__(self) -> None:
         self.known: dict[str, tuple[int, int]] = {}
@@ -346,7 +346,7 @@ def every_client_is_done(world: World) -> bool | str:
 
 @eventually(under_load)
 def the_whole_chain_agrees(world: World) -> bool | str:
-    """All servers are in the chain again, and have the same, and know that all have."""
+    """All servers are back in the chain with the same state, and know that it is stable."""
     master, servers = world["master"], servers_of(world)
     if master.check_seconds is not None and set(master.chain.servers) != {s.name for s in servers}:
         return f"the chain is {master.chain}"
@@ -372,13 +372,13 @@ all_get_done_though_news_is_lost = every_client_is_done.over(
 
 @reachable(the_tail_is_cut_off)
 def a_live_tail_is_taken_out(world: World) -> bool:
-    """It does not know, and is asked."""
+    """A live tail is removed without knowing it, and receives a query."""
     return world["master"].chain.epoch > 1 and world["n3"].chain.epoch == 1
 
 
 @reachable(under_load)
 def another_head_takes_updates(world: World) -> bool:
-    """Not n1 any more, and clients were answered before and since."""
+    """The head is no longer n1, and clients were served before and after the change."""
     chain = world["master"].chain
     return chain.head != "n1" and world[chain.head].stable > 3
 

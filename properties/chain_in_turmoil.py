@@ -25,7 +25,7 @@ def many_chains(
 
 @monitor(many_chains)
 class what_servers_believe_is_true(turmoil.Audit):
-    """Of their successors, of the tail, and of being in the chain."""
+    """Each server's beliefs about its successor, the tail and its own membership are true."""
 
     FIELDS = "chain is_full last stable state stable_state sessions acked lease_until joined asking"
 
@@ -86,12 +86,12 @@ class what_servers_believe_is_true(turmoil.Audit):
 
 @monitor(many_chains)
 class clients_see_one_text(turmoil.ClientsSeeOneText):
-    """Queries too, of whichever server."""
+    """Linearizability, including queries at any server."""
 
 
 @eventually(many_chains)
 def all_is_written_everywhere(world: World) -> bool | str:
-    """So every server is in the chain again, and all know it."""
+    """Every server has all writes, and knows that it is back in the chain."""
     if world["master"].chain.joining or not all(
         each.may_answer for each in world.nodes(ChainServer)
     ):

@@ -173,14 +173,14 @@ def sent_to_the_old_primary(client: type[Any] = ClusterClient) -> World:
 
 @always(sent_to_the_old_primary)
 def the_client_is_not_sent_back_for_ever(world: World) -> bool | str:
-    """The view changes within 5 s, in which a client is refused twice a second."""
+    """Redirects are bounded: the view changes within 5 s, at two refusals a second."""
     refused = sum(isinstance(each.result, Refusal) for each in world.history.of("c"))
     return refused <= 15 or f"the client is refused {refused} times"
 
 
 @reachable(sent_to_the_old_primary)
 def the_new_primary_is_found(world: World) -> bool:
-    """One command was answered before the partition, at most."""
+    """The client finds the new primary. At most one command completed before the partition."""
     return len(results(world)) > 1
 
 
@@ -211,7 +211,7 @@ def counting_everywhere(store: type[CRDTStore] = CRDTStore, size: int = 3) -> Wo
 
 @monitor(counting_everywhere)
 class a_client_reads_each_of_its_increments_once:
-    """And of those of the others no fewer than before."""
+    """A client sees each of its increments once, and never fewer of the others' than before."""
 
     def __call__(self, world: World, name: str) -> bool | str:
         read = results(world, name) if name.startswith("c") else []

@@ -54,7 +54,7 @@ RAFT = {"machine": Text(), "check_quorum": False, "max_entries": 1, "trailing_en
 
 @story
 def a_log_is_overwritten(kind: type[RaftNode] = GoesFarBack, snapshots: int | None = None) -> Story:
-    """n1 alone has a change of members and two commands. It stands in vain, and follows n3."""
+    """Only n1 has a membership change and two commands. It loses an election and follows n3."""
     servers = [kind(name, snapshot_entries=snapshots, **RAFT) for name in names_of(3)]
     change = "n1", ChangeMembership(("n1", "n3"), ("n2",))
     plot = """
@@ -68,7 +68,7 @@ def a_log_is_overwritten(kind: type[RaftNode] = GoesFarBack, snapshots: int | No
 
 @story
 def a_raft_server_leads_again(kind: type[RaftNode] = RaftNode) -> Story:
-    """n1 confirms a read, hands over, is elected at its second attempt, and is read twice."""
+    """n1 confirms a read, hands over, is re-elected on its second try, and serves two reads."""
     readers = dict.fromkeys("qrs", ("n1", ReadRequest(READ)))
     servers = [kind(name, **RAFT) for name in names_of(3)]
     plot = """
@@ -81,7 +81,7 @@ def a_raft_server_leads_again(kind: type[RaftNode] = RaftNode) -> Story:
 
 @story
 def a_snapshot_is_late(kind: type[RaftNode] = RaftNode) -> Story:
-    """n3 makes no snapshots. It catches up without the first that it is sent, and by the next."""
+    """n3 takes no snapshots. It catches up without the first one sent, and later with the next."""
     settings = RAFT | {"pipeline": False, "pre_vote": False, "max_entries": 9}
     servers = [
         kind(name, snapshot_entries=None if name == "n3" else 2, **settings) for name in names_of(3)
@@ -95,7 +95,7 @@ def a_snapshot_is_late(kind: type[RaftNode] = RaftNode) -> Story:
 
 @story
 def a_snapshot_meets_a_stale_entry(kind: type[RaftNode] = GoesFarBack) -> Story:
-    """n1 alone has c's command. n3 leads, has not committed yet, and sends an older snapshot."""
+    """Only n1 has c's command. n3 leads, has not committed yet, and sends an older snapshot."""
     settings = RAFT | {"pre_vote": False, "snapshot_entries": 2}
     plot = """
         fire n1 election; n1 n2 n3; ask a; n1 n2 n3; ask b; n1 n2 n3; ask c; lose
@@ -188,7 +188,7 @@ def the_second_snapshot_is_installed(world: World) -> bool:
 
 @story
 def two_voters_leave(kind: type[RaftNode] = RaftNode) -> Story:
-    """The change stands between two commands, which are committed one by one. n2 restarts."""
+    """A membership change lies between two commands, which commit separately. n2 restarts."""
     plot = """
         fire n1 election; n1 n2; ask a; ask m; ask b; n1 > n2; crash n2; restart n2; n1 n2
     """
@@ -218,7 +218,7 @@ def the_leader_leaves_too(world: World) -> bool:
 
 @story
 def a_ballot_is_overtaken(kind: type[MultiPaxosNode] = MultiPaxosNode) -> Story:
-    """n2 alone accepts n1's command. n5 has two others chosen, and n1 proposes them again."""
+    """Only n2 accepts n1's command. n5 gets two others chosen, and n1 proposes them again."""
     plot = """
         fire n1 election; n1 n2 n3; ask a; n1 > n2; lose
         fire n5 election; n3 n4 n5; ask b; ask c; n3 n4 n5; ask d; lose
@@ -254,7 +254,7 @@ def entries_of_two_ballots_are_learnt_at_once(world: World) -> bool:
 
 @story
 def two_propose_twice(kind: type[PaxosNode] = PaxosNode) -> Story:
-    """In round 1 n1 alone accepts its value, and that of n2 is chosen, which nobody learns."""
+    """In round 1 only n1 accepts its value. The value of n2 is chosen, but nobody learns it."""
     plot = """
         ask a; n1 > n3; n3 > n1; lose; ask b; n2 > n3; n3 > n2; n2 > n3; lose
         fire n2 retry; n2 > n1; lose

@@ -139,7 +139,7 @@ def a_dirty_read_at_the_end(kind: type[ChainServer] = ChainServer, **options: An
 
 @always(two_writes)
 def clean_means_committed_at_the_tail(world: World) -> bool | str:
-    """Where a key is clean its value is that after the last update which the tail has."""
+    """A clean key has the value of the tail's latest update."""
     for server in in_chain(world):
         tail = world[world["master"].chain.tail]
         if tail.is_full and server.stable > tail.last:
@@ -155,7 +155,7 @@ def clean_means_committed_at_the_tail(world: World) -> bool | str:
 
 @always(two_writes)
 def queries_that_wait_are_asked_again(world: World) -> bool | str:
-    """No query hangs because of a message between servers."""
+    """No query hangs because a message between servers is lost."""
     for server in servers_of(world):
         waits = server.is_up and server.is_full and server.asking
         if waits and "resend" not in server.timers:
@@ -185,7 +185,7 @@ reads_are_linearizable_anywhere = chain.clients_see_one_machine.over(
 
 @reachable(two_writes)
 def the_head_answers_a_clean_read(world: World) -> bool:
-    """c3 has a value from the head, which asked nobody."""
+    """The head serves c3 without asking the tail."""
     c3 = world.history.of("c3")
     return bool(c3) and c3[0].done and c3[0].result == 2
 
@@ -204,7 +204,7 @@ def an_older_version_is_answered(world: World) -> bool:
 
 @reachable(two_keys)
 def a_clean_key_is_read_beside_a_dirty_one(world: World) -> bool:
-    """c2 has its answer from the head while y is dirty there."""
+    """The head serves c2 while y is dirty there."""
     c2 = world.history.of("c2")
     return len(c2) == 2 and c2[1].done and world["n1"].is_dirty(Get("x"))
 

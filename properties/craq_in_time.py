@@ -37,7 +37,7 @@ def under_load(**load: Any) -> World:
 
 @always(under_load)
 def clean_means_committed(world: World) -> bool | str:
-    """Where a key is clean, what a server has of it is what the tail is known to have."""
+    """A clean key has the value that the tail is known to have."""
     for server in servers_of(world):
         for key in KEYS:
             query = Total(key, ("", 0), 0)

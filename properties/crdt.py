@@ -202,7 +202,7 @@ def has_seen(elements: Replica, add: Any) -> bool:
 
 @always(counting)
 def every_increment_served_counts_once(world: World) -> bool:
-    """All stores together know of each increment that one of them has served, and of no other."""
+    """Together, the stores hold exactly the increments that were served."""
     known = [store.entries["counter", "n"] for store in stores_of(world) if store.entries]
     served = sum(sum(store.served.values()) for store in stores_of(world))
     if not known:
@@ -215,7 +215,7 @@ def every_increment_served_counts_once(world: World) -> bool:
 
 @step_always(counting)
 def stores_only_learn(before: World, after: World) -> bool:
-    """Nothing that a store knew, a remove for instance, is ever forgotten, crash or not."""
+    """A store never forgets an update, including a remove, even across crashes."""
     return all(
         key in now.entries and entry.leq(now.entries[key])
         for was, now in zip(stores_of(before), stores_of(after), strict=True)
@@ -225,7 +225,7 @@ def stores_only_learn(before: World, after: World) -> bool:
 
 @always(counting)
 def every_replica_writes_under_its_own_id(world: World) -> bool:
-    """Also one of a key first heard of by gossip: two writers under one id lose updates."""
+    """Each replica has its store's id, even for a key learned by gossip."""
     return all(
         entry.replica == store.replica_id
         for store in stores_of(world)
@@ -235,7 +235,7 @@ def every_replica_writes_under_its_own_id(world: World) -> bool:
 
 @always(counting)
 def what_a_peer_lacks_is_known(world: World) -> bool:
-    """Gossip ends only when the peer has everything: no store takes a peer to know more."""
+    """No store overestimates what a peer has, so gossip continues until the peer has everything."""
     for store, peer in permutations(stores_of(world), 2):
         for key, entry in store.entries.items():
             theirs = peer.entries.get(key)
@@ -252,13 +252,13 @@ def a_store_gossips_while_a_peer_may_lack_something(world: World) -> bool:
 
 @always(registers)
 def any_two_stores_would_agree(world: World) -> bool:
-    """Convergence, seen early: who merges whom makes no difference."""
+    """Merging two stores gives the same result in either direction."""
     return all(merged(a, b).state() == merged(b, a).state() for a, b in pairs(world))
 
 
 @always(sets)
 def a_remove_takes_what_it_saw_and_nothing_else(world: World) -> bool:
-    """Whatever one store has seen and removed stays away; what it has not seen comes."""
+    """A remove cancels the adds that it has seen, and no others."""
     for mine, theirs in pairs(world):
         kept = adds_in(merged(mine, theirs))
         for add in adds_in(theirs):
@@ -270,7 +270,7 @@ def a_remove_takes_what_it_saw_and_nothing_else(world: World) -> bool:
 
 @always(sets)
 def values_survive_a_round_trip(world: World) -> bool:
-    """Through JSON and back a set is the same: 1 is not "1"."""
+    """A set is unchanged by a JSON round trip: 1 does not become "1"."""
     return all(
         type(entry).from_dict(json.loads(json.dumps(entry.to_dict()))) == entry
         for store in stores_of(world)
@@ -293,7 +293,7 @@ def a_client_reads_its_own_increments(world: World) -> bool:
 
 @quiescent(three_increments)
 def all_stores_agree_in_the_end(world: World) -> bool:
-    """Stores that are up; what only a dead one knows waits on its disk."""
+    """Live stores converge. Updates that only a crashed store has remain on its disk."""
     states = [
         [(key, entry.state()) for key, entry in store.entries.items()]
         for store in stores_of(world)
@@ -304,7 +304,7 @@ def all_stores_agree_in_the_end(world: World) -> bool:
 
 @quiescent(links_are_cut)
 def stores_agree_once_links_heal(world: World) -> bool:
-    """As long as they are cut, what one side knows it keeps."""
+    """Stores converge after a partition heals, and each side keeps its updates until then."""
     counts = {store.value("counter", "n") for store in stores_of(world)}
     return world.partition is not None or counts == {2}
 
@@ -322,7 +322,7 @@ def two_increments_count_two_where_all_are_up(world: World) -> bool:
 
 @quiescent(two_writes_to_one_register)
 def one_of_two_writes_stays(world: World) -> bool:
-    """The later of the two in the order of (timestamp, store); on all stores the same."""
+    """All stores keep the write with the higher (timestamp, store)."""
     values = {store.value("register", "r") for store in stores_of(world)}
     return values in ({"x"}, {"y"})
 
@@ -347,7 +347,7 @@ def two_elements_look_alike(world: World) -> bool:
 
 @reachable(sets)
 def an_unseen_add_survives_a_remove(world: World) -> bool:
-    """The client at b has had its answer, and 1 came later."""
+    """The client at b has its response, and the set at b still gains the concurrently added 1."""
     return world["b"].served == {"at_b": 1} and 1 in world["b"].value("set", "s")
 
 

@@ -154,7 +154,7 @@ def is_store(name: str) -> bool:
 
 @always(stores_under_load)
 def every_increment_counts_once(world: World) -> bool | str:
-    """All stores together know each increment that was answered, and no other than were asked for.
+    """Together, the stores hold every acknowledged increment, and only requested ones.
 
     Sums are compared bit by bit. One that counted twice would be carried over into another bit.
     """
@@ -258,7 +258,7 @@ gossip_goes_on_under_load = a_store_gossips_while_a_peer_may_lack_something.over
 
 @eventually(stores_under_load)
 def all_stores_agree(world: World) -> bool | str:
-    """Gossip makes up for all that was lost."""
+    """Gossip repairs all message loss."""
     first, *others = world.nodes(CRDTStore)
     mine = states(first)
     differ = [store.name for store in others if states(store) != mine]

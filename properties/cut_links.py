@@ -38,7 +38,7 @@ def a_link_is_cut_and_mended(kind: type[Node] = ChainServer) -> World:
 
 @always(a_link_is_cut_and_mended)
 def the_command_is_done_meanwhile(world: World) -> bool:
-    """It takes five resends to complain, and two rounds to take a server out."""
+    """The command completes: five resends detect the cut, and two rounds remove a server."""
     return world.now < 5.5 * 10**9 or bool(world.history.completed)
 
 
@@ -49,7 +49,7 @@ def the_other_stays_out_meanwhile(world: World) -> bool:
 
 @reachable(a_link_is_cut_and_mended)
 def the_other_is_back_with_the_command(world: World) -> bool:
-    """And stays: one change took it out, and one put it back."""
+    """The removed server returns and stays: one change removed it, and one added it back."""
     other = world["n2"]
     epoch = other.chain.epoch if hasattr(other, "chain") else other.view.epoch
     return world.now > 11.5 * 10**9 and bool(other.sessions) and epoch == 3

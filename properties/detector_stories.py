@@ -23,7 +23,7 @@ IN_VAIN = "fire m1 probe; fire m1 period"
 
 @story
 def a_member_is_suspected_twice(kind: type[MembershipProtocol] = MembershipProtocol) -> Story:
-    """m2 answers, is suspected, refutes that, is buried, comes back, leaves, and restarts."""
+    """m2 responds, is suspected, refutes it, is declared dead, returns, leaves, and restarts."""
     plot = f"""
         fire m1 period; m1 m2; fire m1 period; {IN_VAIN}; m1 m2
         fire m1 period; {IN_VAIN}; {IN_VAIN}; {IN_VAIN}; m1 m2
@@ -111,7 +111,7 @@ def an_answer_clears_the_watched_node(world: World) -> bool:
 
 @story
 def a_roll_call_is_answered_late(roll: type[RollCall] = RollCall) -> Story:
-    """n2 answers the first round alone, and that arrives in the second."""
+    """n2 responds only to the first round, and that response arrives in the second."""
     plot = "n1 > n2; fire n1 roll; n2 > n1; fire n1 roll; fire n1 roll; fire n1 roll"
     return tell(cast(CRDTStore("n1", roll_call=roll(rounds=2)), CRDTStore("n2")), plot)
 
@@ -128,7 +128,7 @@ def it_counts_for_two_rounds_more(world: World) -> bool:
 
 @story
 def heartbeats_are_quicker_than_expected(window: int = 3) -> Story:
-    """One a second, where one in ten was expected; then none for three seconds."""
+    """Heartbeats come every second instead of every ten, and then stop for three seconds."""
     watcher = Watcher("watcher", detector=PhiAccrualDetector(first_interval=10, window=window))
     plot = "act process; process > watcher; lose;" * 4 + "act watcher;" * 3
     return tell(cast(Process("process", 4), watcher), plot)

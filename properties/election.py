@@ -284,7 +284,7 @@ def one_member(strategy: str | type[Strategy] = "bully") -> World:
 
 @always(elections)
 def one_leader_a_term(world: World) -> bool | str:
-    """No two members lead one term; nor do two follow different leaders in one term."""
+    """No two members lead the same term, or follow different leaders in it."""
     for one, other in combinations(members_of(world), 2):
         leaders = {one.current_leader, other.current_leader} - {None}
         if one.current_term == other.current_term and len(leaders) > 1:
@@ -303,7 +303,7 @@ def terms_only_grow(before: World, after: World) -> bool | str:
 
 @step_always(elections)
 def a_leader_stays_for_its_term(before: World, after: World) -> bool | str:
-    """Stability: a leader is followed until a larger term, or silence, puts an end to it."""
+    """Stability: a member follows its leader until it sees a higher term or times out."""
     for member in members_of(before):
         now = after[member.name]
         left = member.current_leader not in (None, now.current_leader)
@@ -317,7 +317,7 @@ def a_leader_stays_for_its_term(before: World, after: World) -> bool | str:
 
 @always(elections_and_a_crash)
 def a_victory_carries_its_own_term(world: World) -> bool | str:
-    """What is announced is a term that the sender has been in, and no other member announces it."""
+    """A victory announces a term that its sender has entered and no other member announces."""
     winners: dict[int, str] = {}
     for sent in world.in_flight:
         if isinstance(sent.message, Victory | Heartbeat):
@@ -334,7 +334,7 @@ def a_victory_carries_its_own_term(world: World) -> bool | str:
 
 @always(elections)
 def who_does_not_lead_will_stand(world: World) -> bool | str:
-    """Such a member has exactly one timer set that makes it stand, or ends its election."""
+    """A non-leader has exactly one timer set, which starts or ends an election."""
     for member in up(world):
         patience = {"leader", "campaign"} & set(member.timers)
         if len(patience) != (0 if member.is_leader else 1):
@@ -349,7 +349,7 @@ def who_leads_shows_that_it_is_alive(world: World) -> bool:
 
 @always(first_days)
 def calm_days_elect_a_leader(world: World) -> bool | str:
-    """Whatever happened before: once nothing more goes wrong, all that are up follow one leader."""
+    """Once faults stop, all live members follow one leader."""
     later = calm(world)
     views = ", ".join(f"{m.name}: {m.current_leader} {m.current_term}" for m in up(later))
     return agreed(later) or f"after calm days {views}"
@@ -357,7 +357,7 @@ def calm_days_elect_a_leader(world: World) -> bool | str:
 
 @always(first_days)
 def calm_days_make_the_most_senior_leader(world: World) -> bool | str:
-    """The bully: whoever led before, in the end the most senior member that is up does."""
+    """Bully: once faults stop, the highest-ranked live member leads."""
     later = calm(world)
     senior = max((member.name for member in up(later)), key=seniority)
     return [leader.name for leader in leaders_of(later)] == [senior] or f"{senior} does not lead"
@@ -365,7 +365,7 @@ def calm_days_make_the_most_senior_leader(world: World) -> bool | str:
 
 @eventually(in_time)
 def most_follow_one_leader(world: World) -> bool | str:
-    """Once a majority is up and connected, it agrees. Who is cut off may think what it likes."""
+    """A live, connected majority agrees on a leader. Partitioned members may disagree."""
     members = members_of(world)
     for leader in leaders_of(world):
         led = [(each.current_leader, each.current_term) for each in up(world)]
@@ -376,7 +376,7 @@ def most_follow_one_leader(world: World) -> bool | str:
 
 @always(elections)
 def nobody_follows_a_junior(world: World) -> bool:
-    """The bully: a senior member stands rather than follow."""
+    """Bully: a member starts an election instead of following a lower-ranked leader."""
     return all(
         seniority(member.current_leader) >= seniority(member.name)
         for member in members_of(world)
@@ -394,13 +394,13 @@ def a_leader_is_followed_by_all(world: World) -> bool:
 
 @reachable(elections)
 def two_lead_in_two_terms(world: World) -> bool:
-    """What terms are for: each of the two took the other for dead, or has not heard of it."""
+    """Two members lead in different terms, each suspecting or unaware of the other."""
     return len(leaders_of(world)) == 2
 
 
 @reachable(elections_and_a_crash)
 def a_dead_leader_is_replaced(world: World) -> bool:
-    """n3 led, and is down; the others follow one of theirs."""
+    """The leader n3 is down, and the others follow a new one."""
     return not world["n3"].is_up and world["n3"].current_term > 0 and agreed(world)
 
 
@@ -423,7 +423,7 @@ def a_vote_without_a_winner(world: World) -> bool:
 
 @reachable(ring)
 def a_dead_member_is_skipped(world: World) -> bool:
-    """n1 has offered its token to n2, which did not take it, and then to n3."""
+    """n1 offers its token to n2, gets no receipt, and then offers it to n3."""
     passed = world["n1"].campaign
     return passed is not None and (passed.candidate, passed.to) == ("n1", "n3")
 

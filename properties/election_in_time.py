@@ -63,7 +63,7 @@ def votes_in_rough_weather(size: int = 3) -> World:
 
 @monitor(in_rough_weather)
 class one_leader_a_term_ever:
-    """No two members ever lead, or are followed in, one term: not even if one has crashed since."""
+    """No term ever has two leaders, counting those that have since crashed."""
 
     def __init__(self) -> None:
         self.leaders: dict[int, str] = {}
@@ -96,7 +96,7 @@ most_follow_one_leader_by_votes_after_it = most_follow_one_leader.over(
 
 @reachable(in_rough_weather)
 def a_leader_is_replaced(world: World) -> bool:
-    """All follow one, in a term in which not all of them began."""
+    """All members follow one leader, in a term that not all of them started in."""
     return agreed(world) and min(each.current_term for each in members_of(world)) > 3
 
 

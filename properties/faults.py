@@ -252,6 +252,6 @@ a_trusted_copy_holds_what_it_acknowledged_though_writes_go_astray = (
 
 @reachable(records_may_rot)
 def a_copy_is_repaired(world: World) -> bool:
-    """Everything was acknowledged, a record has rotted since, and the copy is whole again."""
+    """A record is corrupted after everything was acknowledged, and the copy is repaired."""
     is_whole = world["copy"].log == list(VALUES) and world["copy"].is_trusted
     return is_whole and world.faults_left["rots"] < 2 and world["primary"].sends == 0

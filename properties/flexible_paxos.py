@@ -172,7 +172,7 @@ def two_quorums_of_phase_2_choose(world: World) -> bool:
 
 @reachable(successor_on_a_grid)
 def disjoint_rows_elect(world: World) -> bool:
-    """Two leaders at once, by quorums without a server in common: in two ballots."""
+    """Disjoint quorums elect two leaders at once, in different ballots."""
     return len(leaders_of(world)) == 2
 
 

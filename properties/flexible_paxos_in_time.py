@@ -103,7 +103,7 @@ every_client_is_done_where_one_chooses = majorities.every_client_is_done.over(
 
 @reachable(under_load, quorums="sizes")
 def two_of_four_choose(world: World) -> bool:
-    """The other two have not accepted what is chosen, and are no majority less."""
+    """Two of four servers choose a command that the other two have not accepted."""
     servers = servers_of(world)
     most = max(server.chosen for server in servers)
     return most > 0 and sum(server.at(most) is not None for server in servers) == 2

@@ -178,7 +178,7 @@ def a_lease_comes_before_a_commit(kind: type[RaftNode] = RaftNode) -> World:
 
 @monitor(a_lease_comes_before_a_commit)
 class no_read_is_old(ClientsSeeOneText):
-    """A lease says who leads, and not what is committed."""
+    """No read is stale. A lease proves who leads, but not what is committed."""
 
 
 @reachable(a_lease_comes_before_a_commit)

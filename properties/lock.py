@@ -197,7 +197,7 @@ def a_nested_hold_comes_again(**options: Any) -> World:
 
 @step_always(anyone_crashes_once)
 def only_time_takes_a_lock_from_its_holder(before: World, after: World) -> bool:
-    """Mutual exclusion: a hold whose lease has not run out ends only when it is let go."""
+    """Mutual exclusion: a hold ends only by release or lease expiry."""
     if not after["lock"].is_up:
         return True
     now = after["lock"].leases
@@ -211,7 +211,7 @@ def only_time_takes_a_lock_from_its_holder(before: World, after: World) -> bool:
 
 @step_always(a_nested_hold_comes_again)
 def a_request_renews_one_hold(before: World, after: World) -> bool:
-    """So one that its client does not know of ends, whatever else that goes on to ask."""
+    """A request renews only one hold, so a hold that its client is unaware of expires."""
     return all(
         len((lease.aged - now.aged) & now.holds) <= 1
         for lock, lease in before["lock"].leases.items()
@@ -228,7 +228,7 @@ def no_two_clients_hold_under_one_token(world: World) -> bool:
 
 @step_always(anyone_crashes_once)
 def tokens_only_grow(before: World, after: World) -> bool:
-    """Neither a crash nor an expiry takes the counter back, and each grant has a larger token."""
+    """Each grant has a higher token, even after a crash or an expiry."""
     newest = before["lock"].token
     known = [lease.token for lease in before["lock"].leases.values()]
     granted = [lease.token for lease in after["lock"].leases.values()]
@@ -253,14 +253,14 @@ def who_waits_longest_is_next(before: World, after: World) -> bool:
 
 @step_always(three_workers)
 def a_grant_has_a_whole_round(before: World, after: World) -> bool:
-    """What is left of the lease before is no lease: its holder could not renew it in time."""
+    """A new holder gets a full lease, not the remainder of the previous one."""
     newest = before["lock"].token
     return not any(lease.aged for lease in after["lock"].leases.values() if lease.token > newest)
 
 
 @always(anyone_crashes_once)
 def a_held_lock_always_has_its_timer(world: World) -> bool:
-    """So nobody keeps a lock by dying: a timer that is set fires, at some time."""
+    """The lease timer is set while a lock is held, so a crashed holder cannot keep it."""
     return ("lease" in world["lock"].timers) == bool(world["lock"].leases)
 
 
@@ -274,13 +274,13 @@ def nobody_waits_for_a_free_lock(world: World) -> bool:
 
 @quiescent(a_worker_dies)
 def every_worker_gets_its_turn(world: World) -> bool:
-    """As long as no message is lost: each worker that lives has had an answer to its write."""
+    """Without message loss, every live worker gets a response to its write."""
     return all(worker.is_done for worker in world.nodes(Worker) if worker.is_up)
 
 
 @quiescent(anyone_crashes_once)
 def in_the_end_every_lock_is_free(world: World) -> bool:
-    """Whatever is lost, and whoever dies: no lock is held and nobody is queued for ever."""
+    """No lock is held and no client is queued forever, despite message loss and crashes."""
     return not world["lock"].leases and not world["lock"].waiters
 
 
@@ -294,7 +294,7 @@ def both_workers_write(world: World) -> bool:
 
 @reachable(two_workers)
 def a_stale_write_is_refused(world: World) -> bool:
-    """A worker sleeps past its lease, and its write comes after that of the next holder."""
+    """A worker sleeps past its lease, and its write arrives after the next holder's."""
     return any(isinstance(each.message, WriteRefused) for each in world.in_flight)
 
 
@@ -306,7 +306,7 @@ def a_waiter_gets_the_lock_of_a_dead_holder(world: World) -> bool:
 
 @reachable(the_server_restarts)
 def known_limit_a_lease_outlives_the_server(world: World) -> bool:
-    """What fencing is for: two workers believe that they hold, one by a lease that is forgotten."""
+    """Two workers believe that they hold the lock after the server forgets a lease."""
     return all(worker.holds and worker.token for worker in world.nodes(Worker))
 
 

@@ -157,7 +157,7 @@ class tokens_only_grow:
 
 @monitor(lock_under_load)
 class no_two_clients_hold_under_one_token:
-    """Whoever was told of a grant, at whatever time, has its token alone."""
+    """No two clients ever receive the same token."""
 
     def __init__(self) -> None:
         self.holders: dict[int, str] = {}
@@ -202,7 +202,7 @@ a_grant_has_a_whole_round_under_load = a_grant_has_a_whole_round.over(
 
 @eventually(lock_under_load)
 def every_worker_gets_done(world: World) -> bool | str:
-    """Each worker has let go of its last hold, so it has had the lock each time it wanted it."""
+    """Each worker has released its last hold, so it got the lock every time it asked."""
     working = []
     for name, calls in world.history.lanes:
         last = calls[-1]
@@ -213,5 +213,5 @@ def every_worker_gets_done(world: World) -> bool | str:
 
 @eventually(lock_under_load)
 def in_the_end_every_lock_is_free(world: World) -> bool:
-    """Whatever was lost, and whoever was late: no lock is held and nobody is queued for ever."""
+    """No lock is held and no client is queued forever, despite message loss and delays."""
     return not world["lock"].leases and not world["lock"].waiters

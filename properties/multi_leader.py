@@ -251,7 +251,7 @@ def known(world: World, key: str = "k") -> Record:
 
 @step_always(two_writes)
 def a_write_is_lost_only_to_one_that_had_seen_it(before: World, after: World) -> bool | str:
-    """No lost update: what nobody has any more was overwritten, by a write that knew of it.
+    """No lost updates: a write disappears only if another that had seen it overwrites it.
 
     (The resolver is Siblings. LastWriterWins loses one of two concurrent writes, as it says.)
     """
@@ -268,7 +268,7 @@ def a_write_is_lost_only_to_one_that_had_seen_it(before: World, after: World) ->
 
 @always(a_context_is_old)
 def a_write_replaces_only_what_its_writer_was_shown(world: World) -> bool | str:
-    """No lost update, as a client sees it: what c has not been shown stays beside its write."""
+    """No lost updates: versions that c has not seen remain as siblings of its write."""
     served = world["a"].served
     written = {
         each.operation.value
@@ -283,7 +283,7 @@ def a_write_replaces_only_what_its_writer_was_shown(world: World) -> bool | str:
 
 @step_always(two_writes)
 def leaders_only_learn(before: World, after: World) -> bool | str:
-    """What a leader has seen of a key it does not forget, crash or not."""
+    """A leader never forgets which writes it has seen, even across crashes."""
     for leader in leaders_of(before):
         for key, record in leader.records.items():
             now = after[leader.name].records.get(key, NOTHING)
@@ -297,7 +297,7 @@ def leaders_only_learn(before: World, after: World) -> bool | str:
 
 @always(two_writes)
 def a_leader_knows_its_own_writes(world: World) -> bool | str:
-    """All that others know of: else it would give their names to other writes."""
+    """A leader remembers each of its writes that others have seen, so it never reuses a dot."""
     for leader, other in permutations(leaders_of(world), 2):
         for key, record in other.records.items():
             own = [dot for dot in record.seen if dot[0] == leader.name]
@@ -308,7 +308,7 @@ def a_leader_knows_its_own_writes(world: World) -> bool | str:
 
 @step_always(two_writes)
 def each_request_is_one_write(before: World, after: World) -> bool | str:
-    """However often it comes."""
+    """A duplicated request causes only one write."""
     for leader in leaders_of(before):
         now = after[leader.name]
         is_served = sum(now.served.values()) > sum(leader.served.values())
@@ -324,7 +324,7 @@ def newest_own(leader: NodeView) -> int:
 
 @always(two_writes)
 def all_leaders_would_agree(world: World) -> bool | str:
-    """Convergence, seen early: who hears of whom first, and how often, makes no difference."""
+    """Merging gives the same result in any order, and with any repetition."""
     leaders = leaders_of(world)
     records, resolver = [each.records.get("k", NOTHING) for each in leaders], leaders[0].resolver
 
@@ -338,7 +338,7 @@ def all_leaders_would_agree(world: World) -> bool | str:
 
 @always(two_writes)
 def who_has_something_else_is_doubted(world: World) -> bool | str:
-    """Anti-entropy ends only where two have the same: of two that differ, one will compare.
+    """If two leaders differ, one of them will run anti-entropy with the other.
 
     It compares while its timer is set, and that is exactly while it doubts someone.
     """
@@ -356,7 +356,7 @@ def who_has_something_else_is_doubted(world: World) -> bool | str:
 
 @always(a_client_moves)
 def a_client_reads_what_it_wrote_and_never_goes_back(world: World) -> bool | str:
-    """Read your writes, monotonic reads: at whichever leader, with the context of before."""
+    """Read-your-writes and monotonic reads at any leader, given the previous context."""
     context: Any = ()
     for each in world.history.of("c"):
         if each.done and not isinstance(each.result, NotYet):
@@ -368,7 +368,7 @@ def a_client_reads_what_it_wrote_and_never_goes_back(world: World) -> bool | str
 
 @always(a_key_is_deleted)
 def a_client_of_one_leader_reads_its_own_writes(world: World) -> bool:
-    """At one leader no context is needed: what at_b has deleted it sees only if written anew."""
+    """One leader needs no context: at_b sees a key that it deleted only if it is rewritten."""
     for each in world.history.of("at_b"):
         if each.operation == READ and each.done and not covers(each.result.context, ("b", 1)):
             return False
@@ -380,7 +380,7 @@ def a_client_of_one_leader_reads_its_own_writes(world: World) -> bool:
 
 @quiescent(in_the_end)
 def all_leaders_agree_in_the_end(world: World) -> bool | str:
-    """Leaders that are up; what only a dead one knows waits on its disk."""
+    """Live leaders converge. Writes that only a crashed leader has remain on its disk."""
     if world.partition is not None:
         return True
     ends = [leader.records for leader in leaders_of(world) if leader.is_up]
@@ -418,7 +418,7 @@ def a_write_replaces_both(world: World) -> bool:
 
 @reachable(a_key_is_deleted)
 def a_deleted_key_stays_away(world: World) -> bool:
-    """b has deleted x, which came before; at_b reads nothing."""
+    """After b deletes the earlier write x, at_b reads nothing."""
     reads = [each for each in world.history.of("at_b") if each.operation == READ and each.done]
     return any(each.result == Found((), (("a", 1), ("b", 2))) for each in reads) and all(
         version.is_deleted for version in world["b"].records["k"].versions
@@ -454,7 +454,7 @@ def leaders_are_parted(world: World) -> bool:
 
 @reachable(two_writes, resolver="last writer wins")
 def known_limit_the_last_writer_wins_over_one_it_never_saw(world: World) -> bool:
-    """x and y were concurrent, and of the two only y is left."""
+    """x and y were concurrent, and only y survives."""
     record = world["a"].records.get("k", NOTHING)
     return [each.value for each in record.versions] == ["y"] and record.seen == (
         ("a", 1),

@@ -116,7 +116,7 @@ def is_leader(name: str) -> bool:
 
 @monitor(under_load)
 class a_write_has_one_name_and_keeps_it:
-    """No two writes have one dot, and what a leader has seen of a key it does not forget."""
+    """No two writes share a dot, and a leader never forgets which writes it has seen."""
 
     def __init__(self) -> None:
         self.writes: dict[Any, Any] = {}
@@ -141,11 +141,7 @@ class a_write_has_one_name_and_keeps_it:
 
 @monitor(under_load)
 class a_version_goes_only_where_it_is_replaced:
-    """A leader that hears of others loses no version but those that some write has replaced.
-
-    A write replaces what its leader had, or what its client had read, be it at another leader.
-    Where the last writer wins one of two concurrent writes is lost, as it says.
-    """
+    """Merging drops only versions that some write has replaced."""
 
     def __init__(self) -> None:
         # By key: the dots of all writes, and of those that a write has replaced where it was made.
@@ -175,7 +171,7 @@ class a_version_goes_only_where_it_is_replaced:
 
 @monitor(under_load)
 class sessions_hold:
-    """Terry et al.: a client reads its writes and never goes back, at whichever leader."""
+    """Read-your-writes and monotonic reads at any leader (Terry et al.)."""
 
     def __init__(self) -> None:
         self.known: dict[tuple[str, str], Any] = {}
@@ -204,7 +200,7 @@ leaders_only_learn_under_load = leaders_only_learn.over(under_load, "leaders_onl
 
 @eventually(under_load)
 def every_client_is_answered(world: World) -> bool | str:
-    """Nobody waits, and each has had the answers to all that it asked for."""
+    """Every client has received a response to each of its requests."""
     waiting = []
     for name, calls in world.history.lanes:
         if "~" not in name and sum(isinstance(each.result, Found | Done) for each in calls) < 8:
@@ -214,7 +210,7 @@ def every_client_is_answered(world: World) -> bool | str:
 
 @eventually(under_load)
 def all_leaders_agree_and_rest(world: World) -> bool | str:
-    """All have the same, and none doubts it."""
+    """All leaders have the same state, and anti-entropy has stopped."""
     leaders = leaders_of(world)
     if any(leader.records != leaders[0].records for leader in leaders):
         return f"they have {[leader.records for leader in leaders]}"

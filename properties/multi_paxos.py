@@ -330,7 +330,7 @@ def in_time(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
 
 @always(elections)
 def one_leader_a_ballot(world: World) -> bool | str:
-    """Nobody leads under a ballot of another's, so no two servers under the same."""
+    """A server leads only in its own ballots, so no ballot has two leaders."""
     for leader in leaders_of(world):
         if leader.ballot.name != leader.name:
             return f"{leader.name} leads ballot {tuple(leader.ballot)}, which is not its own"
@@ -339,7 +339,7 @@ def one_leader_a_ballot(world: World) -> bool | str:
 
 @always(rivals)
 def state_machine_safety(world: World) -> bool | str:
-    """No two servers apply different commands in one slot, so equal slots are equal states."""
+    """No two servers apply different commands in one slot, so equal slots have equal states."""
     for one, other in combinations(servers_of(world), 2):
         slot = min(one.chosen, other.chosen)
         if chosen_of(one)[:slot] != chosen_of(other)[:slot]:
@@ -351,7 +351,7 @@ def state_machine_safety(world: World) -> bool | str:
 
 @step_always(rivals)
 def chosen_is_stable(before: World, after: World) -> bool | str:
-    """What a live server knows to be chosen stays, and it knows ever more."""
+    """The prefix that a live server knows to be chosen only grows."""
     for server in servers_of(before):
         now = after[server.name]
         known = chosen_of(server)
@@ -362,7 +362,7 @@ def chosen_is_stable(before: World, after: World) -> bool | str:
 
 @always(rivals)
 def chosen_is_on_a_quorum(world: World) -> bool | str:
-    """A quorum has accepted what is chosen; whatever it accepts later is the same."""
+    """A quorum has accepted each chosen command, and accepts only that command later."""
     servers = servers_of(world)
     for server in servers:
         quorums = quorums_of(server.phase_2, tuple(each.name for each in servers))
@@ -376,7 +376,7 @@ def chosen_is_on_a_quorum(world: World) -> bool | str:
 
 @always(proposes_twice)
 def a_choice_is_final(world: World) -> bool | str:
-    """Whatever majority is asked once a slot is chosen, it reports that command.
+    """Once a slot is chosen, every majority reports that command.
 
     So it was accepted under one ballot: by so many under several, it may yet give way.
     """
@@ -394,7 +394,7 @@ def a_choice_is_final(world: World) -> bool | str:
 
 @always(rivals)
 def leaders_know_what_was_chosen(world: World) -> bool | str:
-    """S3: the leader of a ballot has all that was chosen under lower ones."""
+    """Section 3: a ballot's leader has every command chosen in lower ballots."""
     for server in servers_of(world):
         for leader in leaders_of(world):
             for slot, command in enumerate(chosen_of(server), 1):
@@ -420,7 +420,7 @@ def one_command_a_ballot_and_slot(world: World) -> bool | str:
 
 @always(gap)
 def leaders_leave_no_gaps(world: World) -> bool | str:
-    """S3: what is chosen behind a gap could never be applied."""
+    """Section 3: a leader fills gaps, because commands after a gap could never be applied."""
     for leader in leaders_of(world):
         if None in leader.log:
             return f"{leader.name} leads with nothing in slot {leader.log.index(None) + 1}"
@@ -429,7 +429,7 @@ def leaders_leave_no_gaps(world: World) -> bool | str:
 
 @step_always(rivals)
 def promises_are_kept(before: World, after: World) -> bool | str:
-    """Nothing below its promise is accepted, and no promise or proposal is taken back.
+    """A server accepts nothing below its promise, and never retracts a promise or proposal.
 
     What was chosen may be taken over under a lower ballot.
     """
@@ -448,7 +448,7 @@ def promises_are_kept(before: World, after: World) -> bool | str:
 
 @always(elections)
 def who_does_not_lead_will_stand(world: World) -> bool | str:
-    """A live server that is no leader has its election timer set, and a leader has not."""
+    """A live server has its election timer set exactly when it is not the leader."""
     for server in servers_of(world):
         leads = server.role is Role.LEADER
         if server.is_up and not leads and "election" not in server.timers:
@@ -460,7 +460,7 @@ def who_does_not_lead_will_stand(world: World) -> bool | str:
 
 @eventually(in_time)
 def one_leads_and_all_keep_up(world: World) -> bool | str:
-    """Once faults stop, one live server leads, and all know as much as it does."""
+    """Once faults stop, one live server leads, and the others catch up with it."""
     live = [server for server in servers_of(world) if server.is_up]
     if sum(server.role is Role.LEADER for server in live) != 1:
         return "there is not one leader"
@@ -469,7 +469,7 @@ def one_leads_and_all_keep_up(world: World) -> bool | str:
 
 @always(rivals)
 def who_leads_beats(world: World) -> bool | str:
-    """A leader keeps the others from standing."""
+    """A leader sends heartbeats, which keep the others from starting elections."""
     for leader in leaders_of(world):
         if leader.heartbeat_seconds is not None and "heartbeat" not in leader.timers:
             return f"{leader.name} leads, and its heartbeat has stopped"
@@ -478,7 +478,7 @@ def who_leads_beats(world: World) -> bool | str:
 
 @always(in_order)
 def open_slots_are_replicated(world: World) -> bool | str:
-    """Where nothing is lost: of each proposal a request or its answer is on its way, or arrived.
+    """Without message loss, each proposal's request or response is in flight or delivered.
 
     This is for servers that do not crash, and says most where messages keep their order: on other
     networks one that is ignored is on its way for ever. A peer that has promised a higher ballot
@@ -508,7 +508,7 @@ def open_slots_are_replicated(world: World) -> bool | str:
 
 @always(two_slots)
 def clients_see_one_machine(world: World) -> bool | str:
-    """Linearizable: each command takes effect once, between request and answer.
+    """Linearizability: each command takes effect once, between its request and its response.
 
     A refusal speaks of one copy of a request. So this is for networks that make no copies, and for
     servers that lead no more once they have refused.
@@ -518,7 +518,7 @@ def clients_see_one_machine(world: World) -> bool | str:
 
 @always(asked_again)
 def a_repeated_command_has_one_result(world: World) -> bool | str:
-    """It takes effect once, and both requests get its result."""
+    """A retried command takes effect once, and both requests get its result."""
     results = [each.result for each in world.history.completed]
     answers = [each for each in results if not isinstance(each, NotLeader)]
     return all(answer is True for answer in answers) or f"the answers are {answers}"
@@ -526,7 +526,7 @@ def a_repeated_command_has_one_result(world: World) -> bool | str:
 
 @always(in_order)
 def no_command_is_dropped_silently(world: World) -> bool | str:
-    """An open command is on its way, or accepted and not chosen yet, or its answer is coming."""
+    """An outstanding command is in flight, accepted but not chosen, or has a response in flight."""
     return nobody_is_forgotten(world, is_pending)
 
 
@@ -544,7 +544,7 @@ def is_pending(world: World, operation: Operation) -> bool:
 
 @always(cluster_of_one)
 def a_cluster_of_one_chooses_at_once(world: World) -> bool:
-    """It has nobody to wait for."""
+    """A single server chooses a command without waiting."""
     return all(leader.chosen == len(leader.log) for leader in leaders_of(world))
 
 
@@ -595,7 +595,7 @@ clients_in_rough_seas_see_one_machine = clients_see_one_machine.over(rough_seas)
 
 @reachable(elections)
 def two_leaders_in_two_ballots(world: World) -> bool:
-    """The old one has not heard of the new one: allowed, and what makes stale messages."""
+    """The old leader has not heard of the new one. This is allowed, and causes stale messages."""
     return len(leaders_of(world)) == 2
 
 
@@ -617,7 +617,7 @@ def a_refusal_names_the_leader(world: World) -> bool:
 
 @reachable(two_slots)
 def the_second_slot_is_chosen_first(world: World) -> bool:
-    """And waits for the first."""
+    """The second slot is chosen first, and waits for the first."""
     leader = world["n1"]
     return leader.chosen == 0 and leader.accepted_by.keys() == {1, 2} == set(
         map(len, leader.accepted_by.values())
@@ -626,13 +626,13 @@ def the_second_slot_is_chosen_first(world: World) -> bool:
 
 @reachable(successor)
 def a_successor_finishes_what_the_first_leader_began(world: World) -> bool:
-    """c1 has its answer from n2, which found its command in a promise."""
+    """n2 finds the command of c1 in a promise, and responds to c1."""
     return world["n2"].role is Role.LEADER and world["n2"].chosen == 1
 
 
 @reachable(rivals)
 def a_command_gives_way(world: World) -> bool:
-    """n1 has given up c1's command for c2's, applied it, and told c1."""
+    """n1 replaces the command of c1 with that of c2, applies it, and notifies c1."""
     told = [call.result for call in world.history.of("c1")] == [Overwritten()]
     return told and world["n1"].state == 2
 
@@ -644,7 +644,7 @@ def a_deposed_leader_learns_what_was_chosen(world: World) -> bool:
 
 @reachable(third_leader)
 def the_higher_of_two_reports_is_adopted(world: World) -> bool:
-    """n3 proposes the command of the second leader, and n1 gives up that of the first for it."""
+    """n3 proposes the second leader's command, and n1 replaces the first leader's with it."""
     leader, first = world["n3"], world["n1"]
     proposed = leader.role is Role.LEADER and [each.operation.client for each in leader.log]
     return proposed == ["c2"] and first.log == leader.log
@@ -652,13 +652,13 @@ def the_higher_of_two_reports_is_adopted(world: World) -> bool:
 
 @reachable(gap)
 def a_gap_is_filled_with_a_no_op(world: World) -> bool:
-    """The second command is applied, and the first is not any more."""
+    """The second command is applied, and a no-op takes the slot of the first."""
     return world["n3"].chosen == 2 and world["n3"].at(1).operation is None
 
 
 @reachable(overtaken)
 def who_is_overtaken_learns_it_from_what_was_chosen(world: World) -> bool:
-    """n1 gives way though nobody has rejected its ballot."""
+    """n1 steps down although nobody has rejected its ballot."""
     return world["n1"].chosen == 2 and world["n1"].ballot == world["n3"].ballot
 
 
@@ -676,14 +676,14 @@ def one_server_answers_through_two_crashes(world: World) -> bool:
 
 @reachable(in_time)
 def both_clients_are_answered_in_time(world: World) -> bool:
-    """Neither lost a message: they wait for ever then."""
+    """Both clients get a response. A client whose message is lost would wait forever."""
     done = [each for each in world.history.completed if not isinstance(each.result, NotLeader)]
     return len(done) == 2
 
 
 @reachable(rough_seas)
 def a_client_finds_the_leader(world: World) -> bool:
-    """c2 is refused at first, and has a result in the end."""
+    """c2 is refused at first, and eventually gets a result."""
     answers = [call.result for call in world.history.of("c2") if call.done]
     refused = isinstance((answers or [None])[0], NotLeader)
     return refused and isinstance(answers[-1], bool)

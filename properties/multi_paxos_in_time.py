@@ -120,7 +120,7 @@ class one_command_a_slot:
 
 @monitor(under_load)
 class what_is_chosen_was_accepted_by_a_quorum:
-    """At the time when some server first knows it."""
+    """A quorum has accepted a command by the time any server knows that it is chosen."""
 
     def __init__(self) -> None:
         self.chosen = Chosen()
@@ -141,7 +141,7 @@ class what_is_chosen_was_accepted_by_a_quorum:
 
 @monitor(under_load)
 class who_leads_knows_what_was_chosen:
-    """S3: the leader of a ballot has all that was chosen under lower ones."""
+    """Section 3: a ballot's leader has every command chosen in lower ballots."""
 
     def __init__(self) -> None:
         self.chosen = Chosen()
@@ -173,7 +173,7 @@ class who_leads_knows_what_was_chosen:
 
 @monitor(under_load)
 class counts_are_linearizable(CountsAreLinearizable):
-    """Clients see one machine."""
+    """The history is linearizable."""
 
 
 one_leader_a_ballot_in_time = one_leader_a_ballot.over(under_load, "one_leader_a_ballot_in_time")
@@ -192,7 +192,7 @@ def every_client_is_done(world: World) -> bool | str:
 
 @eventually(under_load)
 def a_majority_follows_one_leader_and_keeps_up(world: World) -> bool | str:
-    """Whoever is cut off or down may lag, and think what it likes."""
+    """A majority is up to date with one leader. Partitioned or crashed servers may lag."""
     servers = servers_of(world)
     for leader in leaders_of(world):
         followers = [
@@ -210,6 +210,6 @@ def a_majority_follows_one_leader_and_keeps_up(world: World) -> bool | str:
 
 @reachable(under_load)
 def the_leader_changes_under_load(world: World) -> bool:
-    """Commands of clients were chosen under two ballots."""
+    """Client commands are chosen in two different ballots."""
     entries = [e for server in servers_of(world) for e in server.log[: server.chosen] if e]
     return len({entry.ballot for entry in entries if entry.operation is not None}) > 1

@@ -77,7 +77,7 @@ def over_the_default_link() -> World:
 
 @eventually(over_the_default_link)
 def everything_has_arrived_in_the_end(world: World) -> bool:
-    """A default link routes."""
+    """The default link delivers every message."""
     return len(world["receiver"].seen) == 5
 
 
@@ -95,7 +95,7 @@ def over_a_narrow_link() -> World:
 
 @always(over_a_narrow_link)
 def messages_queue_for_bandwidth(world: World) -> bool | str:
-    """Two that were sent together arrive at least as far apart as the second takes to leave."""
+    """Two messages sent together arrive at least the second one's transmission time apart."""
     times = sorted(world["receiver"].seen.values())
     for one, two in pairwise(times):
         if two - one < SECOND:
@@ -126,7 +126,7 @@ def a_partition_while_a_message_is_on_its_way() -> World:
 
 @always(a_partition_while_a_message_is_on_its_way)
 def nothing_crosses_a_partition(world: World) -> bool:
-    """Not even what was sent before it."""
+    """No message crosses a partition, even if it was sent before the partition began."""
     return 1 not in world["receiver"].seen
 
 
@@ -155,7 +155,7 @@ def partitions_that_overlap() -> World:
 
 @always(partitions_that_overlap)
 def a_partition_lasts_until_its_own_end(world: World) -> bool | str:
-    """Whatever else ends before."""
+    """The end of another fault does not heal a partition."""
     early = [number for number in world["receiver"].seen if number < 5]
     return not early or f"{early} crossed a partition that had not ended"
 

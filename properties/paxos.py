@@ -231,7 +231,7 @@ def agreement(world: World) -> bool | str:
 
 @always(duel)
 def validity(world: World) -> bool | str:
-    """Only a value that has been proposed may be chosen; None is no value."""
+    """Only a proposed value may be chosen. None is not a value."""
     proposed = {node.proposal for node in nodes_of(world)} - {None}
     proposed |= {each.operation.value for _, calls in world.history.lanes for each in calls}
     told = [node.chosen for node in nodes_of(world) if node.chosen is not None]
@@ -259,7 +259,7 @@ def learned_is_chosen(world: World) -> bool | str:
 
 @always(duel)
 def a_choice_is_final(world: World) -> bool | str:
-    """P2c: whatever majority is asked once a value is chosen, it reports that value.
+    """P2c: once a value is chosen, every majority reports that value.
 
     So it was accepted under one ballot: by so many under several, it may yet give way.
     """
@@ -282,7 +282,7 @@ answers_are_of_one_choice = linearizable(two_clients, StickyRegister())
 
 @step_always(duel)
 def promises_are_kept(before: World, after: World) -> bool | str:
-    """P1a: nothing below its promise is accepted, and no promise is taken back, nor a decision."""
+    """P1a: a node accepts nothing below its promise, and never retracts a promise or decision."""
     for node in nodes_of(before):
         now = after[node.name]
         if now.promised < node.promised:
@@ -298,7 +298,7 @@ def promises_are_kept(before: World, after: World) -> bool | str:
 
 @always(duel)
 def one_value_a_ballot(world: World) -> bool | str:
-    """A proposal's ballot tells it from all others."""
+    """Each ballot has at most one proposal."""
     proposals = [node.accepted for node in nodes_of(world) if node.accepted is not None]
     for one, other in combinations(proposals, 2):
         if one.ballot == other.ballot and one.value != other.value:
@@ -321,7 +321,7 @@ def who_wants_a_decision_tries_again(world: World) -> bool | str:
 
 @always(bystander)
 def who_knows_nothing_asks(world: World) -> bool | str:
-    """A live node that knows no decision asks for it from time to time."""
+    """A live, undecided node periodically asks for the decision."""
     for node in nodes_of(world):
         if node.is_up and node.chosen is None and "catch up" not in node.timers:
             return f"{node.name} does not ask"
@@ -330,7 +330,7 @@ def who_knows_nothing_asks(world: World) -> bool | str:
 
 @always(two_clients)
 def who_learns_answers(world: World) -> bool | str:
-    """A node that knows the decision has no client that waits for it, whoever decided."""
+    """A node that knows the decision has responded to all its clients, whichever node decided."""
     for node in nodes_of(world):
         if node.chosen is not None and node.waiting:
             return f"{node.name} knows {node.chosen!r}, and {node.waiting[0].client} waits"
@@ -339,7 +339,7 @@ def who_learns_answers(world: World) -> bool | str:
 
 @always(one_proposer)
 def no_client_is_forgotten(world: World) -> bool | str:
-    """A client that waits has its request or its answer on its way, or a node that knows of it.
+    """A waiting client's request or response is in flight, or some node holds its request.
 
     This is for nodes that do not crash: what a client asked does not survive that.
     """
@@ -353,7 +353,7 @@ def is_awaited(world: World, operation: Operation) -> bool:
 
 @quiescent(one_proposer)
 def everyone_learns(world: World) -> bool | str:
-    """When nothing is left to do, live nodes know the decision, unless they have no value."""
+    """In a quiescent state all live nodes know the decision, unless none of them has a value."""
     live = [node for node in nodes_of(world) if node.is_up]
     behind = [node.name for node in live if node.chosen is None]
     if behind and any(node.proposal is not None or node.accepted is not None for node in live):
@@ -370,7 +370,7 @@ def everyone_learns_in_the_end(world: World) -> bool | str:
 
 @always(one_node)
 def a_node_alone_decides_at_once(world: World) -> bool:
-    """It has nobody to wait for."""
+    """A single node decides without waiting."""
     return all(node.chosen is not None for node in nodes_of(world) if node.proposal is not None)
 
 
@@ -414,7 +414,7 @@ everyone_learns_after_a_crash = everyone_learns.over(proposer_crashes)
 
 @reachable(duel)
 def two_values_are_proposed(world: World) -> bool:
-    """In two ballots: allowed, since only one of them can still be chosen."""
+    """Two ballots propose different values. This is allowed, because only one can be chosen."""
     return (world["n1"].value, world["n2"].value) == ("x", "y")
 
 
@@ -425,7 +425,7 @@ def a_decision_is_lost_and_asked_for(world: World) -> bool:
 
 @reachable(second_attempt)
 def the_second_attempt_adopts_what_the_first_left_behind(world: World) -> bool:
-    """n1 has a value of its own, and finds n2's in the promises."""
+    """n1 has its own value, but adopts the value of n2 from the promises."""
     return world["n1"].ballot.round == 2 and world["n1"].value == "y"
 
 
@@ -437,7 +437,7 @@ def both_values_are_accepted_in_spite_of_a_crash(world: World) -> bool:
 
 @reachable(proposer_crashes)
 def the_restarted_proposer_is_told(world: World) -> bool:
-    """n2 has finished the attempt meanwhile."""
+    """n2 finishes the attempt, and the restarted proposer learns the decision."""
     return world["n1"].chosen == "x" and world["n1"].ballot.round == 0 < world["n2"].promised.round
 
 
@@ -448,7 +448,7 @@ def a_client_gets_the_value_of_another(world: World) -> bool:
 
 @reachable(one_proposer)
 def an_acceptor_finishes_what_the_proposer_began(world: World) -> bool:
-    """n2 decides under a ballot of its own, while n1 waits; then c1 gets its answer."""
+    """n2 decides in its own ballot while n1 waits; then c1 gets its response."""
     answered = [each.result for each in world.history.completed] == ["x"]
     return answered and world["n1"].accepted.ballot == (2, "n2")
 
@@ -461,7 +461,7 @@ def two_crashes_change_nothing(world: World) -> bool:
 
 @reachable(in_time)
 def a_later_attempt_decides(world: World) -> bool:
-    """The first ones got into each other's way."""
+    """The first ballots preempt each other, and a later one decides."""
     learned = [node for node in nodes_of(world) if node.chosen is not None]
     return any(node.promised.round > 1 for node in learned)
 

@@ -81,7 +81,7 @@ def under_load(
 
 @monitor(under_load)
 class one_value_is_chosen_for_ever:
-    """Agreement: all that nodes have learnt and clients were told, at whatever time, is one."""
+    """Agreement: all nodes and clients only ever learn the same value."""
 
     def __init__(self) -> None:
         self.chosen: Any = None
@@ -104,7 +104,7 @@ promises_are_kept_under_load = promises_are_kept.over(under_load, "promises_are_
 
 @eventually(under_load)
 def every_client_is_told(world: World) -> bool | str:
-    """Twice, by whichever node."""
+    """Every client receives the decision twice, from any node."""
     waiting = []
     for name, calls in world.history.lanes:
         if "~" not in name and sum(each.done for each in calls) < 2:
@@ -114,7 +114,7 @@ def every_client_is_told(world: World) -> bool | str:
 
 @eventually(under_load)
 def a_majority_learns(world: World) -> bool | str:
-    """Whoever is cut off or down may not."""
+    """A majority learns the decision. Partitioned or crashed nodes may not."""
     nodes = nodes_of(world)
     behind = [node.name for node in nodes if node.chosen is None]
     return 2 * len(behind) < len(nodes) or f"{' '.join(behind)} did not learn"
@@ -122,6 +122,6 @@ def a_majority_learns(world: World) -> bool | str:
 
 @reachable(under_load)
 def a_third_ballot_decides(world: World) -> bool:
-    """Attempts got into each other's way."""
+    """Earlier ballots preempt each other, and a third decides."""
     learned = [node for node in nodes_of(world) if node.chosen is not None]
     return any(node.accepted and node.accepted.ballot.round > 2 for node in learned)

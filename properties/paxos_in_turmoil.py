@@ -75,7 +75,7 @@ def all_propose(kind: type[PaxosNode] = PaxosNode, size: int = 4) -> World:
 
 @monitor(all_propose)
 class what_proposers_count_was_said(Acceptors):
-    """Under their present ballot."""
+    """Proposers count only responses that were sent for their current ballot."""
 
     FIELDS = "promised accepted chosen ballot promised_by accepted_by"
 
@@ -115,7 +115,7 @@ def many_ballots(
 
 @monitor(many_ballots)
 class what_leaders_count_was_said(Acceptors):
-    """And a state is what the chosen commands lead to, each once."""
+    """Leaders count only responses that were sent, and each chosen command is applied once."""
 
     FIELDS = "ballot role log chosen state promised_by accepted_by"
 
@@ -152,12 +152,12 @@ class what_leaders_count_was_said(Acceptors):
 
 @monitor(many_ballots)
 class clients_see_one_text(turmoil.ClientsSeeOneText):
-    """Whoever leads."""
+    """Linearizability, across changes of leader."""
 
 
 @eventually(many_ballots)
 def all_is_written_everywhere(world: World) -> bool | str:
-    """And all name one leader."""
+    """Every server has all writes, and all name the same leader."""
     if (
         len(named := {each.status().leader for each in world.nodes(MultiPaxosNode)}) > 1
         or None in named
@@ -168,7 +168,7 @@ def all_is_written_everywhere(world: World) -> bool | str:
 
 @reachable(many_ballots)
 def commands_of_more_ballots_than_servers_are_chosen(world: World) -> bool:
-    """So one of them has led twice."""
+    """Commands are chosen in more ballots than there are servers, so one has led twice."""
     first = world["n1"]
     return len({each.ballot for each in first.log[: first.chosen]}) > 3
 

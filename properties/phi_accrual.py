@@ -99,14 +99,14 @@ def phi_of(world: World) -> float:
 
 @step_always(a_process_and_a_watcher)
 def last_heard_never_goes_back(before: World, after: World) -> bool | str:
-    """A heartbeat that was overtaken does not make the process look older."""
+    """A reordered heartbeat does not move `last_heard` back."""
     earlier, later = (world["watcher"].detector.last_heard for world in (before, after))
     return earlier is None or later >= earlier or f"last heard went from {earlier} to {later}"
 
 
 @step_always(a_process_and_a_watcher)
 def what_is_not_newer_says_nothing(before: World, after: World) -> bool:
-    """A copy, or a heartbeat that was overtaken, leaves the detector as it is."""
+    """A duplicated or reordered heartbeat leaves the detector unchanged."""
     old, new = before["watcher"], after["watcher"]
     is_late = new.heard > old.heard and new.newest == old.newest
     return not is_late or bool(new.detector == old.detector)
@@ -114,7 +114,7 @@ def what_is_not_newer_says_nothing(before: World, after: World) -> bool:
 
 @always(a_process_and_a_watcher)
 def a_fresh_heartbeat_clears(world: World) -> bool | str:
-    """At the time of the newest heartbeat there is no suspicion, whatever came after it."""
+    """There is no suspicion at the time of the newest heartbeat, whatever arrived after it."""
     watcher = world["watcher"]
     fresh = watcher.heard and watcher.now == watcher.newest
     return not fresh or phi_of(world) < 1 or f"phi is {phi_of(world):.1f}, and it beats"
@@ -133,7 +133,7 @@ def phi_is_a_number(world: World) -> bool:
 
 @always(a_process_and_a_watcher)
 def the_silent_are_suspected(world: World) -> bool | str:
-    """Ten intervals after the last heartbeat the process is gone, even where it was the first."""
+    """A process is suspected ten intervals after its last heartbeat, even if it sent only one."""
     watcher = world["watcher"]
     silence = watcher.now - watcher.newest
     gone = watcher.heard and silence >= 10
@@ -147,13 +147,13 @@ the_silent_are_suspected_again = the_silent_are_suspected.over(a_process_comes_b
 
 @reachable(a_process_and_a_watcher)
 def a_heartbeat_is_overtaken(world: World) -> bool:
-    """The third is heard, and the first comes after it."""
+    """The first heartbeat arrives after the third."""
     watcher = world["watcher"]
     return watcher.newest == 3 and watcher.heard == 1 and len(world.in_flight) == 2
 
 
 @reachable(a_process_and_a_watcher)
 def a_suspicion_is_taken_back(world: World) -> bool:
-    """Two intervals were missed, and the process is available again all the same."""
+    """The process misses two intervals, and then counts as available again."""
     detector = world["watcher"].detector
     return len(detector.intervals) > 2 and detector.intervals[-1] > 1 and phi_of(world) < 1

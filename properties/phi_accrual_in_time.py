@@ -135,7 +135,7 @@ class last_heard_never_goes_back:
 
 @monitor(in_rough_weather)
 class suspicion_is_a_number_that_grows:
-    """At any time asked: finite, 0 or more, and not less later."""
+    """Phi is always finite and non-negative, and never decreases between heartbeats."""
 
     def __call__(self, world: World, name: str) -> bool | str:
         for peer, detector in world[name].detectors.items():
@@ -150,7 +150,7 @@ class suspicion_is_a_number_that_grows:
 
 @eventually(in_rough_weather)
 def a_majority_suspects_who_is_down_alone(world: World) -> bool | str:
-    """More than half trust each other, and suspect everyone who is down."""
+    """A majority trust each other, and suspect every crashed node."""
     watchers = world.nodes(Watcher)
     down = {watcher.name for watcher in watchers if not watcher.is_up}
     views = {each.name: set(each.suspected) for each in watchers if each.is_up}
@@ -163,7 +163,7 @@ def a_majority_suspects_who_is_down_alone(world: World) -> bool | str:
 
 @reachable(in_rough_weather)
 def a_live_watcher_is_suspected(world: World) -> bool:
-    """No detector is right where messages may be late."""
+    """A live node is suspected, which no detector can avoid if messages may be late."""
     return any(world[name].is_up for each in world.nodes(Watcher) for name in each.suspected)
 
 

@@ -328,7 +328,7 @@ def rough_seas(kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options:
 
 @always(two_clients)
 def a_backup_holds_a_prefix_of_its_primarys_log(world: World) -> bool | str:
-    """Replica consistency: what a backup has applied is what its primary applied first."""
+    """Replica consistency: a backup's log is a prefix of its primary's."""
     for primary in servers_of(world):
         for backup in servers_of(world) if primary.is_primary else ():
             if backup.epoch != primary.epoch or backup.joined != primary.epoch:
@@ -352,7 +352,7 @@ def one_place_one_state(world: World) -> bool | str:
 
 @step_always(a_short_log)
 def a_backup_never_goes_back(before: World, after: World) -> bool | str:
-    """Once its log is a part of its primary's, nothing takes away from it in that epoch."""
+    """Once a backup's log is a prefix of its primary's, it only grows in that epoch."""
     for server in servers_of(before):
         now = after[server.name]
         if now.is_up and now.joined == server.joined and now.last < server.last:
@@ -362,7 +362,7 @@ def a_backup_never_goes_back(before: World, after: World) -> bool | str:
 
 @always(two_clients)
 def states_are_what_the_log_says(world: World) -> bool | str:
-    """No entry is applied twice or left out. (While the log is whole.)"""
+    """No entry is applied twice or skipped. Checked while the log has not been compacted."""
     for server in servers_of(world):
         if server.base != (0, 0):
             continue
@@ -405,7 +405,7 @@ def holds(server: NodeView, name: str, number: int) -> bool:
 
 @always(failover)
 def an_answered_command_is_on_enough_backups(world: World) -> bool | str:
-    """On those of the settled view: on all in mode SYNC, on one in mode SEMI_SYNC."""
+    """An acknowledged command is on all backups of the settled view (SYNC), or one (SEMI_SYNC)."""
     view, mode = world["views"].settled, world["n1"].mode
     for name, number in answered(world):
         backups = [each for each in view.backups if holds(world[each], name, number)]
@@ -416,7 +416,7 @@ def an_answered_command_is_on_enough_backups(world: World) -> bool | str:
 
 @always(failover)
 def answered_commands_survive(world: World) -> bool | str:
-    """The primary of the newest view has every command that any primary has answered."""
+    """The primary of the latest view has every acknowledged command."""
     view = world["views"].view
     for name, number in answered(world):
         if not holds(world[view.primary], name, number):
@@ -436,7 +436,7 @@ def one_primary_an_epoch(world: World) -> bool | str:
 
 @step_always(failover)
 def epochs_only_grow(before: World, after: World) -> bool | str:
-    """What a server has sealed stays sealed, crash or not."""
+    """A sealed epoch stays sealed, even across crashes."""
     for server in servers_of(before):
         if after[server.name].epoch < server.epoch:
             return f"{server.name} went back from epoch {server.epoch}"
@@ -445,7 +445,7 @@ def epochs_only_grow(before: World, after: World) -> bool | str:
 
 @always(failover)
 def clients_see_one_machine(world: World) -> bool | str:
-    """Linearizable: each command takes effect once, between its request and its answer."""
+    """Linearizability: each command takes effect once, between its request and its response."""
     return see_one_machine(world, KeyValue())
 
 
@@ -454,7 +454,7 @@ def clients_see_one_machine(world: World) -> bool | str:
 
 @always(failover)
 def what_is_unconfirmed_is_sent_again(world: World) -> bool | str:
-    """A primary with a backup behind, or with a view to settle, has its timer set.
+    """A primary with a lagging backup or an unsettled view has its resend timer set.
 
     So no client hangs because of a message between servers. For the loss of its request or of the
     answer it has a timeout of its own.
@@ -470,7 +470,7 @@ def what_is_unconfirmed_is_sent_again(world: World) -> bool | str:
 
 @quiescent(a_message_is_lost)
 def all_copies_agree_in_the_end(world: World) -> bool | str:
-    """Convergence, of servers that are up: same place, same state."""
+    """Live servers converge to the same log position and state."""
     ends = {server.last: server.state for server in servers_of(world) if server.is_up}
     return len(ends) == 1 or f"copies end at {ends}"
 
@@ -480,7 +480,7 @@ def all_copies_agree_in_the_end(world: World) -> bool | str:
 
 @reachable(failover)
 def a_new_primary_serves(world: World) -> bool:
-    """n2 leads without n1, and has answered."""
+    """n2 is the primary of a view without n1, and has served a client."""
     return world["n2"].is_primary and world["n2"].answered == 1
 
 
@@ -492,13 +492,13 @@ def a_write_survives_its_primary(world: World) -> bool:
 
 @reachable(failover)
 def two_servers_think_they_lead(world: World) -> bool:
-    """A deposed primary has not heard of it: that is what rule 1 is for."""
+    """A deposed primary does not know it yet, which is why sealing is needed."""
     return world["n1"].is_primary and world["n2"].is_primary
 
 
 @reachable(a_deposed_primary_returns)
 def a_write_that_nobody_answered_is_undone(world: World) -> bool:
-    """n1 takes the state of n2 in the place of its own."""
+    """n1 replaces its own state with that of n2."""
     return bool(world["n1"].base[0]) and world["n1"].last == world["n2"].last
 
 
@@ -514,7 +514,7 @@ def a_backup_goes_on_from_a_snapshot(world: World) -> bool:
 
 @reachable(failover, mode="async")
 def known_limit_async_loses_answered_commands(world: World) -> bool:
-    """What mode ASYNC promises is less: the copies agree, on less than was answered."""
+    """In mode ASYNC the replicas converge, but may lose acknowledged commands."""
     return answered_commands_survive(world) is not True
 
 

@@ -103,7 +103,7 @@ def a_link_is_cut(
 
 @monitor(under_load)
 class counts_are_linearizable(CountsAreLinearizable):
-    """Clients see one machine, in modes SYNC and SEMI_SYNC."""
+    """The history is linearizable in modes SYNC and SEMI_SYNC."""
 
     def is_owed(self, world: World, command: Any) -> bool:
         return world["n1"].mode is not Mode.ASYNC
@@ -111,7 +111,7 @@ class counts_are_linearizable(CountsAreLinearizable):
 
 @monitor(under_load)
 class one_primary_an_epoch_ever:
-    """No two servers ever order commands in one epoch, not even if one has crashed since."""
+    """No epoch ever has two primaries, counting those that have since crashed."""
 
     def __init__(self) -> None:
         self.primaries: dict[int, str] = {}
@@ -131,7 +131,7 @@ epochs_only_grow_under_load = epochs_only_grow.over(under_load, "epochs_only_gro
 
 @monitor(under_load)
 class answers_are_on_enough_backups:
-    """Whenever a primary has moved: what it answered is where its mode says, and survives."""
+    """After each step of a primary, acknowledged commands are replicated as its mode requires."""
 
     def __init__(self) -> None:
         self.answered: dict[str, int] = {}

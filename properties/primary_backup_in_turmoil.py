@@ -32,7 +32,7 @@ def many_views(
 
 @monitor(many_views)
 class what_is_counted_is_of_this_epoch(turmoil.Audit):
-    """Confirmations and seals; and what was answered is in every later view."""
+    """Only this epoch's confirmations and seals count, and acknowledged commands survive."""
 
     FIELDS = (
         "epoch joined view base log last state sessions is_primary is_settled confirmed answered "
@@ -106,12 +106,12 @@ class what_is_counted_is_of_this_epoch(turmoil.Audit):
 
 @monitor(many_views)
 class clients_see_one_text(turmoil.ClientsSeeOneText):
-    """Whoever is primary."""
+    """Linearizability, across changes of primary."""
 
 
 @eventually(many_views)
 def all_is_written_everywhere(world: World) -> bool | str:
-    """So every server is in the view again."""
+    """Every server has all writes, and is back in the view."""
     return turmoil.all_is_written(world, PrimaryBackupServer)
 
 

@@ -361,7 +361,7 @@ def leader_completeness(world: World) -> bool | str:
 
 @always(rivals)
 def state_machine_safety(world: World) -> bool | str:
-    """No two servers apply different commands at one index, so equal indices are equal states."""
+    """No two servers apply different commands at one index, so equal indices have equal states."""
     for one, other in combinations(servers_of(world), 2):
         applied = min(one.commit_index, other.commit_index)
         if differ(one.log, other.log, applied):
@@ -386,7 +386,7 @@ def terms_only_grow(before: World, after: World) -> bool | str:
 
 @step_always(elections)
 def one_vote_a_term(before: World, after: World) -> bool | str:
-    """Figure 2: a vote that was cast in a term stays as it is in that term."""
+    """Figure 2: a server never changes its vote within a term."""
     for server in servers_of(before):
         now = after[server.name]
         cast = server.voted_for is not None and now.current_term == server.current_term
@@ -420,7 +420,7 @@ def committed_entries_are_on_a_majority(world: World) -> bool | str:
 
 @always(elections)
 def who_does_not_lead_will_stand(world: World) -> bool | str:
-    """Section 5.2: a live server that is no leader has its election timer set."""
+    """Section 5.2: a live server that is not the leader has its election timer set."""
     for server in servers_of(world):
         leads = server.role is Role.LEADER
         if server.is_up and not leads and "election" not in server.timers:
@@ -430,7 +430,7 @@ def who_does_not_lead_will_stand(world: World) -> bool | str:
 
 @always(rivals)
 def who_leads_beats(world: World) -> bool | str:
-    """Section 5.2: a leader keeps its followers quiet."""
+    """Section 5.2: a leader sends heartbeats, which keep followers from starting elections."""
     for leader in leaders_of(world):
         if leader.heartbeat_seconds is not None and "heartbeat" not in leader.timers:
             return f"{leader.name} leads, and its heartbeat has stopped"
@@ -442,7 +442,7 @@ def who_leads_beats(world: World) -> bool | str:
 
 @always(rivals)
 def clients_see_one_machine(world: World) -> bool | str:
-    """Section 8: linearizable, so each command takes effect once, between request and answer.
+    """Section 8: linearizability. Each command takes effect once, between request and response.
 
     A refusal speaks of one copy of a request. So this is for networks that make no copies, and for
     servers that lead no more once they have refused.
@@ -452,7 +452,7 @@ def clients_see_one_machine(world: World) -> bool | str:
 
 @always(copied_requests)
 def one_result_a_command(world: World) -> bool | str:
-    """A command has one result, however often it is asked for, and whoever answers."""
+    """A command has one result, however often it is retried and whichever server responds."""
     for name, calls in world.history.lanes:
         for number in range(1, len(calls) + 1):
             answers = answers_of(world, name, number)
@@ -464,7 +464,7 @@ def one_result_a_command(world: World) -> bool | str:
 
 @always(in_order)
 def no_command_is_dropped_silently(world: World) -> bool | str:
-    """An open command is on its way, or in a log and not committed yet, or its answer is coming."""
+    """An outstanding command is in flight, uncommitted in a log, or has a response in flight."""
     return nobody_is_forgotten(world, is_pending)
 
 
@@ -482,7 +482,7 @@ def is_pending(world: World, operation: Operation) -> bool:
 
 @always(cluster_of_one)
 def a_cluster_of_one_commits_at_once(world: World) -> bool:
-    """It has nobody to wait for."""
+    """A single server commits without waiting."""
     return all(leader.commit_index == leader.log.last_index for leader in leaders_of(world))
 
 
@@ -533,7 +533,7 @@ no_command_is_dropped_in_rough_seas = no_command_is_dropped_silently.over(rough_
 
 @reachable(elections)
 def two_leaders_in_two_terms(world: World) -> bool:
-    """The old one has not heard of the new one: allowed, and what makes stale messages."""
+    """The old leader has not heard of the new one. This is allowed, and causes stale messages."""
     return len(leaders_of(world)) == 2
 
 
@@ -566,7 +566,7 @@ def every_request_is_answered(world: World) -> bool:
 
 @reachable(rivals)
 def an_entry_is_overwritten(world: World) -> bool:
-    """n1 has given up c1's command for c2's, committed it, and told c1."""
+    """n1 replaces the command of c1 with that of c2, commits it, and notifies c1."""
     first = world["n1"]
     told = [call.result for call in world.history.of("c1")] == [Overwritten()]
     return told and first.state == 2
@@ -580,7 +580,7 @@ def the_old_entry_is_lost_after_all(world: World) -> bool:
 
 @reachable(late_reply)
 def the_next_leader_was_not_told(world: World) -> bool:
-    """The late reply is heard, and n2 leads term 4 without what it seems to confirm."""
+    """The late reply arrives, and n2 leads term 4 without the entry that it seems to confirm."""
     return world["n2"].role is Role.LEADER
 
 
@@ -592,7 +592,7 @@ def one_server_answers_through_two_crashes(world: World) -> bool:
 
 @reachable(rough_seas)
 def a_client_finds_the_leader(world: World) -> bool:
-    """c2 is refused at first, and has a result in the end."""
+    """c2 is refused at first, and eventually gets a result."""
     answers = [call.result for call in world.history.of("c2") if call.done]
     refused = answers[:1] == [NotLeader("n1")]
     return refused and isinstance(answers[-1], bool)

@@ -305,7 +305,7 @@ class leader_completeness:
 
 @monitor(changes_under_load)
 class what_is_committed_stays_so:
-    """A server that is up takes nothing back, and nobody discards what is not committed."""
+    """A live server never retracts a commit, and no server compacts uncommitted entries."""
 
     def __init__(self) -> None:
         self.most: dict[str, int] = {}
@@ -327,7 +327,7 @@ class what_is_committed_stays_so:
 
 @always(changes_under_load)
 def a_command_counts_once(world: World) -> bool | str:
-    """However often it was asked for, and never behind a later one of its client."""
+    """A retried command is applied once, and never after a later command of its client."""
     for server in servers_of(world):
         again = dict(server.state or ()).get("again")
         if again is not None:
@@ -337,7 +337,7 @@ def a_command_counts_once(world: World) -> bool | str:
 
 @monitor(changes_under_load)
 class counts_are_linearizable(CountsAreLinearizable):
-    """Clients see one machine, whether what they ask is in the log or not."""
+    """The history is linearizable, including reads that bypass the log."""
 
     def __call__(self, world: World, name: str) -> bool | str:
         return not is_clerk(name) or super().__call__(world, name)
@@ -353,7 +353,7 @@ def every_client_is_done(world: World) -> bool | str:
 
 @eventually(changes_under_load)
 def every_change_is_made(world: World) -> bool | str:
-    """The client who asks for them has been answered, and a leader uses the last of them."""
+    """Every membership change gets a response, and a leader uses the last configuration."""
     servers = servers_of(world)
     first = tuple(each.name for each in servers if not each.joins)
     spare = tuple(each.name for each in servers if each.joins)
@@ -371,7 +371,7 @@ def every_change_is_made(world: World) -> bool | str:
 
 @reachable(changes_under_load)
 def a_server_is_sent_a_snapshot(world: World) -> bool:
-    """One that has joined holds nothing of what came before."""
+    """A server that joined holds none of the earlier log entries."""
     return any(each.joins and each.snapshot.index and each.log.offset for each in servers_of(world))
 
 
@@ -382,14 +382,14 @@ def two_majorities_decide_together(world: World) -> bool:
 
 @reachable(changes_under_load)
 def a_server_that_was_removed_votes_again(world: World) -> bool:
-    """After the last change. Where a server joins, n1 is the first to go, and comes back."""
+    """A removed server votes again after the last change. If a server joins, that is n1."""
     was_removed = any(each.joins for each in servers_of(world))
     return was_removed and every_change_is_made(world) is True and world["n1"].current_term > 2
 
 
 @reachable(changes_under_load)
 def a_command_is_in_two_places_of_the_log(world: World) -> bool:
-    """Its client has repeated it, and it will be passed over the second time."""
+    """A retried command is in the log twice, and the second entry will be skipped."""
     for server in servers_of(world):
         commands = [entry.command for entry in server.log.entries if isinstance(entry.command, Add)]
         if len(commands) > len(set(commands)):
@@ -399,7 +399,7 @@ def a_command_is_in_two_places_of_the_log(world: World) -> bool:
 
 @reachable(leases_under_load)
 def a_leader_that_may_be_deposed_holds_a_lease(world: World) -> bool:
-    """It answers reads by itself, and another stands already."""
+    """A leader serves reads under its lease while another server is already a candidate."""
     return any(
         leader.lease_until is not None
         and any(each.role is Role.CANDIDATE for each in servers_of(world))

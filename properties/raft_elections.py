@@ -83,7 +83,7 @@ def a_follower_loses_touch(kind: type[RaftNode] = RaftNode) -> World:
 
 @step_always(a_follower_loses_touch)
 def who_hears_a_leader_votes_for_no_other(before: World, after: World) -> bool | str:
-    """Section 6.4.1: leases rest on this, whatever terms a server has heard of meanwhile."""
+    """Section 6.4.1: a follower of a live leader votes for nobody else. Leases depend on this."""
     for server in servers_of(before):
         now = after[server.name]
         hears = server.hears_leader and now.hears_leader
@@ -94,7 +94,7 @@ def who_hears_a_leader_votes_for_no_other(before: World, after: World) -> bool |
 
 @always(one_server_hears_nobody)
 def no_term_begins_while_a_leader_works(world: World) -> bool | str:
-    """Section 9.6: a server that hears nobody does not make the others change terms."""
+    """Section 9.6: an isolated server does not make the others change terms."""
     term = world["n1"].current_term
     for server in servers_of(world):
         if server.current_term > term:
@@ -104,7 +104,7 @@ def no_term_begins_while_a_leader_works(world: World) -> bool | str:
 
 @always(one_server_hears_nobody, pre_vote=False)
 def who_follows_a_leader_elects_no_other(world: World) -> bool | str:
-    """Section 4.2.3: without pre-vote n3 goes on to term 2, but it goes alone."""
+    """Section 4.2.3: without pre-vote n3 moves to term 2, but the others do not follow."""
     if world["n2"].current_term > 1:
         return "n2 followed n3 into another term, though it hears n1"
     return not leads(world, "n3")
@@ -127,7 +127,7 @@ def a_pre_vote_ends_in_a_leader(world: World) -> bool:
 
 @reachable(two_rivals)
 def both_rivals_stand(world: World) -> bool:
-    """A pre-vote promises nothing: n3 has granted one to both."""
+    """A pre-vote is not binding: n3 grants one to both candidates."""
     return world["n1"].role is world["n2"].role is Role.CANDIDATE
 
 

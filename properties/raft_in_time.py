@@ -344,7 +344,7 @@ reads_by_lease_are_linearizable_in_spite_of_a_late_order = clients_see_one_machi
 
 @eventually(five_in_time)
 def every_command_gets_through(world: World) -> bool:
-    """Whatever happened before: in peace a leader is found, and a majority follows it."""
+    """Once faults stop, a leader is elected and a majority follows it."""
     for leader in leaders_of(world):
         done = {name: leader.sessions.get(name, (0, None))[0] for name in ("c1", "c2")}
         followers = [each for each in servers_of(world) if each.commit_index == leader.commit_index]
@@ -365,5 +365,5 @@ def the_last_change_gets_through(world: World) -> bool:
 
 @eventually(one_takes_in_another)
 def a_server_gets_its_vote_though_there_is_always_more(world: World) -> bool:
-    """Section 4.2.1: one that keeps up need not have what was committed a moment ago."""
+    """Section 4.2.1: a learner that keeps up is promoted even if it lacks the latest commit."""
     return committed(world, "n1 n2")

@@ -29,7 +29,7 @@ def many_terms(kind: type[RaftNode] = RaftNode, settings: str = "plain", size: i
 
 @monitor(many_terms)
 class what_servers_believe_is_true(turmoil.Audit):
-    """Of votes, of the logs of followers, of what is committed, and of leases."""
+    """Each server's beliefs about votes, followers' logs, commits and leases are true."""
 
     FIELDS = (
         "current_term voted_for role leader votes log snapshot commit_index state sessions pending "
@@ -124,7 +124,7 @@ class what_servers_believe_is_true(turmoil.Audit):
 
 @monitor(many_terms)
 class clients_see_one_text(turmoil.ClientsSeeOneText):
-    """Reads too, of whichever server."""
+    """Linearizability, including reads at any server."""
 
 
 @eventually(many_terms)
@@ -134,7 +134,7 @@ def all_is_written_everywhere(world: World) -> bool | str:
 
 @reachable(many_terms)
 def commands_of_more_terms_than_servers_are_committed(world: World) -> bool:
-    """So one of them has led twice."""
+    """Commands are committed in more terms than there are servers, so one has led twice."""
     first = world["n1"]
     return len({each.term for each in first.log.entries[: first.commit_index]}) > 3
 

@@ -297,7 +297,7 @@ def members(configuration: Configuration) -> str:
 
 @always(two_changes)
 def configurations_in_force_intersect(world: World) -> bool | str:
-    """What the newest leader decides by, and what was committed last, share a server.
+    """Quorums of the latest leader's configuration and the latest committed one intersect.
 
     Two configurations that may decide at one time are never further apart than one change. A leader
     that was deposed decides nothing, however long it takes to hear of it.
@@ -319,7 +319,7 @@ def configurations_in_force_intersect(world: World) -> bool | str:
 
 @always(two_changes)
 def the_newest_configuration_in_the_log_is_used(world: World) -> bool | str:
-    """Section 4.1: from the moment it is appended, and no longer than it is there."""
+    """Section 4.1: a configuration applies as soon as it is appended, until it is removed."""
     for server in servers_of(world):
         newest = configurations(server, server.log.last_index)[-1]
         if server.is_up and server.configuration != newest:
@@ -339,7 +339,7 @@ def a_leader_that_has_left_leads_no_more(world: World) -> bool | str:
 
 @always(a_late_order)
 def who_names_a_leader_hears_it(world: World) -> bool | str:
-    """Else its clients are sent to a server that is gone, for ever where it learns of no other."""
+    """A server names only a leader that it hears from, so clients are not misdirected forever."""
     for server in servers_of(world):
         if server.leader not in (None, server.name) and not server.hears_leader:
             return f"{server.name} names {server.leader}, and has not heard it for long"
@@ -348,7 +348,7 @@ def who_names_a_leader_hears_it(world: World) -> bool | str:
 
 @always(a_deposed_leader_is_asked)
 def a_change_that_is_answered_is_in_force(world: World) -> bool | str:
-    """Who was told last that its change is made, while nobody else asked for one, finds it made."""
+    """The last acknowledged change is in force, unless another was requested concurrently."""
     calls = [call for name in ("a1", "a2") for call in world.history.of(name)]
     made = [call for call in calls if isinstance(call.result, Configuration)]
     last = [call for call in made if len(call.after) == len(calls) - 1]
@@ -362,7 +362,7 @@ def a_change_that_is_answered_is_in_force(world: World) -> bool | str:
 
 @always(a_joint_change_and_snapshots)
 def a_change_that_is_made_is_answered(world: World) -> bool | str:
-    """Section 4.3: whoever brings a change to its end answers, even if another began it."""
+    """Section 4.3: the leader that completes a change responds, even if another began it."""
     made = Configuration(frozenset({"n3"}), frozenset({"n2"}))
     is_made = any(
         configurations(server, server.commit_index)[-1] == made for server in servers_of(world)
@@ -431,7 +431,7 @@ def one_was_removed(kind: type[RaftNode] = RaftNode, pre_vote: bool = False) -> 
 
 @always(one_was_removed)
 def who_was_removed_disrupts_nobody(world: World) -> bool | str:
-    """Section 4.2.3: those that hear a leader ignore one that was removed and stands."""
+    """Section 4.2.3: followers of a live leader ignore a removed server's candidacy."""
     term = world["n1"].current_term
     if world["n2"].current_term > term:
         return f"n2 left n1, whom it hears, for term {world['n2'].current_term}"
@@ -456,13 +456,13 @@ def committed(world: World, voters: str) -> bool:
 
 @reachable(one_joins)
 def a_server_that_joined_counts(world: World) -> bool:
-    """n3 has confirmed what n2 has not even got."""
+    """n3 has confirmed an entry that n2 has not received."""
     return committed(world, "n1 n2 n3") and world["n2"].log.last_index < 2
 
 
 @reachable(one_joins)
 def a_change_is_taken_back(world: World) -> bool:
-    """n1 used it, then gave way to n2."""
+    """n1 uses a new configuration, and then loses it when n2 takes over."""
     first = world["n1"]
     alone = Configuration(frozenset({"n1", "n2"}))
     return first.current_term == 2 and first.configuration == alone and first.log.last_index == 2
@@ -511,14 +511,14 @@ def a_change_is_refused_or_redirected(world: World) -> bool:
 
 @reachable(a_joint_change)
 def both_halves_have_agreed(world: World) -> bool:
-    """n1 and n4 are on their own, and the client knows."""
+    """The cluster consists of n1 and n4, and the client has its response."""
     answers = [call.result for call in world.history.of("a1") if call.done]
     return answers == [Configuration(frozenset({"n1", "n4"}))]
 
 
 @reachable(a_joint_change)
 def the_old_half_alone_elects_nobody(world: World) -> bool:
-    """n2 knows of the joint configuration only, stands, and has the vote of n3 in vain."""
+    """n2 has only the joint configuration, and the vote of n3 is not enough to elect it."""
     second = world["n2"]
     alone = second.votes == {"n2", "n3"} and second.configuration.is_joint
     return alone and second.role is Role.CANDIDATE
@@ -526,7 +526,7 @@ def the_old_half_alone_elects_nobody(world: World) -> bool:
 
 @reachable(a_joint_change_and_snapshots)
 def a_change_is_finished_by_another_leader(world: World) -> bool:
-    """n2 leads, and has taken the votes from n1 and itself; a1 is to hear of it from n2."""
+    """n2 leads and completes the removal of n1 and itself as voters; it must respond to a1."""
     second = world["n2"]
     done = second.current_term == 2 and not second.configuration.is_joint
     return done and second.snapshot.configuration == second.configuration

@@ -86,7 +86,7 @@ every_theorem_with_reads_in_rough_seas = every_theorem.over(reads_in_rough_seas)
 
 @always(a_deposed_leader_is_asked)
 def only_leaders_have_reads_to_answer(world: World) -> bool | str:
-    """Who steps down refuses them, so that no client waits for ever."""
+    """A leader that steps down refuses its pending reads, so that no client waits forever."""
     for server in servers_of(world):
         if server.reads and server.role is not Role.LEADER:
             return f"{server.name} does not lead, and clients wait for it"
@@ -114,7 +114,7 @@ def a_new_leader_answers_a_read(world: World) -> bool:
 
 @reachable(a_new_leader_is_asked)
 def a_read_waits_for_a_commit(world: World) -> bool:
-    """n2 leads, and is not yet sure what is committed."""
+    """n2 leads, but does not yet know what is committed."""
     second = world["n2"]
     return bool(second.reads) and second.rounds != {} and second.commit_index < 3
 

@@ -93,7 +93,7 @@ def snapshots_in_rough_seas(kind: type[RaftNode] = RaftNode, every: int = 1) -> 
 
 @always(left_behind)
 def a_snapshot_is_the_applied_prefix(world: World) -> bool | str:
-    """Section 5: it stands for the entries up to its index, as every server has applied them."""
+    """Section 5: a snapshot equals the result of applying the entries up to its index."""
     for one in servers_of(world):
         kept = one.snapshot
         for other in servers_of(world):
@@ -120,7 +120,7 @@ snapshots_during_a_change_are_equal = snapshots_of_one_index_are_equal.over(a_ch
 
 @always(left_behind)
 def nothing_is_missing_between_snapshot_and_log(world: World) -> bool | str:
-    """Section 5.1: what is discarded is in the snapshot, and what is in the snapshot is applied."""
+    """Section 5.1: the snapshot covers all discarded entries, and only applied ones."""
     for server in servers_of(world):
         log, index = server.log, server.snapshot.index
         if not log.offset <= index <= log.last_index:
@@ -134,7 +134,7 @@ def nothing_is_missing_between_snapshot_and_log(world: World) -> bool | str:
 
 @step_always(left_behind)
 def snapshots_only_grow(before: World, after: World) -> bool | str:
-    """Figure 5.3, rule 5: an older one does not replace a newer one."""
+    """Figure 5.3, rule 5: an older snapshot never replaces a newer one."""
     for server in servers_of(before):
         if after[server.name].snapshot.index < server.snapshot.index:
             return f"{server.name} went back from its snapshot at {server.snapshot.index}"
@@ -143,7 +143,7 @@ def snapshots_only_grow(before: World, after: World) -> bool | str:
 
 @always(one_server_and_a_crash)
 def a_command_is_applied_once(world: World) -> bool | str:
-    """Section 6.3: however often a client's command arrives, also behind a snapshot."""
+    """Section 6.3: a duplicated command is applied once, even after a snapshot."""
     for server in servers_of(world):
         commands = server.state or ()
         if len(set(commands)) < len(commands):
@@ -186,7 +186,7 @@ def late_snapshots_and_dead_messages() -> World:
 
 @reachable(late_snapshots_and_dead_messages)
 def a_server_is_brought_up_by_a_snapshot(world: World) -> bool:
-    """n3 had nothing, and has all that was applied without a single entry."""
+    """n3 starts empty, and catches up without receiving a single entry."""
     third = world["n3"]
     heard = [each.message for each in world.in_flight_to("n3")]
     never = not any(getattr(each, "commit_index", 0) for each in heard)
@@ -195,7 +195,7 @@ def a_server_is_brought_up_by_a_snapshot(world: World) -> bool:
 
 @reachable(late_snapshots)
 def entries_behind_a_snapshot_are_kept(world: World) -> bool:
-    """n3 has entries that are not applied when a snapshot comes that ends before them."""
+    """n3 keeps its unapplied entries when a snapshot arrives that ends before them."""
     third = world["n3"]
     return third.snapshot.index == third.commit_index == 1 and third.log.last_index == 3
 

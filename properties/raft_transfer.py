@@ -68,7 +68,7 @@ election_safety_of_late_orders = election_safety.over(late_orders)
 
 @always(late_orders)
 def a_leader_that_hands_over_takes_nothing_on(world: World) -> bool | str:
-    """Step 1: else the other server would never be up to date."""
+    """Step 1: a leader accepts no commands during a transfer, so that the target can catch up."""
     for leader in leaders_of(world):
         under_way = leader.transfer
         if under_way is None or not under_way.told:

@@ -344,7 +344,7 @@ who_leads_beats_in_time = who_leads_beats.over(cluster_under_load, "who_leads_be
 
 @eventually(cluster_under_load)
 def every_client_is_served(world: World) -> bool | str:
-    """Each client has an answer to a command that it asked for since the faults have stopped.
+    """Each client gets a response to a command that it sent after the faults stopped.
 
     Not demanded of several plain servers: the paper's Raft has leaders that are heard and hear
     nobody, because of a cut that is one-way, and nothing ever deposes them (dissertation, 6.2).
@@ -365,7 +365,7 @@ def every_client_is_served(world: World) -> bool | str:
 
 @eventually(cluster_under_load)
 def a_majority_answers_whoever_asks(world: World) -> bool | str:
-    """Section 8: a server that does not lead refuses a request; it does not ignore it."""
+    """Section 8: a server that is not the leader refuses a request instead of ignoring it."""
     answered = {call.operation.command[2] for call in world.history.of("census") if call.done}
     servers = [server.name for server in world.nodes(RaftNode)]
     silent = [name for name in servers if name not in answered]

@@ -385,7 +385,7 @@ def a_lock_is_kept(**kinds: Any) -> World:
 
 @always(a_new_leader)
 def one_holder_at_a_time(world: World) -> bool | str:
-    """In no table two hold one lock, and no token is of two clients, whichever server gave it."""
+    """No table has two holders of one lock, and no two clients get the same token."""
     owners: dict[int, str] = {}
     found = list(grants_of(world))
     for server, table in tables_of(world):
@@ -404,7 +404,7 @@ def one_holder_at_a_time(world: World) -> bool | str:
 
 @step_always(a_nested_hold)
 def only_time_or_its_holder_takes_a_lock(before: World, after: World) -> bool | str:
-    """A hold ends once it is let go, or with the second round that goes by; a grant with them."""
+    """A hold ends only by release or after two rounds, and a grant ends with its last hold."""
     for server, entries in applied(before, after):
         now = {held.token: held for held in after[server.name].state.held}
         commands = [entry.command for entry in entries]
@@ -443,7 +443,7 @@ def applied(before: World, after: World) -> Iterator[tuple[NodeView, list[Entry]
 
 @always(a_new_leader)
 def tables_agree(world: World) -> bool | str:
-    """What has been applied alone says who holds what: no server's clock, and not who leads."""
+    """The lock table depends only on the applied log, not on clocks or on which server leads."""
     for (one, mine), (other, yours) in combinations(tables_of(world), 2):
         if one.commit_index == other.commit_index and mine != yours:
             return f"{one.name} and {other.name} have applied the same, and differ"
@@ -455,7 +455,7 @@ def tables_agree(world: World) -> bool | str:
 
 @always(a_new_leader)
 def tokens_only_grow(world: World) -> bool | str:
-    """A grant that was asked for when another was known has a larger token, whoever leads."""
+    """A grant requested after another was received has a higher token, across failovers."""
     for name, calls in world.history.lanes:
         for place, each in enumerate(calls):
             if not isinstance(each.result, Grant):
@@ -478,7 +478,7 @@ def tokens_only_grow(world: World) -> bool | str:
 
 @step_always(two_clients)
 def the_store_is_written_in_order_of_tokens(before: World, after: World) -> bool:
-    """Whoever oversleeps its lease is refused. A store whose disk fails is another story."""
+    """The store rejects writes under an expired lease's older token, unless its disk fails."""
     return after["store"].token >= before["store"].token
 
 
@@ -487,7 +487,7 @@ def the_store_is_written_in_order_of_tokens(before: World, after: World) -> bool
 
 @step_always(three_clients)
 def who_waits_longest_is_next(before: World, after: World) -> bool | str:
-    """First come, first served: but for who has given up."""
+    """Waiters are served first come, first served, unless they have given up."""
     for server, entries in applied(before, after):
         if len(entries) != 1:
             continue  # They may also be applied one by one, in some other step.
@@ -506,7 +506,7 @@ def who_waits_longest_is_next(before: World, after: World) -> bool | str:
 
 @always(three_clients)
 def nobody_waits_in_vain(world: World) -> bool | str:
-    """Who waits, waits once, for what another holds, and has asked for nothing else since."""
+    """A waiter is queued once, for a lock that another client holds, by its latest request."""
     for server, table in tables_of(world):
         waiting = [each.operation.client for each in table.waiting]
         if len(set(waiting)) < len(waiting):
@@ -524,7 +524,7 @@ def nobody_waits_in_vain(world: World) -> bool | str:
 
 @always(two_clients)
 def no_lease_lasts_for_ever(world: World) -> bool | str:
-    """A leader has a timer that ends rounds, nobody else has, and two rounds end a lease.
+    """Only the leader has a round timer, and two rounds end a lease.
 
     So nobody keeps a lock by dying.
     """
@@ -544,7 +544,7 @@ def no_lease_lasts_for_ever(world: World) -> bool | str:
 
 @always(two_clients)
 def no_hold_lasts_for_ever(world: World) -> bool | str:
-    """Two rounds end one that is not renewed, also where its client asks anew, and renews that.
+    """Two rounds end an unrenewed hold, even if its client acquires and renews another.
 
     Its release may have been lost, or the client may not know of it.
     """
@@ -564,20 +564,20 @@ def no_hold_lasts_for_ever(world: World) -> bool | str:
 
 @always(an_old_round_is_chosen)
 def who_renews_in_time_keeps_the_lock(world: World) -> bool:
-    """A lease lasts for a round at least, whoever leads meanwhile."""
+    """A lease lasts at least one round, across failovers."""
     return not any(isinstance(each.result, LockLost) for each in world.history.of("c2"))
 
 
 @always(a_lock_is_kept)
 def nobody_gets_a_lock_that_is_renewed(world: World) -> bool | str:
-    """Whoever is told `Renewed` has another lease."""
+    """A client that receives `Renewed` has a fresh lease."""
     waiting = world.history.of("c2")
     return not (waiting and waiting[0].done) or f"c2 is told {waiting[0].result}"
 
 
 @reachable(an_old_round_is_chosen)
 def a_lease_is_renewed_under_another_leader(world: World) -> bool:
-    """Two rounds of the same number are in the log, and one has counted."""
+    """The log has two `Expire` commands for the same round, and only one counts."""
     rounds = [entry.command for entry in world["n3"].log if entry]
     ends = [each for each in rounds if isinstance(each, Expire)]
     renewed = any(isinstance(each.result, Renewed) for each in world.history.of("c2"))
@@ -586,7 +586,7 @@ def a_lease_is_renewed_under_another_leader(world: World) -> bool:
 
 @eventually(in_time)
 def everyone_gets_the_lock(world: World) -> bool | str:
-    """Also those who wait for one that has died: each gets it as often as it insists."""
+    """Every client that keeps asking gets the lock, even if a holder crashes."""
     for name in ("c1", "c2", "c3"):
         grants = [grant for client, grant in grants_of(world) if client == name]
         if len(grants) < VISITS:
@@ -604,7 +604,7 @@ def both_write(world: World) -> bool:
 
 @reachable(two_clients)
 def a_stale_write_is_refused(world: World) -> bool:
-    """A client sleeps past its lease, and its write comes after that of the next holder."""
+    """A client sleeps past its lease, and its write arrives after the next holder's."""
     return any(
         isinstance(each.result, WriteRefused)
         for name in ("c1", "c2")
@@ -626,7 +626,7 @@ def the_inner_hold_is_let_go_before_the_outer(world: World) -> bool:
 
 @reachable(a_client_gives_up)
 def a_request_is_taken_back(world: World) -> bool:
-    """It was withdrawn while it waited, and so the lock goes to nobody in the end."""
+    """A request is withdrawn while it is queued, so the lock ends up free."""
     commands = [entry.command for entry in world["n1"].log.entries]
     return any(isinstance(each, WithdrawLock) for each in commands) and not world["n1"].state.held
 
@@ -647,7 +647,7 @@ def a_request_is_passed_on_and_granted(world: World) -> bool:
 
 @reachable(a_new_leader)
 def a_new_leader_grants_what_another_was_asked(world: World) -> bool:
-    """c1 asked the old leader, and waits; the new one lets the lease end, and grants it."""
+    """c1 asks the old leader and waits; the new one expires the lease and grants the lock."""
     granted = dict(grants_of(world))
     return "c2" in granted and "c1" in granted and granted["c2"].token < granted["c1"].token
 
@@ -672,7 +672,7 @@ def grants_go_on_in_time(world: World) -> bool:
 
 @reachable(a_client_oversleeps)
 def a_late_write_is_refused(world: World) -> bool:
-    """Kleppmann: c1 writes when c2 has written under a larger token, and is refused."""
+    """Kleppmann's scenario: c1 writes after c2 has used a higher token, and is rejected."""
     said = world["c1"].said
     return bool(said) and isinstance(said[0], WriteRefused) and world["store"].value == "c2"
 

@@ -35,7 +35,7 @@ BOTH = ("n1", "n2")
 def a_primary_returns(
     kind: type[PrimaryBackupServer] = PrimaryBackupServer, service: type[ViewService] = ViewService
 ) -> Story:
-    """n1 alone has b's command. It is left out, backs n2 up, takes over, and is backed up."""
+    """Only n1 has b's command. It is removed, becomes a backup, takes over, and gets a backup."""
     plot = """
         ask a; n1 n2; ask b; lose
         fire views check; fire views check; views n2; fire views check; views n2
@@ -88,7 +88,7 @@ def the_first_view_is_back_without_what_was_lost(world: World) -> bool:
 def a_tail_joins_twice(
     kind: type[ChainServer] = ChainServer, master: type[ChainMaster] = ChainMaster
 ) -> Story:
-    """n2 joins n1, is taken out without hearing of it, and joins again."""
+    """n2 joins n1, is removed without knowing it, and joins again."""
     plot = """
         ask a; fire master check; master n1 n2; fire master check; master n1 n2; n1 n2; ask b; n1 n2
         fire master check; master n1; fire master check; master n1; ask c

@@ -124,7 +124,7 @@ def last_told(world: World) -> dict[str, ServerStatus]:
 
 @eventually(roll_calls)
 def a_majority_tells_the_truth(world: World) -> bool | str:
-    """More than half name each other as alive, nobody who is down, and one leader that is up."""
+    """A majority report each other as alive, no crashed server, and the same live leader."""
     told, servers = last_told(world), world.nodes(Node)
     up = {each.name for each in servers if each.is_up}
     is_led = any(world.nodes(kind) for kind in (RaftNode, MultiPaxosNode, LeaderElection))

@@ -323,13 +323,13 @@ def only_a_member_raises_its_incarnation(world: World) -> bool | str:
 
 @step_always(one_prober)
 def incarnations_only_grow(before: World, after: World) -> bool:
-    """Through crashes too."""
+    """A member's incarnation never decreases, even across crashes."""
     return all(after[m.name].incarnation >= m.incarnation for m in members_of(before))
 
 
 @step_always(one_prober)
 def no_claim_comes_back(before: World, after: World) -> bool | str:
-    """What a member knows only gets stronger, but for a restart, after which it knows nothing."""
+    """A member's claims are only ever replaced by higher ones, until a restart clears them."""
     for member in members_of(before):
         now = after[member.name]
         for name, claim in member.claims.items() if member.is_up and now.is_up else ():
@@ -340,7 +340,7 @@ def no_claim_comes_back(before: World, after: World) -> bool | str:
 
 @always(one_prober)
 def who_is_here_says_so(world: World) -> bool:
-    """A member's claim of itself is its incarnation, and ALIVE until it leaves."""
+    """A member's claim about itself has its incarnation, and is ALIVE until it leaves."""
     return all(
         member.claims[member.name]
         == Claim(member.incarnation, Status.LEFT if member.has_left else Status.ALIVE)
@@ -355,7 +355,7 @@ def text_of(update: Update) -> str:
 
 @always(back_from_the_dead)
 def a_suspicion_heard_of_is_refuted(world: World) -> bool | str:
-    """Whatever is said of a member that is here: once it hears it, its answer overrides it."""
+    """A current member overrides any claim against it once it hears of it."""
     for member in here(world):
         said = [
             update
@@ -395,7 +395,7 @@ def verdicts(before: World, after: World, status: Status) -> Iterator[tuple[Node
 
 @step_always(one_prober)
 def nobody_dies_unsuspected(before: World, after: World) -> bool | str:
-    """Who declares a member dead has suspected that incarnation of it until the time was up."""
+    """A member is declared dead only after a suspicion of that incarnation has timed out."""
     for member, name, claim in verdicts(before, after, Status.DEAD):
         suspected = member.claims.get(name) == Claim(claim.incarnation, Status.SUSPECT)
         if not suspected or member.suspicions.get(name) != 1:
@@ -405,7 +405,7 @@ def nobody_dies_unsuspected(before: World, after: World) -> bool | str:
 
 @step_always(one_prober)
 def nobody_is_suspected_unprobed(before: World, after: World) -> bool | str:
-    """Who suspects a member has pinged it, and had others ping it, without an answer."""
+    """A member is suspected only after direct and indirect probes have failed."""
     for member, name, _ in verdicts(before, after, Status.SUSPECT):
         probe = member.probe
         if probe is None or probe.target != name or not probe.is_indirect:
@@ -437,7 +437,7 @@ def an_indirect_probe_is_one(world: World) -> bool | str:
 
 @always(one_prober)
 def nobody_vouches_for_another(world: World) -> bool | str:
-    """An ack that a delegate passes on was sent by the member that it speaks of."""
+    """A delegate relays only acks that the target itself has sent."""
     acks = [sent for sent in world.in_flight if isinstance(sent.message, Ack)]
     for sent in acks:
         ack = sent.message
@@ -452,7 +452,7 @@ def nobody_vouches_for_another(world: World) -> bool | str:
 
 @always(one_prober)
 def every_suspect_has_its_time(world: World) -> bool | str:
-    """A suspicion ends: it has so many periods left, and the timer of the period is set."""
+    """Every suspicion has a finite number of periods left, and the period timer is set."""
     for member in here(world):
         timed = {name for name, periods in member.suspicions.items() if periods > 0}
         if set(member.suspected_members) != timed or "period" not in member.timers:
@@ -462,7 +462,7 @@ def every_suspect_has_its_time(world: World) -> bool | str:
 
 @step_always(one_prober)
 def everyone_has_a_turn(before: World, after: World) -> bool | str:
-    """Section 4.3: a round is of everyone that is not gone."""
+    """Section 4.3: a round probes every member that is not dead and has not left."""
     for member in here(before):
         now = after[member.name]
         if now.is_up and not member.round and now.sequence > member.sequence:
@@ -477,7 +477,7 @@ def everyone_has_a_turn(before: World, after: World) -> bool | str:
 
 @step_always(one_prober)
 def what_is_learnt_is_passed_on(before: World, after: World) -> bool | str:
-    """A claim that is new to a member rides on its messages; on enough of them, before it stops."""
+    """A member piggybacks each new claim on enough messages before it stops."""
     for member in here(before):
         now = after[member.name]
         if not now.is_up or now.has_left:
@@ -501,13 +501,13 @@ def what_is_learnt_is_passed_on(before: World, after: World) -> bool | str:
 
 @always(first_steps)
 def calm_rounds_find_out(world: World) -> bool | str:
-    """Completeness: whatever happened, soon everyone knows who is up and who is not."""
+    """Completeness: soon after faults stop, every member knows which members are alive."""
     return wrong_views(rounds(world, 12)) or True
 
 
 @always(four_members)
 def calm_rounds_suspect_nobody(world: World) -> bool | str:
-    """Accuracy: where every ack comes in time, nobody is ever suspected, so nobody refutes."""
+    """Accuracy: if no ack is late, no member is suspected or has to refute."""
     for _ in range(8):
         world = rounds(world, 1)
         if said := wrong_views(world):
@@ -523,7 +523,7 @@ def a_cut_link_condemns_nobody(world: World) -> bool | str:
 
 @always(four_members)
 def after_a_partition_all_are_back(world: World) -> bool | str:
-    """Each side has buried the other, and once it is over, everyone is known to be alive."""
+    """Each side declares the other dead, and all are listed as alive once the partition heals."""
     apart = rounds(world, 10, both_ways(("m1", "m2"), ("m3", "m4")))
     if apart["m1"].dead_members != ("m3", "m4"):
         return f"m1 has not missed the other side: {wrong_views(apart)}"
@@ -532,7 +532,7 @@ def after_a_partition_all_are_back(world: World) -> bool | str:
 
 @always(four_members)
 def who_comes_last_hears_it_all(world: World) -> bool | str:
-    """m1 and m2 were each alone; m1 was back for long, and no news any more, before m2 came."""
+    """m1 and m2 were each isolated. m2 learns of m1's return after that gossip has ended."""
     alone = both_ways(("m1",), ("m2", "m3", "m4")) | both_ways(("m2",), ("m1", "m3", "m4"))
     one_back = rounds(rounds(world, 10, alone), 10, both_ways(("m2",), ("m1", "m3", "m4")))
     return wrong_views(rounds(one_back, 8)) or True
@@ -540,7 +540,7 @@ def who_comes_last_hears_it_all(world: World) -> bool | str:
 
 @always(one_has_left)
 def who_comes_back_hears_who_has_left(world: World) -> bool | str:
-    """From the others: who has left does not say so again."""
+    """A returning member learns from the others that a member has left."""
     later = rounds(world, 12)
     takes = {member.name: member.claims["m2"].status for member in here(later)}
     return set(takes.values()) == {Status.LEFT} or f"m2 has left, and is taken to be {takes}"
@@ -548,7 +548,7 @@ def who_comes_back_hears_who_has_left(world: World) -> bool | str:
 
 @always(hosts_are_watched)
 def a_watcher_knows_who_is_up(world: World) -> bool | str:
-    """Also after it has taken a node for dead that was cut off from it, or was down."""
+    """A monitor knows which nodes are up, even after declaring one dead in a partition or crash."""
     apart = both_ways(("m1",), ("n1",))
     for later in (rounds(world, 12), rounds(rounds(world, 12, apart), 12)):
         alive = tuple(node.name for node in later.nodes() if node.is_up)
@@ -559,7 +559,7 @@ def a_watcher_knows_who_is_up(world: World) -> bool | str:
 
 @eventually(in_time)
 def a_majority_knows_who_is_there(world: World) -> bool | str:
-    """More than half are up, take each other to be alive, and nobody else."""
+    """A majority are up, and list exactly each other as alive."""
     views = {member.name: member.alive_members for member in here(world)}
     for view in views.values():
         if 2 * len(view) > len(members_of(world)) and all(views.get(n) == view for n in view):
@@ -569,7 +569,7 @@ def a_majority_knows_who_is_there(world: World) -> bool | str:
 
 @always(newcomers)
 def who_joins_is_known_to_all(world: World) -> bool | str:
-    """m2 and m3 meet by way of m1."""
+    """m2 and m3 learn of each other through m1."""
     later = rounds(world, 8)
     known = {member.name: member.alive_members for member in here(later)}
     return set(known.values()) == {("m1", "m2", "m3")} or str(known)
@@ -577,7 +577,7 @@ def who_joins_is_known_to_all(world: World) -> bool | str:
 
 @always(the_first_was_away)
 def who_is_here_finds_the_group(world: World) -> bool | str:
-    """Whoever was restarted, and whoever was cut off meanwhile: all that are up list each other."""
+    """After restarts and partitions, all live members list each other."""
     later = rounds(world, 20)
     names = tuple(member.name for member in here(later))
     known = {member.name: member.alive_members for member in here(later)}
@@ -603,13 +603,13 @@ def a_member_is_buried(world: World) -> bool:
 
 @reachable(one_prober)
 def a_suspicion_is_refuted(world: World) -> bool:
-    """m2 has heard that it was suspected, and m1 takes it for alive again."""
+    """m2 hears that it is suspected, and m1 considers it alive again."""
     return world["m1"].claims["m2"] == Claim(1, Status.ALIVE)
 
 
 @reachable(back_from_the_dead)
 def the_buried_come_back(world: World) -> bool:
-    """m1 declared m2 dead, and everyone knows better."""
+    """m1 declared m2 dead, and now every member knows that it is alive."""
     claim = world["m1"].claims["m2"]
     told = any(
         Update("m2", 0, Status.DEAD) in getattr(sent.message, "updates", ())
@@ -620,7 +620,7 @@ def the_buried_come_back(world: World) -> bool:
 
 @reachable(one_prober)
 def a_delegate_saves_the_target(world: World) -> bool:
-    """The ack that m3 passed on is the only one that m1 has got."""
+    """The only ack that m1 receives is the one that m3 relays."""
     passed = any(
         isinstance(sent.message, Ack) and (sent.source, sent.target) == ("m3", "m1")
         for sent in world.in_flight

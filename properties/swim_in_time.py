@@ -118,7 +118,7 @@ no_claim_comes_back_in_rough_weather = no_claim_comes_back.over(
 
 @eventually(in_rough_weather)
 def a_majority_knows_who_is_there(world: World) -> bool | str:
-    """More than half of the members take each other to be alive, and who is down or left not to be.
+    """A majority list each other as alive, and no member that has crashed or left.
 
     Of one that is up, and badly connected, they may think what they like.
     """
@@ -142,7 +142,7 @@ who_is_there_is_known_where_one_leaves = a_majority_knows_who_is_there.over(
 
 @reachable(in_rough_weather)
 def a_member_is_buried_and_comes_back(world: World) -> bool:
-    """It has refuted its death, or lives again, and another knows it."""
+    """A member declared dead has refuted it or restarted, and another member knows."""
     members = here(world)
     return any(
         member.claims[other.name].status is Status.ALIVE and other.incarnation > 1

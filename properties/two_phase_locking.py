@@ -135,6 +135,6 @@ readers_see_all_or_nothing = isolated(a_reader_of_both, "strict serializable")
 
 @reachable(reads_and_writes)
 def both_commit(world: World) -> bool:
-    """So what is claimed of transactions is not claimed of aborted ones alone."""
+    """Both transactions can commit, so the isolation checks do not see only aborted ones."""
     results = [call.result for call in world.history.completed]
     return len(results) == 2 and not any(isinstance(each, Aborted) for each in results)

@@ -1,4 +1,4 @@
-"""A catalogue of ways in which these protocols have been got wrong, and what catches each."""
+"""A catalogue of known bugs in these protocols, and the properties that catch each."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ HAZARDS = (
     Hazard(
         2,
         "Raft",
-        "a follower confirms its whole log, where the leader knows less of it",
+        "a follower acknowledges its whole log, not just the part that matches the leader's",
         raft.stale_tail_counted,
         raft.stale_tail_counted_and_lost,
     ),
@@ -38,7 +38,7 @@ HAZARDS = (
     Hazard(
         4,
         "Raft",
-        "who waits for an answer is kept by index, and gets another command's result",
+        "waiting clients are tracked by log index, so one gets another command's result",
         raft.anothers_result,
     ),
     Hazard(
@@ -63,7 +63,7 @@ HAZARDS = (
     Hazard(
         8,
         "Raft",
-        "term, vote or log are not on disk before the reply leaves",
+        "term, vote or log is not on disk before the reply is sent",
         raft.vote_lost_in_a_crash,
         raft.entry_lost_in_a_crash,
     ),
@@ -81,11 +81,13 @@ HAZARDS = (
         paxos.two_values_in_a_ballot,
         paxos.two_values_of_a_ballot_chosen,
     ),
-    Hazard(11, "Paxos", "a late answer completes a forgotten proposal", paxos.nothing_is_decided),
+    Hazard(
+        11, "Paxos", "a late response completes an abandoned proposal", paxos.nothing_is_decided
+    ),
     Hazard(
         12,
         "Paxos",
-        "a client is never answered, a node alone never decides, an attempt is never repeated",
+        "a client gets no response; a single node never decides; a ballot is never retried",
         paxos.client_never_answered,
         paxos.one_node_never_decides,
         paxos.attempt_never_repeated,
@@ -93,7 +95,7 @@ HAZARDS = (
     Hazard(
         13,
         "Paxos, Multi-Paxos",
-        "answers are counted instead of answerers",
+        "responses are counted instead of distinct responders",
         paxos.one_answer_counted_twice,
         multi_paxos.one_answer_counted_twice,
     ),
@@ -108,14 +110,14 @@ HAZARDS = (
     Hazard(
         15,
         "Multi-Paxos, Flexible Paxos",
-        "a late promise elects a deposed node again, under the other's ballot",
+        "a late promise re-elects a deposed node, under its successor's ballot",
         multi_paxos.anothers_ballot,
         flexible_paxos.anothers_ballot,
     ),
     Hazard(
         16,
         "Multi-Paxos, Flexible Paxos",
-        "an Accept is stored in the next free slot; an answer of one slot counts for another",
+        "an Accept is stored in the next free slot; a response for one slot counts for another",
         multi_paxos.stored_in_the_wrong_slot,
         multi_paxos.answer_counted_for_another_slot,
         flexible_paxos.stored_in_the_wrong_slot,
@@ -131,7 +133,7 @@ HAZARDS = (
     Hazard(
         18,
         "Multi-Paxos, Flexible Paxos",
-        "answers are counted by slot, without ballot and sender",
+        "responses are counted by slot, ignoring ballot and sender",
         multi_paxos.one_answer_counted_twice,
         flexible_paxos.one_answer_counted_twice,
     ),
@@ -169,14 +171,14 @@ HAZARDS = (
     Hazard(
         23,
         "Lock",
-        "the lease never expires: the holder dies and the waiter waits for ever",
+        "the lease never expires: the holder dies and the waiter waits forever",
         lock.a_lock_is_held_without_a_timer,
         lock.a_waiter_waits_for_ever,
     ),
     Hazard(
         24,
         "Lock",
-        "a hold inside a hold is not counted: the inner release frees the outer",
+        "reentrant holds are not counted: the inner release frees the lock",
         lock.an_inner_release_frees_the_outer_hold,
     ),
     Hazard(
@@ -203,22 +205,27 @@ HAZARDS = (
     Hazard(
         28,
         "SWIM",
-        "incarnations never rise: a partition marks healthy members dead for ever",
+        "incarnations never increase: a partition marks healthy members dead forever",
         swim.a_refutation_does_not_override,
         swim.healthy_members_stay_buried,
     ),
-    Hazard(29, "SWIM", "suspicions without faults", swim.nobody_fails_and_all_are_suspected),
+    Hazard(
+        29,
+        "SWIM",
+        "members are suspected without any fault",
+        swim.nobody_fails_and_all_are_suspected,
+    ),
     Hazard(
         30,
         "SWIM",
-        "an update rides on one message only, and is not passed on",
+        "an update is piggybacked on only one message, or is not passed on",
         swim.an_update_is_told_once,
         swim.an_update_is_not_passed_on,
     ),
     Hazard(
         31,
         "Phi accrual",
-        "a reordered heartbeat moves back what was last heard; one heartbeat is not enough",
+        "a reordered heartbeat moves last_heard back; one heartbeat is not enough to suspect",
         phi_accrual.last_heard_goes_back,
         phi_accrual.a_live_process_is_suspected,
         phi_accrual.one_heartbeat_is_not_enough,
@@ -233,34 +240,34 @@ HAZARDS = (
     Hazard(
         34,
         "CRDT store",
-        "a key learnt by gossip keeps the sender's replica id",
+        "a key learned by gossip keeps the sender's replica id",
         crdt.a_replica_writes_under_the_id_of_another,
         crdt.three_increments_count_as_two,
     ),
     Hazard(
         35,
         "LWW register",
-        "equal timestamps are not broken by replica id",
+        "timestamp ties are not broken by replica id",
         crdt.who_merges_whom_makes_a_difference,
         crdt.registers_differ_for_ever,
     ),
     Hazard(
         36,
         "Primary-backup",
-        "the backup applies in order of arrival",
+        "the backup applies entries in order of arrival",
         primary_backup.a_backup_applies_out_of_order,
         primary_backup.two_copies_differ,
     ),
     Hazard(
         37,
         "Primary-backup",
-        "a write is acknowledged without an answer from the backup",
+        "a write is acknowledged without a response from the backup",
         primary_backup.a_sync_write_is_on_no_backup,
     ),
     Hazard(
         38,
         "Primary-backup",
-        "one lost message diverges, or hangs the client, for ever",
+        "one lost message makes the replicas diverge, or the client hang, forever",
         primary_backup.one_lost_message_diverges_for_ever,
         primary_backup.one_lost_message_hangs_the_client,
     ),
@@ -273,20 +280,20 @@ HAZARDS = (
     Hazard(
         40,
         "Chain",
-        "reordering on a link diverges the chain",
+        "reordering on a link makes the servers diverge",
         chain.a_link_reorders_two_updates,
         chain.a_server_is_no_prefix_of_its_predecessor,
     ),
     Hazard(
         41,
         "Chain",
-        "any node serves reads: the head returns what may be lost",
+        "any node serves reads: the head returns uncommitted data",
         chain.the_head_answers_with_what_may_be_lost,
     ),
     Hazard(
         42,
         "CRAQ",
-        "dirty is a set of keys, not of versions; the clean check precedes the read",
+        "keys are marked dirty instead of versions; the clean check races with the read",
         craq.the_first_commit_cleans_two_versions,
         craq.a_read_goes_back_behind_two_writes,
         craq.a_clean_check_comes_too_early,
@@ -294,7 +301,7 @@ HAZARDS = (
     Hazard(
         43,
         "Multi-leader",
-        "what was there is read before a delay and written after it",
+        "a read-modify-write race in the merge loses a write",
         multi_leader.a_late_write_undoes_another,
         multi_leader.a_leader_takes_its_own_write_back,
     ),
