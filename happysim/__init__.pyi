@@ -57,6 +57,7 @@ from happysim.programs.errors import ProgramError, Stuck
 from happysim.programs.net.mail import Received, receive
 from happysim.programs.program import program, recorded
 from happysim.programs.schedulers.single_run import run_programs
+from happysim.programs.server import redis_server
 from happysim.protocols.chain import ChainMaster, ChainServer
 from happysim.protocols.client import ClientNode, ClusterClient
 from happysim.protocols.cluster import cluster_of
@@ -403,6 +404,7 @@ __all__ = [
     "receive",
     "recorded",
     "recovers",
+    "redis_server",
     "register_policy",
     "replay",
     "replay_in_time",

@@ -65,15 +65,17 @@ ORDERS = {
     ],
     "programs": [
         "config errors frames packets pending",
-        "blame clock heap scheduler tasks",
+        "blame clock engine heap scheduler tasks",
         "threads timers",
         "other_loop",
         "loop",
         "net",
         "http_clients shims",
         "states",
+        "servers",
         "schedulers",
         "program",
+        "server",
     ],
     "sim": [
         "covered losses runtime slow_links workers",

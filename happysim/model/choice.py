@@ -288,6 +288,11 @@ class Faults:
         partial_sends: Partial broadcasts: crashes that also keep some of a handler's messages from
             being sent. A handler that sends to n nodes has 2^n - 1 such crashes. A crash inside the
             first `Node.on_start` is explored only with this budget.
+        pauses: Stalls of a program, or of one of its threads or tasks, as in a long garbage
+            collection. A pause ends at any time from the first pending timer or TTL, to twice the
+            time until the last one plus a second. Nodes are untimed, so a search of them covers
+            every pause without this budget. A simulation ignores it, and has `Pause`.
+        pause_max: The longest pause in seconds, for a lease that is not a timer or a TTL.
 
     Raises:
         ScenarioError: If a budget is invalid, or lacks the crashes or restarts that it needs.
@@ -315,9 +320,14 @@ class Faults:
     upgrades: tuple[tuple[str, type], ...] = ()
     ignores_unknown: bool = False
     partial_sends: float = 0
+    pauses: float = 0
+    pause_max: float | None = None
 
     def __post_init__(self) -> None:
-        for name in ("crashes", "fills"):
+        longest = self.pause_max
+        if longest is not None and not (type(longest) in (int, float) and 0 < longest < unlimited):
+            raise ScenarioError(f"Faults(pause_max={longest!r}): give a number of seconds above 0")
+        for name in ("crashes", "fills", "pauses"):
             self._check_budget(name)
         if self.restarts is None:
             object.__setattr__(self, "restarts", self.crashes + self.fills)

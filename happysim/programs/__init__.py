@@ -9,8 +9,9 @@ Each entry imports only those before it:
 - `net/`: emulated sockets, transports and an ASGI server.
 - `shims/`: emulated clocks, randomness, files and libraries.
 - `states/`: running instances of one program, and its cached transitions.
+- `engine`, `servers/`: real servers, such as Redis, as cached state machines.
 - `schedulers/`: the search, the simulation and the single run.
-- `program`: the public entry point.
+- `program`, `server`: the public entry points.
 """
 
 from happysim.programs.program import Program, program

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import math
-from types import FrameType
+from functools import cache
+from types import CodeType, FrameType
 from typing import Any
 
 from happysim.programs.config import US_PER_S
@@ -16,7 +17,18 @@ NEVER, ROUGHLY, EXACTLY = range(3)
 ROUGH_READERS = frozenset(
     {"aiohttp", "anyio", "httpcore", "httpx", "redis", "sqlalchemy", "uvicorn"}
 )
+# Code with none of these names reads no clock.
+CLOCK_WORDS = frozenset(
+    {"time", "time_ns", "monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns"}
+    | {"now", "utcnow", "today", "current_time"}
+)
 _NS_PER_US, _NS_PER_S = 1000, 10**9
+
+
+@cache
+def _records_metrics(code: CodeType) -> bool:
+    """redis-py times each command for its metrics, which would keep equal states apart."""
+    return any(name.startswith("record_") for name in code.co_names)
 
 
 class Clock:
@@ -52,6 +64,8 @@ class Clock:
         asyncio only adds delays to what it reads, so it may get 0 until other code has looked.
         """
         package = package_of(caller)
+        if package == "redis" and self._loop.start.servers and _records_metrics(caller.f_code):
+            return 0
         if package in ROUGH_READERS:
             self.looks = max(self.looks, ROUGHLY)
             self._loop.note("clock reads inside frameworks returned the earliest possible time")

@@ -57,6 +57,8 @@ class Start:
     cancellable: tuple[str, ...] = ()
     reorders_timers: bool = True
     real_clocks: RealClocks | None = None
+    # Of a real server: its `Machine`. `main` then runs a function against one of its states.
+    server: Any = None
     # Of the world: all its programs, its faults, and which calls to the outside it allows.
     names: tuple[str, ...] = ()
     faults: Faults = field(default_factory=Faults)
@@ -67,6 +69,8 @@ class Start:
     # Its nodes and scripts, and its scripts alone.
     others: tuple[str, ...] = ()
     scripts: tuple[str, ...] = ()
+    # The machines of its real servers, which are also among `names`.
+    servers: Mapping[str, Any] = field(default_factory=dict)
 
 
 def in_one_world(starts: Sequence[Start], **world: Any) -> list[Start]:
@@ -74,6 +78,7 @@ def in_one_world(starts: Sequence[Start], **world: Any) -> list[Start]:
     names = tuple(each.name for each in starts)
     ownership = reduce(or_, (each.ownership for each in starts))
     shared: dict[str, Any] = {"names": names, "ownership": ownership, "remarks": Remarks()}
+    shared["servers"] = {each.name: each.server for each in starts if each.server is not None}
     return [replace(each, **shared, **world) for each in starts]
 
 

@@ -114,6 +114,10 @@ class Endpoint:
         is_open = self.is_connected and not self.is_full
         return is_open or self.is_datagram or self.is_reset or self.has_ended
 
+    def may_switch(self, is_poll: bool) -> bool:
+        """Return whether other threads may run before a call that does not block."""
+        return True
+
     def wake(self) -> None:
         """Schedule the loop's handlers if it is ready. They are level-triggered."""
         is_due = (self.reader and self.is_readable()) or (self.writer and self.is_writable())
@@ -200,6 +204,9 @@ class Endpoint:
                 raise error_of(self.take_error())
             network.ends.pop(self.end, None)
         self.is_reset = self.is_unused = False
+        if server in network.loop.start.servers:
+            network.connect_server(self, server)
+            return
         number = network.loop.scheduler.connection_number(server, port)
         self.join(End(network.name, server, port, number, serves=False))
         network.send(Packet(packets.CONNECT, self.far))

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from happysim.programs.config import Start
 from happysim.programs.loop import Loop, settle
-from happysim.programs.net import inherited, names
+from happysim.programs.net import inherited, names, server_link
 from happysim.programs.net.addresses import error_of
 from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.net.mail import Mail
@@ -266,6 +266,7 @@ class ProgramLoop(SocketMethods, Loop):
         Loop.__init__(self, start)
         self.network = Network(self)
         self.network.on_unknown_port = inherited.copy_listener
+        self.network.connect_server = server_link.connect
         self.mail: Mail | None = None
 
     def open_mail(self) -> Mail:

@@ -37,7 +37,8 @@ def _events(endpoint: Endpoint | None, asked: int) -> int:
 
 
 def _wait(network: Network, is_ready: Callable[[], object], seconds: float | None) -> None:
-    if seconds == 0 or is_ready():
+    # A driver waits for its server, whose replies are events themselves.
+    if seconds == 0 or (is_ready() and network.server_for() is None):
         let_packets_arrive(network)
     network.loop.threads.wait(is_ready, seconds, Wait.TURN)
 

@@ -135,11 +135,12 @@ class Socket(socket.socket):
             self._reject(f"{operation.__name__}() with the flags {flags}")
         endpoint = self.opened()
         if self.never_waits or flags & _DONTWAIT:
-            let_packets_arrive(self.network)
+            if endpoint.may_switch(is_poll=not writes):
+                let_packets_arrive(self.network)
             self.opened()
             return operation(*args)
         is_ready = endpoint.is_writable if writes else endpoint.is_readable
-        if is_ready():
+        if is_ready() and endpoint.may_switch(is_poll=False):
             self.network.loop.threads.switch_before_io()
         self.opened()
         endpoint.holders += 1  # As on Linux, closing it does not end a call that is blocked.
@@ -189,8 +190,9 @@ class Socket(socket.socket):
         self.opened().listen()
 
     def _switch(self) -> None:
-        threads = self.network.loop.threads
-        if threads.current is not None and threads.current is not threads.host:
+        # A driver's requests are events themselves.
+        threads, is_driver = self.network.loop.threads, self.network.server_for() is not None
+        if threads.current is not None and threads.current is not threads.host and not is_driver:
             threads.switch_before_io()
 
     def accept(self) -> tuple[Any, Any]:

@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 import errno
 import math
+import sys
 from collections.abc import Callable
 from contextvars import Context
 from itertools import count
 from typing import Any
 
 from happysim.programs import packets
+from happysim.programs.frames import callers, package_of
 from happysim.programs.loop import Loop
 from happysim.programs.net.addresses import HERE, is_loopback
 from happysim.programs.net.connections import Route
@@ -21,6 +23,7 @@ from happysim.programs.packets import ANY_PORT, End, Packet, Port
 _FIRST_FREE_PORT, _PORTS_EACH = 32768, 512
 # Far beyond the descriptors that a process has.
 _FIRST_DESCRIPTOR = 1 << 30
+_BELOW_DRIVERS = sys.stdlib_module_names | {"happysim", "anyio"}
 
 
 class Network:
@@ -39,6 +42,8 @@ class Network:
         self.is_receiving = False
         # Called with a port on the loopback that no program has bound; see `inherited`.
         self.on_unknown_port: Callable[[Network, bool, Port], None] | None = None
+        # Connects an endpoint to a real server; see `server_link`.
+        self.connect_server: Callable[[Endpoint, str], None] | None = None
 
     def setting(self, name: str, default: Any = None) -> Any:
         """Return a value that `keep` has stored."""
@@ -80,22 +85,34 @@ class Network:
     def named(self, host: Any) -> str | None:
         """The program of that name or address; None for the loopback. Refuses other hosts."""
         host = host.decode() if isinstance(host, bytes) else host
-        if is_loopback(host):
-            return None
         names = self.loop.start.names
-        for name in names:
+        for name in () if is_loopback(host) else names:
             if host.lower().removeprefix("::ffff:") in (name.lower(), self.address_of(name)):
                 return name
+        if (server := self.server_for(host)) or is_loopback(host):
+            return server
         self.loop.refuse(
             f"connects to {host}: it can reach only {', '.join(names)} and {HERE}",
             f'add a stub server to the world with program("{host}", ...)',
         )
+
+    def server_for(self, host: Any = None, port: Port = 0) -> str | None:
+        """Return the real server whose driver is calling, or else the one whose `port` this is."""
+        servers = self.loop.start.servers
+        if not servers:
+            return None
+        packages = (package_of(each) for each in callers())
+        caller = next((each for each in packages if each not in _BELOW_DRIVERS), "")
+        found = [name for name, each in servers.items() if caller in each.kind.drivers]
+        found = found or [name for name, each in servers.items() if each.kind.port == port]
+        return host if host in found else next(iter(found), None)
 
     def find(self, host: Any, port: Port, is_datagram: bool) -> str:
         """The program at an address. The loopback leads to whoever has that port."""
         name = self.named(host)
         if name is None and (is_datagram, port) not in self.bound:
             name = self.loop.scheduler.port_owner(is_datagram, port)
+            name = name or (None if is_datagram else self.server_for(host, port))
             if not name and self.on_unknown_port is not None:
                 self.on_unknown_port(self, is_datagram, port)
         return name or self.name

@@ -20,8 +20,11 @@ from happysim.model.unexplored import joined
 from happysim.programs.blame import own_errors_rejected
 from happysim.programs.config import Start, in_one_world
 from happysim.programs.schedulers.members import joint, timed
+from happysim.programs.schedulers.pauses import PausingSystem
 from happysim.programs.schedulers.picks import Picks
 from happysim.programs.schedulers.search import BEGINS, System
+from happysim.programs.schedulers.with_servers import ServedSystem, faults_with_servers
+from happysim.programs.servers.states import ServerStates
 from happysim.programs.states.view import ProgramView
 
 # The name of the node of several programs.
@@ -95,23 +98,31 @@ class Program(Node):
         """True in the middle of what an event has set off, where another may overlap it."""
         return bool(self.state) and self._system.known[self.state].moment.burst.is_stepwise
 
-    def happysim_member(self, name: str) -> ProgramView:
+    def happysim_member(self, name: str) -> Any:
         """One of the programs, to read."""
         system = self._system
         states = system.states[name]
         first = system.first[list(system.states).index(name)]
         if field := self.happysim_members.get(name):
-            return ProgramView(states, states.known.get(getattr(self, f"{field}_state"), first))
+            local = states.known.get(getattr(self, f"{field}_state"), first)
+            if isinstance(states, ServerStates):
+                return states.view(local)
+            return ProgramView(states, local)
         return ProgramView(
             states, system.known[self.state].moment.programs[0] if self.state else first
         )
+
+    def happysim_detail(self, text: str, after: Any) -> str:
+        """Return what a counterexample adds to the choice `text`, which leads to `after`."""
+        return self.state and self._system.detail(self.state, text, after.state if after else "")
 
     def happysim_faults(self) -> tuple[dict[str, float], str | None]:
         """What is left of the budgets that the programs keep, and the partition between them."""
         system = self._system
         moment = system.known[self.state].moment if self.state else None
         spent, side = (moment.spent, moment.side) if moment else ((), ())
-        budgets = zip(BUDGETS, system.faults.budgets, strict=True)
+        budgets = [*zip(BUDGETS, system.faults.budgets, strict=True)]
+        budgets.append(("pauses", system.faults.pauses))
         left = {name: budget - spent.count(name) for name, budget in budgets if budget}
         far = [name for name in system.states if name not in side]
         return left, " ".join([*side, "|", *far]) if side else None
@@ -141,10 +152,18 @@ class Program(Node):
         nodes = [each.name for each in others if isinstance(each, Node)]
         names = tuple(each.name for each in given)
         _check_names(names, [getattr(each, "name", "") for each in others], faults)
+        servers = [each.name for each in given if each.happysim_start.server is not None]
+        if servers:
+            faults = faults_with_servers(faults, servers, names, bool(others), form == IN_TIME)
+        elif faults.pauses and others and form != IN_TIME:
+            raise ScenarioError(
+                "Faults(pauses=...) needs a world of programs and servers alone, because nodes and "
+                "scripts are untimed; remove it, or simulate the world with a Pause"
+            )
         if form == IN_TIME or (others and form != ONE_NODE):
             return _as_members(processes, faults, allows, form), faults
         # A program that is alone and has no disk is a node like any other, and crashes as one.
-        is_node = len(given) == 1 and not given[0].happysim_start.folder
+        is_node = len(given) == 1 and not (given[0].happysim_start.folder or faults.pauses)
         inner = Faults(drops=faults.drops, duplicates=faults.duplicates) if is_node else faults
         if is_node:
             outer = faults if others else replace(faults, drops=0, duplicates=0)
@@ -203,7 +222,8 @@ def _of_nodes(faults: Faults, nodes: Sequence[str]) -> Faults:
 
 
 def _node(starts: Sequence[Start], is_node: bool) -> Program:
-    system = System(starts, renumbers=True)
+    timing = PausingSystem if starts[0].faults.pauses else System
+    system = (ServedSystem if starts[0].servers else timing)(starts, renumbers=True)
     members: dict[str, str] = {}
     for at, start in enumerate(() if is_node else starts):
         field = re.sub(r"\W|^(?=\d)", "_", start.name, flags=re.ASCII)

@@ -41,9 +41,11 @@ class Reached(NamedTuple):
 class System(Control):
     """Where the engine crashes the only program itself, the faults of its `Start` have no crash."""
 
+    change: type[Change] = Change
+
     def __init__(self, starts: Sequence[Start], renumbers: bool = False) -> None:
         """`renumbers` is for those whose steps are all taken by a `Change`; see `connections`."""
-        super().__init__({each.name: States(each, renumbers) for each in starts})
+        super().__init__({each.name: self._states_of(each, renumbers) for each in starts})
         self.faults, self.remarks = starts[0].faults, starts[0].remarks
         self.is_alone = len(starts) == 1
         self.first = tuple(
@@ -61,7 +63,7 @@ class System(Control):
         """All begin: for the first time, or on the disks that a failure of all has left."""
         pairs = zip(self.states.values(), disks, strict=False)
         programs = tuple(states.known[name] for states, name in pairs) or self.first
-        change = Change(self.states, Moment(programs, (NOW,), zone.NOW), picks)
+        change = self.change(self.states, Moment(programs, (NOW,), zone.NOW), picks)
         change.begin(has_crashed=bool(disks))
         return self._reached(change), change
 
@@ -73,7 +75,7 @@ class System(Control):
                 "search of programs runs in a single process and cannot resume from a checkpoint"
             )
         _, moment, options, _ = self.known[name]
-        change = Change(self.states, moment, picks)
+        change = self.change(self.states, moment, picks)
         _, method, *arguments = options[text]
         method(change, *arguments)
         reached = self._reached(change)
@@ -96,6 +98,16 @@ class System(Control):
             self.known[name] = self._by_moment[moment] = found
             self._spent.update(moment.spent)
         return found
+
+    def _states_of(self, start: Start, renumbers: bool) -> States:
+        return States(start, renumbers)
+
+    def _packet_text(self, packet: Packet) -> str:
+        return packet.text(self.is_alone)
+
+    def detail(self, before: str, text: str, after: str) -> str:
+        """Return what a counterexample adds to the choice `text` between two states."""
+        return ""
 
     def _start(self, name: str) -> Start:
         return self.states[name].start
@@ -121,7 +133,7 @@ class System(Control):
                     continue
             elif not self._start(name).reorders_timers and _is_behind(moment, at, programs[name]):
                 continue
-            text = each.text(self.is_alone) if pending is None else self._of(name, pending.text)
+            text = self._packet_text(each) if pending is None else self._of(name, pending.text)
             found.append((text, Change.happen, at))
             if pending is None and not busy:
                 faults += self._faults_of_packet(moment, each, text, at)
@@ -204,7 +216,7 @@ class System(Control):
     def assumptions(self) -> list[str]:
         """What was held fixed."""
         by_latency: dict[tuple[float, ...], list[str]] = {}
-        for name in sorted(self._arrivals):
+        for name in sorted(n for n in self._arrivals if self._start(n).server is None):
             by_latency.setdefault(
                 (*self._start(name).latency, self._start(name).overlaps), []
             ).append(name)
@@ -218,7 +230,7 @@ class System(Control):
         found += [
             f"a run ended without waiting for program {name}"
             for name in self.states
-            if self._start(name).daemon
+            if self._start(name).daemon and self._start(name).server is None
         ]
         if "crashes" in self._spent:
             found.append("programs only crashed while they were waiting")
@@ -247,7 +259,7 @@ class System(Control):
 
 
 _SHARED = "the internal state of the standard library and of frameworks was not compared"
-_BUDGETS = ("crashes", "partitions", "drops", "duplicates", "fills", *DISK_BUDGETS)
+_BUDGETS = ("crashes", "partitions", "drops", "duplicates", "fills", "pauses", *DISK_BUDGETS)
 
 
 def _is_behind(moment: Moment, at: int, local: Local) -> bool:

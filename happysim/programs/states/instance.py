@@ -14,9 +14,11 @@ from functools import partial
 from itertools import filterfalse, islice
 from typing import Any, TypeVar
 
+from happysim.programs.clock import CLOCK_WORDS
 from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.frames import name_of, own_frame, place, place_of_error, with_traceback
 from happysim.programs.loop import OWN_LOOP, Task
+from happysim.programs.net import server_link
 from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.pending import Pending
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
@@ -44,11 +46,6 @@ BEGIN, DUE, PACKET, CANCEL, GO_ON = "begin", "due", "packet", "cancel", "go on"
 TURNS_MAX = 10_000
 # How long they take, in microseconds.
 _SPIN_US = 50_000
-# Code with none of these names reads no clock.
-_CLOCK_WORDS = frozenset(
-    {"time", "time_ns", "monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns"}
-    | {"now", "utcnow", "today", "current_time"}
-)
 # A run that is left gets so many turns to end.
 _CLOSINGS_MAX = 64
 # By the name of the exception that pytest raises: the function of pytest that raises it.
@@ -216,8 +213,12 @@ class Running:
             if (kind, what) == (DUE, spinning):
                 return
         if kind == PACKET:
+            last = loop.expected
             loop.between_turns(loop.network.receive, what)
             loop.threads.refresh()
+            # A server's reply may arrive at any moment, so its thread need not wait once more.
+            if what.end.server in self.start.servers and last + 1 in loop.pending:
+                self.has_turned = loop.happen(last + 1)
         elif kind == DUE:
             self.has_turned = loop.happen(what)
         elif kind == CANCEL:
@@ -233,9 +234,10 @@ class Running:
         start, loop, reachable = self.start, self.loop, self.isolation.reachable
         if start.folder:
             self.surroundings.folder = surrounded(None, Folder, loop, disk)
+        server_link.prepare(self.surroundings)
         for fixture in reachable.captures:
             take_over(self.surroundings, fixture)
-        if start.real_clocks and not _CLOCK_WORDS.isdisjoint(reachable.words):
+        if start.real_clocks and not CLOCK_WORDS.isdisjoint(reachable.words):
             loop.scheduler.clock(False)  # The time counts from now, not from the first reading.
         context = self.isolation.context.copy()
         body: Callable[[], None] = loop.serve

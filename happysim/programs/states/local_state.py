@@ -32,6 +32,7 @@ from happysim.programs.states.task_text import (
     thread_waits,
     waits_for,
 )
+from happysim.programs.states.waits import Waits, waits_of
 from happysim.programs.threads.state import (
     hash_locals,
     hash_locks,
@@ -102,6 +103,7 @@ class Local:
     tasks: tuple[str, ...] = ()
     details: Details = field(default_factory=Details)
     cancellable: tuple[tuple[str, int], ...] = ()
+    waits: Waits = field(default_factory=Waits)
     # What is wrong if nothing happens any more; a server may wait for ever.
     stuck: Exception | None = None
     # By what happens: a `Step`, or the first question on the way to one.
@@ -299,6 +301,8 @@ class Content:
             )
         if loop.mail is not None:
             local.awaits, local.reads = tuple(loop.mail.open), loop.mail.is_read
+        if running.start.servers or running.start.faults.pauses:
+            local.waits = waits_of(loop, self.keys)
         local.ports = frozenset(loop.network.bound)
         local.tasks = tasks or (*local.tasks, *task_texts(loop.tasks), *thread_texts(loop.threads))
         if running.start.cancels and (running.has_turned or not local.is_busy):
@@ -318,7 +322,7 @@ def stuck(running: Running) -> Exception | None:
     listens = loop.network.bound or (loop.mail and loop.mail.is_read)
     threads = paused(loop.threads)
     is_idle = start.is_plain or waits_for(running.main) in _IDLE
-    is_server = (start.names[1:] or start.others) and listens and is_idle
+    is_server = (start.names[1 + len(start.servers) :] or start.others) and listens and is_idle
     may_wait = start.daemon or ((start.is_app or is_server) and not (loop.mail and loop.mail.open))
     # A server waits for requests, and never for a mutex.
     if may_wait and not any(each.why is Wait.LOCK for each in threads):

@@ -19,6 +19,7 @@ _NEXT_LINE = "next line"
 _GOES_ON = "it goes on"
 _PACKET = re.compile(r"(?:(drop|duplicate) )?(\S+) -> (\S+): (.*)")
 _FAULT = re.compile(r"(crash|restart) (\S+)|(partition|heal)\b.*")
+_PAUSE = re.compile(r"(pause|resume) (\S+)|pause before (\S+?)(?: -> \S+)?: (.*)")
 # Of what programs send each other in time.
 _BOOKKEEPING = re.compile(r"(, taken=\d+, end=.*)?, boots=\(\d+, \d+\)\)$")
 
@@ -69,7 +70,10 @@ def program_step(choice: Choice, before: World, after: World | None) -> ProgramS
         event, *rest = picks_of(choice, node.options) or (f"one of: {'; '.join(node.options)}",)
         picks = tuple(rest)
         if node.happysim_members or names[1:]:
+            moved = next((e for e in after.own_nodes() if e.name == node.name), 0) if after else 0
+            detail = node.happysim_detail(event, moved) if node.happysim_members else ""
             drawn, event = _drawn(event, names)
+            event += detail
     else:
         event = ast.literal_eval(choice.what.removeprefix("next "))
     if event == _GOES_ON and drawn.node in names and (ready := _details(before, drawn.node).ready):
@@ -118,5 +122,8 @@ def _drawn(text: str, names: list[str]) -> tuple[Choice, str]:
         return Choice(Kind(how or "deliver"), target, source), f"{how} {what}".strip()
     if fault := _FAULT.fullmatch(text):
         return Choice(Kind(fault[1] or fault[3]), fault[2] or ""), fault[1] or text
+    if (pause := _PAUSE.fullmatch(text)) and (name := pause[3] or pause[2]) in names:
+        what = f"pause before {pause[4]}" if pause[3] else pause[1]
+        return Choice(Kind.FIRE, name), what
     name, _, what = text.partition(": ")
     return (Choice(Kind.FIRE, name), what) if name in names else (Choice(Kind.FIRE, names[0]), text)

@@ -16,7 +16,7 @@ from happysim.programs.errors import StartAgain
 from happysim.programs.http_clients import APP
 from happysim.programs.packets import RESET, Packet
 from happysim.programs.schedulers.node import Program
-from happysim.programs.schedulers.single_run import _Run
+from happysim.programs.schedulers.served_run import ServedRun
 from happysim.programs.shims.disk_image import Disk, File
 from happysim.programs.states.cancellation import cancel_text
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET, TURNS_MAX, Running
@@ -100,7 +100,7 @@ class Sampler:
             return Sample(result, raised, run.steps, run.was_interrupted)
 
 
-class _Recorded(_Run):
+class _Recorded(ServedRun):
     def __init__(self, runs: list[Running], draw: Draw, records: bool) -> None:
         super().__init__(runs, draw.seed)
         self.app, self.draw, self.records = runs[0], draw, records

@@ -1,0 +1,171 @@
+"""`Engine`: the interface that each kind of real server implements, such as Redis.
+
+An engine is a deterministic state machine around one private server process. Its inputs are
+`send`, `close` and `fire`, and each returns once the server is at rest. `servers/machine.py` caches
+its transitions, and goes back to an earlier state by `restore` and a replay.
+
+Times are microseconds since 1970.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Hashable
+from typing import Any, ClassVar, NamedTuple
+
+from happysim.programs.errors import ProgramError
+from happysim.programs.packets import End
+
+# The requests with which a client has set its connection up.
+Handshake = tuple[bytes, ...]
+
+
+class ServerError(ProgramError):
+    """A real server is missing, does not start, or gets a request that cannot be checked."""
+
+
+class Effect(NamedTuple):
+    """The result of one input.
+
+    Attributes:
+        replies: The bytes for each connection, without process ids and other accidents. Empty
+            bytes mean that the server has closed the connection.
+        reads_clock: Whether the result may depend on the time. An input first runs at the time of
+            the previous one, and is repeated at the exact time only if this is true.
+        draws: How many outcomes the input has. It is repeated with each `pick` below that.
+        notes: What the verdict has to say, such as a source of randomness that was fixed.
+    """
+
+    replies: tuple[tuple[End, bytes], ...] = ()
+    reads_clock: bool = False
+    draws: int = 1
+    notes: tuple[str, ...] = ()
+
+
+class Event(NamedTuple):
+    """Something that the server does by itself, such as an expiry or the wake-up of a waiter.
+
+    Attributes:
+        text: Its name in traces.
+        at: When it is due. None means at once, in any order with other events of this instant.
+        key: Plain data by which `Engine.fire` knows it.
+        is_passive: True if no client can be waiting for it. A run may end before it.
+    """
+
+    text: str
+    at: int | None = None
+    key: Hashable = None
+    is_passive: bool = False
+
+
+class Survey(NamedTuple):
+    """The state of a server at rest.
+
+    Attributes:
+        identity: Equal for states with the same future at the same time, on every start. With
+            None, the state is identified by its input history.
+        sessions: The connections for which the server holds state. Closing another is no event.
+        events: What is due if no request comes.
+        leases: Future times in its data. Like those of `events`, they set the length of a pause.
+        lines: Short facts, such as `total = 1`. A counterexample shows those that are new.
+    """
+
+    identity: bytes | None
+    sessions: tuple[End, ...] = ()
+    events: tuple[Event, ...] = ()
+    leases: tuple[int, ...] = ()
+    lines: tuple[str, ...] = ()
+
+
+class Engine(ABC):
+    """One private server. The constructor starts it, checks its clock, and raises `ServerError`."""
+
+    # As "Redis", and the function that declares it, as "redis_server".
+    title: ClassVar[str]
+    function: ClassVar[str]
+    # The environment variable with its URL, and that URL with `{name}` for the host.
+    variable: ClassVar[str]
+    url: ClassVar[str]
+    port: ClassVar[int]
+    # Each socket that one of these packages connects leads to the server, whatever its address.
+    drivers: ClassVar[frozenset[str]]
+    # Class attributes in which a driver keeps a connection, as "module:Class.name". Each run has
+    # its own, although the rest of the driver's modules is not isolated.
+    cached: ClassVar[tuple[str, ...]] = ()
+    # How to install it, as a sentence.
+    advice: ClassVar[str]
+
+    # -- the protocol: pure functions --------------------------------------------------------------
+
+    @classmethod
+    @abstractmethod
+    def find(cls) -> str | None:
+        """Return the path of the server's executable, or None if it is not installed."""
+
+    @classmethod
+    @abstractmethod
+    def split(cls, data: bytes, handshake: Handshake) -> int:
+        """Return the length of the first request in `data`, or 0 if it is incomplete.
+
+        A request is one step: other clients' requests may come between two of them.
+        """
+
+    @classmethod
+    def subscribes(cls, request: bytes) -> bool:
+        """Return whether the server may send data unasked after `request`."""
+        return False
+
+    @classmethod
+    @abstractmethod
+    def describe(cls, request: bytes) -> str:
+        """Return `request` as one line, for traces."""
+
+    @classmethod
+    @abstractmethod
+    def describe_reply(cls, reply: bytes) -> str:
+        """Return `reply` as one line, for traces."""
+
+    # -- the server --------------------------------------------------------------------------------
+
+    @abstractmethod
+    def greet(self, handshake: Handshake, request: bytes) -> bytes | None:
+        """Answer `request` if it continues the `handshake` of a new connection, else return None.
+
+        The answer is cached, and must neither depend on the server's state nor change it.
+        """
+
+    @abstractmethod
+    def send(self, now: int, end: End, handshake: Handshake, request: bytes, pick: int) -> Effect:
+        """Run `request` on the connection `end`, which is opened with `handshake` if it is new."""
+
+    @abstractmethod
+    def close(self, now: int, end: End) -> Effect:
+        """Close the connection `end`, which is one of `Survey.sessions`."""
+
+    @abstractmethod
+    def fire(self, now: int, event: Event) -> Effect:
+        """Let one of `Survey.events` happen. It must be gone afterwards."""
+
+    @abstractmethod
+    def survey(self) -> Survey:
+        """Describe the current state, without changing it. A replay does not call this."""
+
+    @abstractmethod
+    def save(self, is_initial: bool) -> object | None:
+        """Return a snapshot of the current state, or None if it has to be rebuilt by a replay.
+
+        It is called after each `survey` of a new state, and with `is_initial` after a setup, when
+        a slow snapshot pays. Only this instance is given the snapshot again.
+        """
+
+    @abstractmethod
+    def restore(self, now: int, snapshot: Any) -> None:
+        """Drop all connections, and go to the state of `snapshot`. None is the empty server."""
+
+    @abstractmethod
+    def query(self, *arguments: Any, **options: Any) -> Any:
+        """Answer `world[name].query(...)`. The state is restored afterwards, so it may change."""
+
+    @abstractmethod
+    def stop(self) -> None:
+        """Stop the server and remove its files."""

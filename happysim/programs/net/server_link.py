@@ -1,0 +1,126 @@
+"""The client's side of a connection to a real server.
+
+Connecting and the handshake are no events: they happen inside the client's step. Each request then
+becomes one packet, which carries the handshake, and the line of the user's code as its `host`.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import sys
+from functools import lru_cache
+from typing import Any
+
+from happysim.programs import packets
+from happysim.programs.engine import Handshake, ServerError
+from happysim.programs.frames import own_caller, place
+from happysim.programs.heap.patches import change_variable
+from happysim.programs.net import tls
+from happysim.programs.net.endpoint import Endpoint
+from happysim.programs.packets import End, Packet
+
+_SIZE_BYTES = 4
+
+
+def packed(handshake: Handshake, request: bytes) -> bytes:
+    """Return the data of the packet for `request`."""
+    return b"".join(len(each).to_bytes(_SIZE_BYTES) + each for each in (*handshake, request))
+
+
+@lru_cache(maxsize=1 << 10)
+def unpacked(data: bytes) -> tuple[Handshake, bytes]:
+    """Invert `packed`."""
+    parts, at = [], 0
+    while at < len(data):
+        size, at = int.from_bytes(data[at : at + _SIZE_BYTES]), at + _SIZE_BYTES
+        parts.append(data[at : at + size])
+        at += size
+    return tuple(parts[:-1]), parts[-1]
+
+
+class ServerEndpoint(Endpoint):
+    """An `Endpoint` becomes one when it connects to a server."""
+
+    handshake: Handshake = ()
+    # The beginning of an incomplete request.
+    unsent = b""
+    has_asked = is_owed = subscribes = was_polled = False
+    decoder: tls.Decoder | None = None
+
+    @property
+    def expects_data(self) -> bool:
+        return self.is_owed or self.subscribes
+
+    def may_switch(self, is_poll: bool) -> bool:
+        """Requests and replies are events themselves. Only a poll has to let a reply arrive.
+
+        A pool polls an idle connection once before each request, and nothing can arrive there.
+        """
+        if not is_poll or self.is_closed:
+            return False
+        is_repeated, self.was_polled = self.was_polled, True
+        return self.expects_data or is_repeated
+
+    def hear(self, kind: str, data: bytes = b"") -> None:
+        self.is_owed = False
+        super().hear(kind, data if self.decoder is None else tls.encoded(data))
+
+    def _transmit(self, kind: str, data: bytes = b"") -> None:
+        if kind in (packets.CLOSE, packets.RESET):
+            super()._transmit(packets.CLOSE)
+
+    def _put(self, data: bytes) -> int:
+        self.was_polled = False
+        if self.decoder is None and not self.has_asked and data.startswith(tls.CLIENT_HELLO):
+            self.hear(packets.DATA, tls.SERVER_HELLO)
+            self.decoder = tls.Decoder()
+        elif self.decoder is None:
+            self._frame(data)
+        elif not self.decoder.is_closed:
+            self._frame(self.decoder.decode(data)[0])
+            if self.decoder.is_closed:
+                super().hear(packets.DATA, tls.CLOSE_NOTIFY)
+        return len(data)
+
+    def _frame(self, data: bytes) -> None:
+        loop = self.network.loop
+        machine = loop.start.servers[self.far.server]
+        self.unsent += data
+        try:
+            while not loop.is_over and (size := machine.kind.split(self.unsent, self.handshake)):
+                request, self.unsent = self.unsent[:size], self.unsent[size:]
+                self._request(machine, request)
+        except ServerError as error:
+            loop.refuse(f"cannot use server {machine.name}", str(error))
+
+    def _request(self, machine: Any, request: bytes) -> None:
+        reply = None if self.has_asked else machine.greet(self.handshake, request)
+        if reply is not None:
+            self.handshake += (request,)
+            self.hear(packets.DATA, reply)
+            return
+        self.has_asked = self.is_owed = True
+        self.subscribes = self.subscribes or machine.kind.subscribes(request)
+        line = place(own_caller(self.network.loop.start.ownership))
+        self.network.send(Packet(packets.DATA, self.far, packed(self.handshake, request), line))
+
+
+def prepare(around: Any) -> None:
+    """Give a run that begins the URLs of its servers, and its own copies of `Engine.cached`."""
+    for name, machine in reversed([*around.loop.start.servers.items()]):
+        kind = machine.kind
+        change_variable(around, None, os.environ, kind.variable, kind.url.format(name=name))
+        for module, owner, attribute in (re.split("[:.](?=[^:]*$)", each) for each in kind.cached):
+            if module in sys.modules:
+                around.patches.follow(getattr(sys.modules[module], owner), attribute)
+
+
+def connect(endpoint: Endpoint, server: str) -> None:
+    """Connect `endpoint` to the real server called `server`, at once."""
+    network = endpoint.network
+    port = network.loop.start.servers[server].kind.port
+    number = network.loop.scheduler.connection_number(server, port)
+    endpoint.__class__ = ServerEndpoint
+    endpoint.join(End(network.name, server, port, number, serves=False))
+    endpoint.hear(packets.ACCEPT)

@@ -1,0 +1,234 @@
+"""A search of programs together with real servers.
+
+A request is a packet to its server, so the order of requests and their loss are ordinary choices.
+A reply takes no time. It is an event of its own only if something could come between the request's
+execution and the reply's arrival: a fault, or another event of the same program.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import Any
+
+from happysim.errors import ScenarioError
+from happysim.model.choice import Faults
+from happysim.programs import packets
+from happysim.programs.config import Start, seconds
+from happysim.programs.engine import ServerError
+from happysim.programs.net.server_link import unpacked
+from happysim.programs.packets import Packet
+from happysim.programs.schedulers.global_state import Due, Moment, coming, next_of, owner
+from happysim.programs.schedulers.pauses import PausingChange, PausingSystem
+from happysim.programs.schedulers.picks import Picks
+from happysim.programs.schedulers.search import ENDS, Reached
+from happysim.programs.schedulers.transition import Change
+from happysim.programs.servers.states import ServerLocal, ServerStates, wall_start_us
+from happysim.programs.states.local_state import Local
+from happysim.programs.states.transition_cache import States
+from happysim.sandbox.intercept import surrounded
+
+
+def _is_request(each: Any, start: Start) -> bool:
+    return type(each) is Packet and each.kind == packets.DATA and each.end.owner in start.servers
+
+
+def faults_with_servers(
+    faults: Faults, servers: Sequence[str], names: Sequence[str], has_nodes: bool, is_timed: bool
+) -> Faults:
+    """Return `faults` for a world with `servers`. Raises `ScenarioError` if it is not supported."""
+    clients = tuple(name for name in names if name not in servers)
+    if is_timed:
+        raise ScenarioError(
+            f"a world with the real server {servers[0]} cannot be simulated; search it with "
+            "Faults(...), use by=uniform() for random runs, or call run_programs()"
+        )
+    if has_nodes or not clients:
+        raise ScenarioError(
+            f"a world with the real server {servers[0]} needs at least one program(), and cannot "
+            "have nodes or scripts; write its clients as programs"
+        )
+    for name in set(faults.crashable).intersection(servers):
+        raise ScenarioError(f"Faults(crashable=...): {name!r} is a real server, and cannot crash")
+    return replace(faults, crashable=faults.crashable or clients)
+
+
+class ServedChange(PausingChange):
+    """See the module."""
+
+    def crash_client(self, name: str) -> None:
+        """Its requests in flight are lost, as if it had crashed just before it sent them."""
+        lost = [e for e in self._packets() if _is_request(e, self._start) and e.end.client == name]
+        self.held = [each for each in self.held if each not in lost]
+        self._keep([at for at, each in enumerate(self.timed) if each not in lost])
+        self.crash(name)
+
+    def rest(self) -> None:
+        self.is_over = True
+
+    def end(self) -> None:
+        """A request that was sent is still served after its sender has ended."""
+        self.is_over = not any(_is_request(each, self._start) for each in self.timed)
+
+    def _step(self, name: str, kind: str, what: Any) -> None:
+        states = self.states[name]
+        if type(states) is not ServerStates:
+            super()._step(name, kind, what)
+            return
+        self._start = states.start
+        try:
+            step = states.step(self.programs[name], (kind, what), self)
+        except ServerError as error:
+            if not _is_request(what, states.start):
+                raise
+            at = what.host and f" ({what.host})"
+            raise ServerError(f"program {what.end.client}{at}: {error}") from None
+        self._take_over(name, step)
+        for reply in step.sent:
+            if not self._is_busy and reply in self.timed and self._is_alone(reply):
+                self.happen(self.timed.index(reply))
+
+    def _is_alone(self, reply: Packet) -> bool:
+        """Return whether nothing can happen to the receiver of `reply` before it arrives."""
+        name = reply.end.client
+        start, local = self.states[name].start, self.programs[name]
+        may_crash = self._has("crashes") and name in start.faults.crashable
+        may_stall = self._has("pauses") and local.waits.reads_clock
+        if may_crash or may_stall or start.cuts or start.cancels or not local.waits.has_one_source:
+            return False
+        if self._has("drops") or self._has("partitions") or self.is_paused(name):
+            return False
+        rivals = [self.timed[at] for at in next_of(tuple(self.timed), self.zone, name)]
+        flying = [e for e in self._packets() if e.end.client == name and e.end != reply.end.other]
+        return rivals == flying == [reply]
+
+    def _send(self, packet: Packet) -> None:
+        is_reply = packet.end.server in self._start.servers and not packet.end.serves
+        if is_reply and not self._crosses(packet):
+            self._add(packet, 0, 0)
+        else:
+            super()._send(packet)
+
+    def _forget(self) -> None:
+        """Also leave out the closing of a connection for which its server holds no state."""
+        super()._forget()
+        found, servers = self._packets(), self._start.servers
+        busy = {each.end for each in found if each.kind == packets.DATA}
+        idle = [
+            each
+            for each in found
+            if each.end.owner in servers
+            and each.end not in busy
+            and each.end not in self.programs[each.end.owner].ends.keys()  # noqa: SIM118
+        ]
+        if idle:
+            self.held = [each for each in self.held if each not in idle]
+            self._keep([at for at, each in enumerate(self.timed) if each not in idle])
+
+
+class ServedSystem(PausingSystem):
+    """The state space of programs and servers."""
+
+    change = ServedChange
+
+    def __init__(self, starts: Sequence[Start], renumbers: bool = False) -> None:
+        self._origin = wall_start_us(list(starts))
+        super().__init__(starts, renumbers)
+        self._servers = {n: e for n, e in self.states.items() if type(e) is ServerStates}
+        # By state, choice and next state, or "" for any: the replies in that step.
+        self._replies: dict[tuple[str, str, str], str] = {}
+
+    def _states_of(self, start: Start, renumbers: bool) -> States:
+        if start.server is None:
+            return super()._states_of(start, renumbers)
+        return ServerStates(start, self._origin)
+
+    def after(self, name: str, text: str, picks: Picks) -> tuple[Reached, Change]:
+        for each in self._servers.values():
+            each.last = None
+        reached = ""
+        try:
+            found = super().after(name, text, picks)
+            reached = found[0].name
+            return found
+        finally:
+            for each in self._servers.values():
+                if each.last is not None:
+                    self._replies[name, text, reached] = each.machine.replies_text(each.last.effect)
+
+    def detail(self, before: str, text: str, after: str) -> str:
+        """Return the replies in a step, and the line of the user's code that sent its request."""
+        moment, options = self.known[before][1:3]
+        _, _, *arguments = options.get(text, (text, None))
+        event: Any = moment.timed[arguments[0]] if arguments and type(arguments[0]) is int else None
+        line = event.host if _is_request(event, self._world) else ""
+        replies = self._replies.get((before, text, after), "")
+        return f"{replies and f' => {replies}'}{line and f' ({line})'}"
+
+    def _packet_text(self, packet: Packet) -> str:
+        end = packet.end
+        if end.server not in self._servers or packet.kind != packets.DATA:
+            return super()._packet_text(packet)
+        kind = self._servers[end.server].machine.kind
+        if end.serves:
+            return f"{end.client} -> {end.server}: {kind.describe(unpacked(packet.data)[1])}"
+        return f"{end.server} -> {end.client}: {kind.describe_reply(packet.data)}"
+
+    def _options(self, moment: Moment) -> list[Any]:
+        programs = dict(zip(self.states, moment.programs, strict=True))
+        events = [moment.timed[at] for at in coming(moment.timed)]
+        is_idle = not any(each.is_busy for each in moment.programs)
+        is_idle = is_idle and all(_is_passive(programs, each) for each in events)
+        # A run does not go on only to let its keys expire.
+        if is_idle and events and not any(self._repairs(moment)):
+            self._check_rest(moment)
+            faults = [*self._faults(moment)]
+            return [*[(ENDS, ServedChange.rest)] * bool(faults), *faults]
+        return super()._options(moment)
+
+    def _faults_of_packet(
+        self, moment: Moment, packet: Packet, text: str, at: int
+    ) -> Iterator[Any]:
+        if packet.end.owner not in self._servers:
+            yield from super()._faults_of_packet(moment, packet, text, at)
+        else:
+            found = super()._faults_of_packet(moment, packet._replace(data=b""), text, at)
+            yield from (each for each in found if each[1] is Change.drop)
+
+    def _faults(self, moment: Moment) -> Iterator[Any]:
+        for text, method, *arguments in super()._faults(moment):
+            yield text, ServedChange.crash_client if method is Change.crash else method, *arguments
+
+    def _leases(self, programs: dict[str, Local]) -> list[int]:
+        states = [each.state for each in programs.values() if type(each) is ServerLocal]
+        return [at - e.now for e in states if e for at in e.survey.leases if at > e.now]
+
+    @contextmanager
+    def confirming(self) -> Iterator[None]:
+        for each in self._servers.values():
+            each.moves = []
+        with super().confirming():
+            yield
+        for each in self._servers.values():
+            way = each.moves[:1]
+            for move in each.moves[1:]:
+                way += [move] * (move.before is way[-1].after)
+            if way:
+                surrounded(None, each.machine.confirm, way)
+
+    def assumptions(self) -> list[str]:
+        found = super().assumptions()
+        for name, each in self._servers.items():
+            least, most = each.start.latency
+            found.append(
+                f"server {name} never failed; a request reached it after {seconds(least)}"
+                + f" to {seconds(most)}" * (least != most)
+                + ", and a program with nothing else to do handled the reply in the same step"
+            )
+        return found
+
+
+def _is_passive(programs: dict[str, Local], each: Any) -> bool:
+    local = programs[owner(each)]
+    return type(each) is Due and type(local) is ServerLocal and local.events[each.place].is_passive

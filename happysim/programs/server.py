@@ -1,0 +1,138 @@
+"""`redis_server`: a real, private server as a process of a world."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from happysim.errors import HappysimError, ProtocolError, ScenarioError
+from happysim.programs.config import US_PER_S, RealClocks, Start, in_one_world
+from happysim.programs.engine import Engine
+from happysim.programs.errors import StartAgain
+from happysim.programs.program import Program, program
+from happysim.programs.schedulers.served_run import ServedRun
+from happysim.programs.servers.machine import Machine, State
+from happysim.programs.servers.redis.engine import Redis
+from happysim.programs.states.instance import TURNS_MAX, Running
+from happysim.programs.states.isolation import Isolation
+from happysim.sandbox.ownership import Ownership
+
+__all__ = ["ENGINES", "redis_server", "server"]
+
+# By the word that options use, as in `happysim try --redis`.
+ENGINES: dict[str, type[Engine]] = {"redis": Redis}
+_DAY_US = 86_400 * US_PER_S
+# The name of the program that runs a setup, or a function of a property.
+_HELPER = "setup~"
+LATENCY = 0.0
+
+
+def redis_server(
+    name: str,
+    *,
+    setup: Callable[[], Any] | None = None,
+    latency: float | tuple[float, float] = LATENCY,
+) -> Program:
+    """Run a real Redis or Valkey server as a process in a `World`.
+
+    happysim starts a private server on a Unix socket in a temporary folder, and removes both when
+    it exits. It never connects to an existing server: redis-py reaches this one whatever its URL
+    says, and programs see `REDIS_URL`. If a world has several, a host name selects one.
+
+    A search explores the order of commands. `Faults` adds lost requests and replies (`drops`),
+    clients that crash, and clients that stall past a lease (`pauses`). TTLs and blocking timeouts
+    follow virtual time. The server itself never fails.
+
+    A property reads the server as `world[name]`. Neither method changes its state:
+
+    - `query(*words, db=None)`: the reply to one command, as in `query("GET", "total")`. Strings
+      are decoded as UTF-8 if possible. `db` defaults to the first database that has keys.
+    - `run(function, *arguments)`: the result of a function that uses a driver.
+
+    A world with a server can hold only programs and servers, and cannot be simulated.
+
+    Args:
+        name: Its name in the world, which is also its host name.
+        setup: A function or coroutine function that writes the initial data through a driver. It
+            runs once, as a program, so its changes to Python objects are discarded.
+        latency: The time that a request takes to arrive, in seconds: a number or a range.
+
+    Raises:
+        ProtocolError: If an argument is invalid.
+        ProgramError: From `World.of`, if the server is not installed or has no virtual clock on
+            this platform.
+    """
+    return server(Redis, name, setup, latency)
+
+
+def server(
+    kind: type[Engine],
+    name: str,
+    setup: Callable[[], Any] | None = None,
+    latency: float | tuple[float, float] = LATENCY,
+    before: Callable[[Machine, State], State] | None = None,
+) -> Program:
+    """Declare a server of `kind`. `before` gives the state in which its `setup` starts."""
+    if setup is not None and not callable(setup):
+        raise ProtocolError(
+            f"{kind.function}({name!r}, setup={setup!r}): pass a function without calling it"
+        )
+    try:
+        made = program(name, _no_code, latency=latency, daemon=True, overlaps=0)
+    except ProtocolError as error:
+        raise ProtocolError(f"{kind.function}: {error}") from None
+    caller = sys._getframe(2).f_globals.get("__name__")
+
+    def prepare(machine: Machine, state: State) -> State:
+        state = state if before is None else before(machine, state)
+        try:
+            return state if setup is None else _run(start, state, setup, ())[1]
+        except HappysimError:
+            raise
+        except Exception as error:
+            at = getattr(error, "happysim_place", "")
+            raise ScenarioError(
+                f"the setup of server {name} raised {type(error).__name__}: {error}"
+                f"{at and f' ({at})'}"
+            ) from error
+
+    start = replace(
+        made.happysim_start,
+        server=Machine(kind, name, prepare),
+        is_app=True,
+        ownership=Ownership.of(caller),
+    )
+    vars(made)["happysim_start"] = replace(start, main=partial(_result, start))
+    return made
+
+
+async def _no_code() -> None:
+    """A server runs no Python code."""
+
+
+def _result(of: Start, state: State, function: Any, arguments: tuple[Any, ...]) -> Any:
+    return _run(of, state, function, arguments)[0]
+
+
+def _run(of: Start, state: State, function: Any, arguments: tuple[Any, ...]) -> tuple[Any, State]:
+    """Run `function` as a program against `state`. Return its result and the next state."""
+    helper = replace(
+        program("setup", function, *arguments, latency=0).happysim_start,
+        name=_HELPER,
+        real_clocks=RealClocks(state.now * 1000, 0),
+    )
+    helper, served = in_one_world([helper, replace(of, latency=(0, 0))])
+    isolation = Isolation(helper)
+    while True:
+        run = ServedRun([Running(isolation, TURNS_MAX)], 0, [served], state)
+        try:
+            result = run.to_the_end(_DAY_US)[_HELPER]
+        except StartAgain:
+            continue
+        finally:
+            run.close()
+        run.finish()
+        return result, run.states[of.name]

@@ -1,0 +1,262 @@
+"""The transition cache of a real server: each step is computed once, on one live process.
+
+A state is reached again from the nearest snapshot, by a replay whose replies are compared. One
+process of each kind serves all worlds of this process, because each use begins with a reset.
+"""
+
+from __future__ import annotations
+
+import atexit
+import os
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from hashlib import blake2b
+from typing import Any, NamedTuple
+
+from happysim.programs.engine import Effect, Engine, Event, Handshake, ServerError, Survey
+from happysim.programs.packets import End
+from happysim.sandbox.intercept import surrounded
+
+
+class Input(NamedTuple):
+    """A `request` on the connection `end`; without one, its closing; or else an `event`."""
+
+    end: End | None = None
+    request: bytes = b""
+    handshake: Handshake = ()
+    event: Event | None = None
+
+
+class Move(NamedTuple):
+    """One transition, with all that is needed to repeat it."""
+
+    before: State
+    given: Input
+    now: int
+    pick: int
+    effect: Effect
+    after: State
+
+
+@dataclass(eq=False)
+class State:
+    """A server at rest. `now` is the last time that it was told, in microseconds since 1970."""
+
+    name: str
+    now: int
+    survey: Survey
+    first_move: Move | None = field(default=None, repr=False)
+    # The engine that made the snapshot, and the snapshot.
+    saved: tuple[Engine, object] | None = field(default=None, repr=False)
+    moves: dict[tuple[Input, int, int], Move] = field(default_factory=dict, repr=False)
+    answers: dict[str, Any] = field(default_factory=dict, repr=False)
+
+
+@dataclass
+class _Live:
+    engine: Engine
+    at: State | None = None
+    greetings: dict[tuple[Handshake, bytes], bytes | None] = field(default_factory=dict)
+
+
+_LIVE: dict[type[Engine], _Live] = {}
+# What a forked child has inherited. It is kept, so that no finalizer talks to the parent's server.
+_INHERITED: list[_Live] = []
+
+
+@atexit.register
+def stop_servers() -> None:
+    """Stop the servers of this process. They start again when they are needed."""
+    while _LIVE:
+        _LIVE.popitem()[1].engine.stop()
+
+
+def _disown() -> None:
+    _INHERITED.extend(_LIVE.values())
+    _LIVE.clear()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_disown)
+
+
+def missing(kind: type[Engine]) -> str:
+    """Return why a server of `kind` cannot be started and what to do, or "" if it is installed."""
+    return "" if kind.find() else f"{kind.title} is not installed. {kind.advice}"
+
+
+@contextmanager
+def _live(kind: type[Engine]) -> Iterator[_Live]:
+    """Lend the running server. After an interruption its state is unknown, so it is stopped."""
+    if kind not in _LIVE:
+        if why := missing(kind):
+            raise ServerError(why)
+        _LIVE[kind] = _Live(kind())
+    live = _LIVE[kind]
+    try:
+        yield live
+    except ServerError:
+        live.at = None
+        raise
+    except BaseException as error:
+        if _LIVE.pop(kind, None):
+            live.engine.stop()
+        if isinstance(error, OSError):
+            raise ServerError(
+                f"the private {kind.title} server has stopped answering ({error}); a request may "
+                "have crashed it, or may never end"
+            ) from None
+        raise
+
+
+class Machine:
+    """The states of the server `name`. `prepare(machine, empty)` runs its setup."""
+
+    def __init__(
+        self, kind: type[Engine], name: str, prepare: Callable[[Machine, State], State]
+    ) -> None:
+        self.kind, self.name, self._prepare = kind, name, prepare
+        self._known: dict[str, State] = {}
+        self._initial: dict[int, State] = {}
+
+    def empty(self, now: int) -> State:
+        """Return the state of a new server at the time `now`."""
+        return self._known.setdefault(f"empty {now}", State(f"empty {now}", now, Survey(None)))
+
+    def initial(self, now: int) -> State:
+        """Return the state after the setup, for a world that starts at the time `now`."""
+        if now not in self._initial:
+            state = surrounded(None, self._prepare, self, self.empty(now))
+            self._initial[now] = surrounded(None, self._as_initial, state)
+        return self._initial[now]
+
+    def _as_initial(self, state: State) -> State:
+        """Continue from a snapshot, because restoring one may change an order that was in it."""
+        with _live(self.kind) as live:
+            self._go(live, state)
+            snapshot = live.engine.save(is_initial=True)
+            live.at = None
+            made = State(state.name, state.now, state.survey, state.first_move)
+            made.saved = None if snapshot is None else (live.engine, snapshot)
+            self._go(live, made)
+            made.survey = live.engine.survey()
+        if made.survey.identity is not None:
+            made.name = _name(made.survey.identity, made.now)
+        self._known[made.name] = made
+        return made
+
+    def greet(self, handshake: Handshake, request: bytes) -> bytes | None:
+        """See `Engine.greet`."""
+        return surrounded(None, self._greet, handshake, request)
+
+    def _greet(self, handshake: Handshake, request: bytes) -> bytes | None:
+        with _live(self.kind) as live:
+            if (handshake, request) not in live.greetings:
+                live.greetings[handshake, request] = live.engine.greet(handshake, request)
+            return live.greetings[handshake, request]
+
+    def step(
+        self, state: State, given: Input, clock: Callable[[], int], draw: Callable[[int], int]
+    ) -> Move:
+        """Return the transition for an input. `clock` and `draw` are called only if needed."""
+        if given.event is not None and given.event.at is not None:
+            move = self._move(state, given, max(state.now, given.event.at), 0)
+        else:
+            move = self._move(state, given, state.now, 0)
+            new = set(move.after.survey.events).difference(state.survey.events)
+            if move.effect.reads_clock or any(each.at is not None for each in new):
+                move = self._move(state, given, max(state.now, clock()), 0)
+        if move.effect.draws > 1:
+            move = self._move(state, given, move.now, draw(move.effect.draws))
+        return move
+
+    def _move(self, state: State, *how: Any) -> Move:
+        if how not in state.moves:
+            state.moves[how] = surrounded(None, self._compute, state, *how)
+        return state.moves[how]
+
+    def _compute(self, state: State, given: Input, now: int, pick: int) -> Move:
+        with _live(self.kind) as live:
+            self._go(live, state)
+            live.at = None
+            effect = _apply(live.engine, given, now, pick)
+            survey = live.engine.survey()
+            history = ascii((state.name, given, pick)).encode()
+            name = _name(history if survey.identity is None else survey.identity, now)
+            is_new = name not in self._known
+            after = self._known.setdefault(name, State(name, now, survey))
+            move = Move(state, given, now, pick, effect, after)
+            if is_new:
+                after.first_move, snapshot = move, live.engine.save(is_initial=False)
+                after.saved = None if snapshot is None else (live.engine, snapshot)
+            live.at = after
+        return move
+
+    def _go(self, live: _Live, state: State) -> None:
+        way, base = [], state
+        while base is not live.at and base.first_move and not _is_saved(base, live):
+            way.append(base.first_move)
+            base = base.first_move.before
+        was_at, live.at = live.at, None
+        if base is not was_at:
+            snapshot = base.saved[1] if base.saved and _is_saved(base, live) else None
+            live.engine.restore(base.now, snapshot)
+        self._replay(live.engine, way[::-1])
+        live.at = state
+
+    def _replay(self, engine: Engine, way: Sequence[Move]) -> None:
+        for move in way:
+            again = _apply(engine, move.given, move.now, move.pick)
+            if again.replies != move.effect.replies:
+                one, other = (self.replies_text(each) for each in (move.effect, again))
+                raise ServerError(
+                    f"server {self.name} is not deterministic: {self.input_text(move.given)} gave "
+                    f"{one or 'no reply'} in one run, and {other or 'no reply'} in another. Avoid "
+                    "this request, or make its result repeatable"
+                )
+
+    def confirm(self, way: Sequence[Move]) -> None:
+        """Repeat the moves of one run without caches. Raises `ServerError` if a reply differs."""
+        with _live(self.kind) as live:
+            live.at = None
+            self._go(live, way[0].before)
+            live.at = None
+            self._replay(live.engine, way)
+
+    def query(self, state: State, arguments: tuple[Any, ...], options: dict[str, Any]) -> Any:
+        """Return the answer of `Engine.query` in `state`."""
+        key = repr((arguments, options))
+        if key not in state.answers:
+            with _live(self.kind) as live:
+                self._go(live, state)
+                live.at = None
+                state.answers[key] = live.engine.query(*arguments, **options)
+        return state.answers[key]
+
+    def input_text(self, given: Input) -> str:
+        """Describe an input."""
+        if given.event is not None:
+            return given.event.text
+        return self.kind.describe(given.request) if given.request else "closing a connection"
+
+    def replies_text(self, effect: Effect) -> str:
+        """Describe all replies of `effect`."""
+        return "; ".join(self.kind.describe_reply(data) for _, data in effect.replies if data)
+
+
+def _is_saved(state: State, live: _Live) -> bool:
+    return state.saved is not None and state.saved[0] is live.engine
+
+
+def _name(identity: bytes, now: int) -> str:
+    return blake2b(b"%d %b" % (now, identity), digest_size=16).hexdigest()
+
+
+def _apply(engine: Engine, given: Input, now: int, pick: int) -> Effect:
+    if given.event is not None:
+        return engine.fire(now, given.event)
+    assert given.end is not None
+    if given.request:
+        return engine.send(now, given.end, given.handshake, given.request, pick)
+    return engine.close(now, given.end)

@@ -1,0 +1,1 @@
+"""Redis and Valkey: the wire format (`resp`), what commands do (`commands`), and the `engine`."""

@@ -1,0 +1,252 @@
+"""What happysim has to know about Redis commands: which block, read the clock, or are random.
+
+Redis seeds its hash tables and its generator anew on each start. So replies in the order of a hash
+table are sorted, and random commands run as a script that picks from the sorted candidates.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from typing import Any
+
+from happysim.programs.engine import ServerError
+from happysim.programs.servers.redis.resp import Command, Frame
+
+
+def _words(text: str) -> frozenset[bytes]:
+    return frozenset(text.encode().split())
+
+
+HANDSHAKE = _words("HELLO AUTH SELECT CLIENT|SETINFO CLIENT|SETNAME CLIENT|MAINT_NOTIFICATIONS")
+SUBSCRIBES = _words("SUBSCRIBE PSUBSCRIBE SSUBSCRIBE")
+UNSUBSCRIBES = _words("UNSUBSCRIBE PUNSUBSCRIBE SUNSUBSCRIBE")
+# They change their connection for good.
+STICKY = HANDSHAKE - {b"AUTH"} | _words("CLIENT|NO-EVICT CLIENT|NO-TOUCH READONLY READWRITE")
+# They change the server, but not its keys.
+SETTINGS = _words("CONFIG|SET FUNCTION|LOAD FUNCTION|DELETE FUNCTION|FLUSH")
+SCRIPTS = _words("EVAL EVAL_RO EVALSHA EVALSHA_RO")
+_TIMEOUT_LAST = _words("BLPOP BRPOP BRPOPLPUSH BLMOVE BZPOPMIN BZPOPMAX")
+_TIMEOUT_FIRST = _words("BLMPOP BZMPOP")
+_TIMED = _words(
+    "TIME TTL PTTL EXPIRE PEXPIRE EXPIREAT PEXPIREAT SETEX PSETEX GETEX RESTORE XADD XREADGROUP "
+    "XCLAIM XAUTOCLAIM XPENDING XINFO XGROUP"
+)
+_EXPIRY_OPTIONS = _words("EX PX EXAT PXAT")
+_UNORDERED = _words(
+    "KEYS SMEMBERS SINTER SUNION SDIFF PUBSUB|CHANNELS PUBSUB|SHARDCHANNELS COMMAND|LIST"
+)
+_SCANS = _words("SCAN SSCAN HSCAN ZSCAN")
+# By random command: the command that counts its candidates.
+RANDOM = {
+    b"SPOP": b"SCARD",
+    b"SRANDMEMBER": b"SCARD",
+    b"HRANDFIELD": b"HLEN",
+    b"ZRANDMEMBER": b"ZCARD",
+    b"RANDOMKEY": b"DBSIZE",
+}
+_REJECTED = {
+    "it would stop the server, or reach outside it": _words(
+        "SHUTDOWN REPLICAOF SLAVEOF MIGRATE FAILOVER SYNC PSYNC MODULE SAVE BGSAVE BGREWRITEAOF "
+        "CONFIG|REWRITE"
+    ),
+    "its result depends on the real process": _words(
+        "DEBUG MONITOR LASTSAVE SLOWLOG LATENCY MEMORY OBJECT|IDLETIME OBJECT|FREQ ACL|GENPASS"
+    ),
+    "it changes state that happysim cannot restore": _words(
+        "CLIENT|PAUSE CLIENT|KILL CLIENT|UNBLOCK CLIENT|REPLY CLIENT|TRACKING ACL|SETUSER "
+        "ACL|DELUSER ACL|LOAD FUNCTION|RESTORE SCRIPT|DEBUG HEXPIRE HPEXPIRE HEXPIREAT HPEXPIREAT "
+        "HSETEX HGETEX"
+    ),
+}
+_CONTAINERS = _words("CLIENT CONFIG FUNCTION SCRIPT PUBSUB OBJECT ACL COMMAND")
+_STABLE_INFO = re.compile(
+    rb"#|$|(redis_version|valkey_version|server_name|redis_mode|server_mode|arch_bits|role|loading"
+    rb"|connected_slaves|cluster_enabled|maxmemory|maxmemory_policy):|db\d+:"
+)
+_ALL = b"1000000000"
+
+
+def _mentions(names: Any) -> re.Pattern[bytes]:
+    return re.compile(rb"""['"](%b)['"]""" % b"|".join(sorted(names)), re.IGNORECASE)
+
+
+_SCRIPT_IS_TIMED = _mentions(_TIMED | _EXPIRY_OPTIONS)
+_SCRIPT_IS_UNORDERED = _mentions({*_UNORDERED, *_SCANS})
+_SCRIPT_IS_RANDOM = re.compile(rb"%b|math\.random\b" % _mentions(RANDOM).pattern, re.IGNORECASE)
+# A command whose name is not a literal may be any.
+_SCRIPT_IS_OPEN = re.compile(rb"""\.p?call\b(?!\s*\(\s*['"]\w+['"]\s*[,)])""")
+# Replaces `redis.call` in a script. It is put on the script's first line, to keep line numbers.
+_PRELUDE = b" ".join(
+    b"""
+math.randomseed(1); local redis = (function(real, pick)
+  local function sorted(found) table.sort(found) return found end
+  local lists = {SPOP = 'SMEMBERS', SRANDMEMBER = 'SMEMBERS', HRANDFIELD = 'HKEYS'}
+  local unordered = {KEYS = 1, SMEMBERS = 1, SINTER = 1, SUNION = 1, SDIFF = 1}
+  local function draw(call, name, key, count, with)
+    local all
+    if name == 'RANDOMKEY' then all = call('KEYS', '*')
+    elseif name == 'ZRANDMEMBER' then all = call('ZRANGE', key, 0, -1)
+    else all = call(lists[name], key) end
+    if all.err then return all end
+    sorted(all)
+    local wanted, found = tonumber(count or 1), {}
+    wanted = #all == 0 and 0 or wanted < 0 and -wanted or math.min(wanted, #all)
+    for n = 1, wanted do
+      local member = all[(pick + n - 1) % #all + 1]
+      found[#found + 1] = member
+      if name == 'SPOP' then call('SREM', key, member) end
+      if with then found[#found + 1] = call(lists[name] and 'HGET' or 'ZSCORE', key, member) end
+    end
+    if count then return found end
+    return found[1] or false
+  end
+  local function wrapped(call) return function(name, ...)
+    local upper = string.upper(name)
+    if lists[upper] or upper == 'ZRANDMEMBER' or upper == 'RANDOMKEY' then
+      return draw(call, upper, ...) end
+    if upper == 'SCAN' or upper == 'SSCAN' then
+      local words = {...}
+      words[#words + 1] = 'COUNT' words[#words + 1] = '1000000000'
+      local found = call(name, unpack(words))
+      if found[2] then sorted(found[2]) end
+      return found
+    end
+    local found = call(name, ...)
+    return unordered[upper] and sorted(found) or found
+  end end
+  return setmetatable({call = wrapped(real.call), pcall = wrapped(real.pcall)}, {__index = real})
+end)(redis, PICK); local server = redis;
+""".split()
+)
+
+
+def name_of(command: Command) -> bytes:
+    """Return the name of `command`, with its subcommand: `CLIENT|ID`."""
+    name = command[0]
+    return b"%b|%b" % (name, command[1].upper()) if name in _CONTAINERS and command[1:] else name
+
+
+def check(command: Command) -> None:
+    """Raise `ServerError` if `command` cannot be checked."""
+    name = name_of(command)
+    why = next((why for why, names in _REJECTED.items() if {name, command[0]} & names), "")
+    if name == b"CONFIG|SET" and {each.lower() for each in command[2::2]} - {NOTIFICATIONS}:
+        why = f"only {NOTIFICATIONS.decode()} can be set"
+    if name == b"FUNCTION|LOAD" and is_unrepeatable(command[-1], is_open=False):
+        why = "the function uses random or unordered commands, which only EVAL makes repeatable"
+    if why:
+        shown = name.decode(errors="replace").replace("|", " ")
+        raise ServerError(f"the Redis command {shown} cannot be checked: {why}; remove or mock it")
+
+
+NOTIFICATIONS = b"notify-keyspace-events"
+
+
+def timeout_ms(command: Command) -> int | None:
+    """Return how long `command` may block, where 0 is forever, or None if it never does."""
+    name, words = command[0], [each.upper() for each in command]
+    try:
+        if name in _TIMEOUT_LAST or name in _TIMEOUT_FIRST:
+            return math.ceil(float(command[-1 if name in _TIMEOUT_LAST else 1]) * 1000)
+        if name in (b"XREAD", b"XREADGROUP"):
+            options = words[4 if name == b"XREADGROUP" else 1 : words.index(b"STREAMS")]
+            return int(options[options.index(b"BLOCK") + 1])
+        return int(command[-1]) if name in (b"WAIT", b"WAITAOF") else None
+    except (ValueError, IndexError, OverflowError):  # It has no timeout, or gets an error at once.
+        return None
+
+
+def reads_clock(command: Command, script: bytes, reply: Frame | None) -> bool:
+    """Return whether `command`, which ran `script` if any, may have used the time."""
+    if command[0] == b"SET":
+        options = {each.upper() for each in command[3:]}
+        has_failed = reply is not None and reply.value is None and b"GET" not in options
+        return bool(options & _EXPIRY_OPTIONS) and not has_failed
+    if script:
+        return bool(_SCRIPT_IS_TIMED.search(script) or _SCRIPT_IS_OPEN.search(script))
+    return command[0] in _TIMED or command[0].startswith(b"FCALL")
+
+
+def random_in(script: bytes) -> str:
+    """Return the first source of randomness that `script` names, or ""."""
+    found = _SCRIPT_IS_RANDOM.search(script)
+    return "" if found is None else (found[1].upper() if found[1] else found[0]).decode()
+
+
+def is_unrepeatable(script: bytes, is_open: bool = True) -> bool:
+    """Return whether `script` needs the prelude."""
+    patterns = _SCRIPT_IS_RANDOM, _SCRIPT_IS_UNORDERED, *[_SCRIPT_IS_OPEN] * is_open
+    return any(each.search(script) for each in patterns)
+
+
+def repeatable(command: Command, script: bytes, pick: int) -> Command:
+    """Return what is sent in place of `command`, which runs `script` if any."""
+    name = command[0]
+    if name in RANDOM and _is_valid_draw(command):
+        body = _with_prelude(b"return redis.pcall(unpack(ARGV))", pick)
+        return b"EVAL", body, b"0", *command
+    if script and is_unrepeatable(script):
+        return name.replace(b"SHA", b""), _with_prelude(script, 0), *command[2:]
+    if name in _SCANS and len(command) > 1 + (name != b"SCAN"):
+        return *command, b"COUNT", _ALL
+    return without_password(command)
+
+
+def _is_valid_draw(command: Command) -> bool:
+    """The server itself answers an invalid one, with its error."""
+    name, count = command[0], command[2:3]
+    if name == b"RANDOMKEY":
+        return len(command) == 1
+    is_number = not count or re.fullmatch(rb"\d+" if name == b"SPOP" else rb"-?\d+", count[0])
+    option = {b"HRANDFIELD": [b"WITHVALUES"], b"ZRANDMEMBER": [b"WITHSCORES"]}.get(name)
+    return bool(command[1:] and is_number and [e.upper() for e in command[3:]] in ([], option))
+
+
+def _with_prelude(script: bytes, pick: int) -> bytes:
+    flags = script[: script.find(b"\n") + 1] if script.startswith(b"#!") else b""
+    return b"%b%b %b" % (flags, _PRELUDE.replace(b"PICK", b"%d" % pick), script[len(flags) :])
+
+
+def without_password(command: Command) -> Command:
+    """The private server has no password, and accepts any."""
+    if command[0] == b"HELLO" and command[2:3] and command[2].upper() == b"AUTH":
+        return *command[:2], *command[5:]
+    return (b"PING",) if command[0] == b"AUTH" else command
+
+
+def scrubbed(command: Command, reply: Frame, is_resp3: bool) -> Frame:
+    """Return the `reply` to `command` without what differs between two starts of the server."""
+    name, (kind, value) = name_of(command), reply
+    if reply.is_error or value is None or reply == Frame(b"+", b"QUEUED"):
+        return reply
+    if name in _UNORDERED:
+        return Frame(kind, sorted(value))
+    if name in (b"SCAN", b"SSCAN"):
+        return Frame(kind, [value[0], Frame(value[1].kind, sorted(value[1].value))])
+    if name in (b"ZSCAN", b"CONFIG|GET"):
+        pairs = value[1] if name == b"ZSCAN" else reply
+        pairs.value[:] = [each for pair in sorted(_pairs(pairs.value)) for each in pair]
+    elif name in RANDOM and type(value) is list and is_resp3:
+        return _draw_in_resp3(command, value)
+    elif name == b"HELLO":
+        value[value.index(Frame(b"$", b"id")) + 1] = Frame(b":", b"1")
+    elif name == b"INFO":
+        head = value[:4] * (kind == b"=")
+        lines = filter(_STABLE_INFO.match, value[len(head) :].split(b"\r\n"))
+        return Frame(kind, head + re.sub(rb"avg_ttl=\d+", b"avg_ttl=0", b"\r\n".join(lines)))
+    elif name in (b"CLIENT|LIST", b"CLIENT|INFO"):
+        return Frame(b"$", b"id=1 addr=127.0.0.1:0 name= db=0\n")
+    return {b"AUTH": Frame(b"+", b"OK"), b"CLIENT|ID": Frame(b":", b"1")}.get(name, reply)
+
+
+def _pairs(flat: list[Frame]) -> list[tuple[Frame, Frame]]:
+    return list(zip(flat[::2], flat[1::2], strict=True))
+
+
+def _draw_in_resp3(command: Command, found: list[Frame]) -> Frame:
+    """Give the result of the script the types that the command's own reply has."""
+    if not command[3:]:
+        return Frame(b"~" if command[0] == b"SPOP" else b"*", found)
+    kind = b"," if command[0] == b"ZRANDMEMBER" else b"$"
+    return Frame(b"*", [Frame(b"*", [one, Frame(kind, two.value)]) for one, two in _pairs(found)])

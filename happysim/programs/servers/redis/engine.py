@@ -1,0 +1,405 @@
+"""The `Engine` for Redis and Valkey.
+
+Redis has one event loop, so it is at rest after two round trips on another connection. A state is
+its keys, its scripts, and the connections that watch, block, subscribe or are in a transaction.
+Without such connections it has a snapshot.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+import shutil
+from collections import defaultdict
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+from happysim.model.unexplored import Unexplored
+from happysim.programs.engine import Effect, Engine, Event, Handshake, ServerError, Survey
+from happysim.programs.packets import End
+from happysim.programs.servers.process import PrivateServer
+from happysim.programs.servers.redis import commands, keyspace, resp
+from happysim.programs.servers.redis.keyspace import Key
+from happysim.programs.servers.redis.resp import Command, Frame
+from happysim.programs.servers.redis.session import Connection, Session
+from happysim.sandbox.virtual import OUTCOMES_MAX
+
+_SOCKET = "socket"
+# Hashes stay in the order of insertion. jemalloc's thread would spin on a clock in the past.
+_OPTIONS = (
+    *("--port", "0", "--unixsocket", _SOCKET, "--unixsocketperm", "700", "--save", ""),
+    *("--databases", "256", "--hz", "1", "--dynamic-hz", "no", "--jemalloc-bg-thread", "no"),
+    *("--hash-max-ziplist-entries", "1000000", "--hash-max-ziplist-value", "100000000"),
+)
+# Redis reads so much of a request in one turn of its loop.
+_READ_BYTES = 16 * 1024
+_DIRTY = re.compile(rb"^id=(\d+) .* flags=\w*d", re.MULTILINE)
+
+
+class _Snapshot(NamedTuple):
+    keys: tuple[Key, ...] = ()
+    scripts: tuple[bytes, ...] = ()
+    settings: tuple[Command, ...] = ()
+
+
+@dataclass
+class _Output:
+    """The parts of an `Effect`, while they are collected."""
+
+    replies: dict[End, bytes] = field(default_factory=lambda: defaultdict(bytes))
+    closed: list[End] = field(default_factory=list)
+    reads_clock: bool = False
+    draws: int = 1
+    notes: list[str] = field(default_factory=list)
+
+
+class Redis(Engine):
+    """See `Engine`."""
+
+    title, function = "Redis", "redis_server"
+    variable, url, port = "REDIS_URL", "redis://{name}:6379/0", 6379
+    drivers = frozenset({"redis", "valkey", "aioredis", "coredis"})
+    cached = tuple(
+        f"{module}.lock:Lock.lua_{script}"
+        for module in ("redis", "redis.asyncio")
+        for script in ("release", "extend", "reacquire")
+    )
+    advice = (
+        "Put redis-server or valkey-server on the PATH: `sudo apt-get install redis-server` on "
+        "Debian and Ubuntu, or `sudo dnf install valkey` on Fedora"
+    )
+
+    # -- the protocol ----------------------------------------------------------------------------
+
+    @classmethod
+    def find(cls) -> str | None:
+        return shutil.which("redis-server") or shutil.which("valkey-server")
+
+    @classmethod
+    def split(cls, data: bytes, handshake: Handshake) -> int:
+        """Queued commands have no effect, so a transaction that is sent at once is one request."""
+        is_open, size = False, 0
+        for command, size in resp.commands_in(data):  # noqa: B007 - the last one is returned
+            is_open = command[0] == b"MULTI" or (is_open and command[0] not in b"EXEC DISCARD")
+            if not is_open:
+                break
+        return size
+
+    @classmethod
+    def subscribes(cls, request: bytes) -> bool:
+        return any(each[0] in commands.SUBSCRIBES for each in resp.commands_of(request))
+
+    @classmethod
+    def describe(cls, request: bytes) -> str:
+        return resp.commands_text(resp.commands_of(request))
+
+    @classmethod
+    def describe_reply(cls, reply: bytes) -> str:
+        return resp.reply_text(reply)
+
+    # -- starting and stopping -------------------------------------------------------------------
+
+    def __init__(self) -> None:
+        self._server = PrivateServer(self.title)
+        self._sessions: dict[End, Session] = {}
+        self._idle: dict[Handshake, list[Session]] = defaultdict(list)
+        self._scripts: dict[bytes, bytes] = {}
+        self._settings: list[Command] = []
+        # The keys, if they were read since the last command.
+        self._keys: tuple[Key, ...] | None = ()
+        self._output, self._control = _Output(), None
+        try:
+            self._server.start([self.find() or "", *_OPTIONS])
+            self._control = Connection(self._server.connect(_SOCKET))
+            self._check_clock()
+        except OSError as error:
+            failure = self._server.failure(f"did not start ({error})")
+            self.stop()
+            raise failure from None
+        except BaseException:
+            self.stop()
+            raise
+
+    def _check_clock(self) -> None:
+        """Check that TIME, a TTL and a blocking timeout follow the virtual clock."""
+        end, now, hour = End("", "", 0, 0, True), self._now, 3600 * 10**6
+        if self._ask(("TIME",), ("SET", "key", 1, "EX", 3599))[0] != [b"%d" % (now // 10**6), b"0"]:
+            raise self._server.real_clock_error()
+        self._keys = None
+        early = self.send(now, end, (), resp.encoded("BLPOP", "list", 3599), 0)
+        if early.replies or not self.fire(now + hour, Event("")).replies or self._read_keys():
+            raise self._server.real_clock_error()
+
+    def stop(self) -> None:
+        idle = (each for sessions in self._idle.values() for each in sessions)
+        for each in filter(None, (self._control, *self._sessions.values(), *idle)):
+            each.sock.close()
+        self._server.stop()
+
+    # -- inputs ----------------------------------------------------------------------------------
+
+    def greet(self, handshake: Handshake, request: bytes) -> bytes | None:
+        command = resp.commands_of(request)[0]
+        if commands.name_of(command) not in commands.HANDSHAKE:
+            return None
+        session = Session(self._server.connect(_SOCKET), handshake)
+        with session.sock:
+            return session.greet(command).encoded()
+
+    def send(self, now: int, end: End, handshake: Handshake, request: bytes, pick: int) -> Effect:
+        self._begin(now)
+        if end not in self._sessions:
+            idle = self._idle[handshake]
+            session = idle.pop() if idle else Session(self._server.connect(_SOCKET), handshake)
+            self._sessions[end] = session
+        self._sessions[end].backlog += resp.commands_of(request)
+        return self._finish(pick)
+
+    def close(self, now: int, end: End) -> Effect:
+        self._begin(now)
+        self._sessions.pop(end).sock.close()
+        self._rest()
+        return self._finish()
+
+    def fire(self, now: int, event: Event) -> Effect:
+        self._begin(now)
+        return self._finish()
+
+    @property
+    def _now(self) -> int:
+        return self._server.clock.now
+
+    def _ask(self, *words: tuple[Any, ...]) -> list[Any]:
+        assert self._control is not None
+        return self._control.ask(*words)
+
+    def _begin(self, now: int) -> None:
+        """Move the clock. Keys expire now, and not when Redis happens to look at them."""
+        self._output = _Output()
+        if now == self._now:
+            return
+        gone = [each for each in self._read_keys() if each.expires and each.gone_at <= now]
+        self._server.clock.set(now)
+        for key in sorted(gone, key=lambda each: each.expires):
+            self._ask(("SELECT", key.db), ("EXISTS", key.name), ("SELECT", 0))
+            self._keys = None
+        if self._sessions:
+            self._rest()
+
+    def _finish(self, pick: int = 0) -> Effect:
+        while ready := [e for e, s in self._sessions.items() if s.backlog and not s.blocked]:
+            self._run(ready[0], self._sessions[ready[0]].backlog.pop(0), pick)
+        for end in [end for end, each in self._sessions.items() if each.is_plain]:
+            session = self._sessions.pop(end)
+            self._idle[session.handshake].append(session)
+        output = self._output
+        replies = (*sorted(output.replies.items()), *((end, b"") for end in output.closed))
+        return Effect(replies, output.reads_clock, output.draws, tuple(output.notes))
+
+    def _run(self, end: End, command: Command, pick: int) -> None:
+        session, output, name = self._sessions[end], self._output, command[0]
+        commands.check(command)
+        if name == b"QUIT":
+            self._sessions.pop(end).sock.close()
+            output.replies[end] += b"+OK\r\n"
+            output.closed.append(end)
+            return
+        if name in commands.UNSUBSCRIBES and not command[1:]:
+            kind = name.replace(b"UN", b"")
+            command += tuple(sorted(each for how, each in session.channels if how == kind))
+        script = self._script_of(command, session)
+        self._note_randomness(session, command, script)
+        data = resp.encoded(*commands.repeatable(command, script, pick))
+        timeout = commands.timeout_ms(command) if session.queued is None else None
+        self._keys = None
+        session.sock.sendall(data)
+        if timeout is None and not session.channels and name not in commands.SUBSCRIBES:
+            self._answer(end, command, script, session.read())
+            if len(self._sessions) > 1:
+                self._rest()
+            return
+        # The order of `_sessions` is that in which Redis serves blocked clients.
+        self._sessions[end] = self._sessions.pop(end)
+        session.blocked, session.deadline = command, None
+        self._rest(len(data) // _READ_BYTES)
+        if session.blocked and timeout:
+            session.deadline, output.reads_clock = (self._now // 1000 + timeout + 1) * 1000, True
+        if session.blocked and name.startswith(b"XREAD"):
+            session.blocked_on = hashlib.sha1(repr(self._read_keys()).encode()).digest()
+            output.reads_clock |= name == b"XREADGROUP"
+
+    def _script_of(self, command: Command, session: Session) -> bytes:
+        if command[0] not in commands.SCRIPTS or not command[1:]:
+            return b""
+        if b"SHA" in command[0]:
+            return self._scripts.get(command[1].lower(), b"")
+        self._load(command[1])
+        return command[1]
+
+    def _load(self, script: bytes) -> None:
+        """Load `script` under its own hash, also if it is going to run with a prelude."""
+        sha = hashlib.sha1(script, usedforsecurity=False).hexdigest().encode()
+        if sha not in self._scripts:
+            assert self._control is not None
+            self._control.sock.sendall(resp.encoded("SCRIPT", "LOAD", script))
+            if not self._control.read().is_error:
+                self._scripts[sha] = script
+
+    def _note_randomness(self, session: Session, command: Command, script: bytes) -> None:
+        """Make a random command a choice. Where that is not possible, the verdict says so."""
+        name = command[0]
+        source = commands.random_in(script) or name.decode() * (name in commands.RANDOM)
+        if name in commands.RANDOM and session.queued is None:
+            session.sock.sendall(resp.encoded(commands.RANDOM[name], *command[1:2]))
+            size = session.read()
+            count = 1 if size.is_error else int(size.value)
+            self._output.draws = max(self._output.draws, min(count, OUTCOMES_MAX))
+            if count <= 1 or (command[2:3] in ((), (b"1",)) and count <= OUTCOMES_MAX):
+                return
+        if source:
+            self._output.notes.append(
+                Unexplored(f"not all outcomes of Redis's {source} were tried")
+            )
+
+    def _answer(self, end: End, command: Command, script: bytes, reply: Frame) -> None:
+        session = self._sessions[end]
+        if session.queued is not None and reply == Frame(b"+", b"QUEUED"):
+            session.queued.append((command, script))
+        elif command[0] == b"EXEC" and type(reply.value) is list:
+            pairs = zip(session.queued or (), reply.value, strict=True)
+            session.follow(command, reply)
+            reply.value[:] = [self._result(session, *queued, each) for queued, each in pairs]
+        else:
+            reply = self._result(session, command, script, reply)
+        self._output.replies[end] += reply.encoded()
+
+    def _result(self, session: Session, command: Command, script: bytes, reply: Frame) -> Frame:
+        """Record the effects of a `command` that has run, and return its reply for the client."""
+        name = commands.name_of(command)
+        self._output.reads_clock |= commands.reads_clock(command, script, reply)
+        session.follow(command, reply)
+        if reply.is_error:
+            return reply
+        if name == b"SCRIPT|LOAD":
+            self._scripts[reply.value] = command[2]
+        elif name == b"SCRIPT|FLUSH":
+            self._scripts.clear()
+        elif name in commands.SETTINGS and command not in self._settings[-1:]:
+            self._settings.append(command)
+        return commands.scrubbed(command, reply, session.is_resp3)
+
+    def _rest(self, turns: int = 0) -> None:
+        """Wait until the server has sent all that it can, and collect it."""
+        while True:
+            for _ in range(2 + turns):
+                self._ask(("PING",))
+            arrived = [(end, each.drain()) for end, each in self._sessions.items()]
+            for end, frames in arrived:
+                for frame in frames:
+                    self._hear(end, frame)
+            if not any(frames for _, frames in arrived):
+                return
+            self._keys, turns = None, 0
+
+    def _hear(self, end: End, frame: Frame) -> None:
+        session = self._sessions[end]
+        command = session.blocked
+        first = frame.value[0].value if type(frame.value) is list and frame.value else None
+        is_pushed = frame.kind == b">" or (bool(session.channels) and not session.is_resp3)
+        if command is None or (is_pushed and first in (b"message", b"pmessage", b"smessage")):
+            self._output.replies[end] += frame.encoded()
+        else:
+            session.blocked = session.deadline = session.blocked_on = None
+            self._answer(end, command, self._script_of(command, session), frame)
+
+    # -- states ----------------------------------------------------------------------------------
+
+    def _read_keys(self) -> tuple[Key, ...]:
+        if self._keys is None:
+            assert self._control is not None
+            self._keys = keyspace.read(self._control, self._now)
+        return self._keys
+
+    def survey(self) -> Survey:
+        keys, sessions = self._read_keys(), self._sessions
+        dirty: list[bytes] = []
+        if any(each.watched for each in sessions.values()):
+            dirty = _DIRTY.findall(self._ask(("CLIENT", "LIST"))[0])
+        held = [(end, e.identity(), b"%d" % e.id in dirty) for end, e in sorted(sessions.items())]
+        waiting = [end for end, each in sessions.items() if each.blocked]
+        identity = [each[:4] for each in keys], sorted(self._scripts), self._settings, held, waiting
+        return Survey(
+            repr(identity).encode(),
+            tuple(sorted(sessions)),
+            self._events(keys),
+            keyspace.leases(keys, self._now),
+            keyspace.lines(keys),
+        )
+
+    def _events(self, keys: tuple[Key, ...]) -> tuple[Event, ...]:
+        """One event for each time at which something expires."""
+        texts: dict[int, list[str]] = defaultdict(list)
+        awaited = set()
+        for key in keys:
+            if key.expires:
+                texts[key.gone_at].append(f"{resp.word_text(key.name)} expires")
+        for end, each in sorted(self._sessions.items()):
+            if each.blocked and each.deadline is not None:
+                texts[each.deadline].append(f"{each.blocked[0].decode()} of {end.client} times out")
+                awaited.add(each.deadline)
+        is_heard = bool(self._settings) and any(each.channels for each in self._sessions.values())
+        return tuple(
+            Event(", ".join(texts[at][:3]), at, None, not is_heard and at not in awaited)
+            for at in sorted(texts)
+        )
+
+    def save(self, is_initial: bool) -> _Snapshot | None:
+        # Redis deletes a key whose time of expiry is set to now, but keeps one that has reached it.
+        keys = self._read_keys()
+        if self._sessions or any(each.expires == self._now // 1000 for each in keys):
+            return None
+        return _Snapshot(keys, tuple(sorted(self._scripts.values())), tuple(self._settings))
+
+    def restore(self, now: int, snapshot: _Snapshot | None) -> None:
+        keys, scripts, settings = snapshot or _Snapshot()
+        if self._sessions:
+            while self._sessions:
+                self._sessions.popitem()[1].sock.close()
+            self._rest()
+        self._server.clock.set(now)
+        steps: list[tuple[Any, ...]] = [("FLUSHALL",)]
+        if tuple(self._settings) != settings:
+            if any(each[0] == b"FUNCTION" for each in self._settings):
+                steps.append(("FUNCTION", "FLUSH"))
+            steps += [("CONFIG", "SET", commands.NOTIFICATIONS, ""), *settings]
+            self._settings = list(settings)
+        if not set(self._scripts.values()) <= set(scripts):
+            steps.append(("SCRIPT", "FLUSH"))
+            self._scripts.clear()
+        self._ask(*steps, *keyspace.restoring(keys, now))
+        for script in scripts:
+            self._load(script)
+        self._keys = keys
+
+    def query(self, *words: Any, db: int | None = None) -> Any:
+        if not words or not all(isinstance(each, str | bytes | int | float) for each in words):
+            raise ServerError(f'query{words!r}: pass the words of one command: query("GET", "key")')
+        words = tuple(words[0].split()) if len(words) == 1 and type(words[0]) is str else words
+        db = next((each.db for each in self._read_keys()), 0) if db is None else db
+        end = End("", "", 0, 0, True)
+        handshake = (resp.encoded("SELECT", db),)
+        sent = dict(self.send(self._now, end, handshake, resp.encoded(*words), 0).replies)
+        found = resp.parse(sent.get(end, b""))
+        if found is None or found[0].is_error:
+            why = "it blocks" if found is None else resp.reply_text(sent[end])
+            raise ServerError(f"query{words!r} failed: {why}")
+        return _decoded(found[0].plain())
+
+
+def _decoded(value: Any) -> Any:
+    if type(value) is list:
+        return [*map(_decoded, value)]
+    try:
+        return value.decode() if type(value) is bytes else value
+    except UnicodeDecodeError:
+        return value

@@ -1,0 +1,152 @@
+"""A real server as one more program of a search: its states are `Local`, and its events pending."""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+from happysim.programs import packets
+from happysim.programs.config import Start
+from happysim.programs.engine import Event
+from happysim.programs.net.server_link import unpacked
+from happysim.programs.packets import End, Packet
+from happysim.programs.pending import Pending
+from happysim.programs.scheduler import Scheduler
+from happysim.programs.servers.machine import Input, Machine, Move, State
+from happysim.programs.shims.files import Disk
+from happysim.programs.states.instance import BEGIN, DUE
+from happysim.programs.states.local_state import Local
+from happysim.programs.states.replay import Recorded
+from happysim.programs.states.transition_cache import States, Step
+from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.virtual import WALL_START_NS
+
+
+def wall_start_us(starts: list[Start]) -> int:
+    """Return the time at which the wall clocks of a world start, in microseconds since 1970."""
+    real = (each.real_clocks.wall_ns for each in starts if each.real_clocks)
+    return next(real, WALL_START_NS) // 1000
+
+
+def input_of(packet: Packet) -> Input:
+    """Return what a `packet` from a client means to its server."""
+    if packet.kind != packets.DATA:
+        return Input(packet.end)
+    handshake, request = unpacked(packet.data)
+    return Input(packet.end, request, handshake)
+
+
+def replies_of(move: Move) -> list[Packet]:
+    """Return the packets that a server sends in `move`."""
+    return [
+        Packet(packets.DATA if data else packets.CLOSE, end.other, data)
+        for end, data in move.effect.replies
+    ]
+
+
+class _Sessions(dict[End, int]):
+    """A connection is opened by its first request, so a packet may arrive for any."""
+
+    def __contains__(self, end: object) -> bool:
+        return True
+
+
+@dataclass(eq=False)
+class ServerLocal(Local):
+    """`state` is None before the world begins."""
+
+    state: State | None = None
+
+    @property
+    def events(self) -> tuple[Event, ...]:
+        return () if self.state is None else self.state.survey.events
+
+
+class ServerStates(States):
+    """The machine caches the steps. `origin` is the time at which the world starts."""
+
+    def __init__(self, start: Start, origin: int) -> None:
+        super().__init__(start)
+        self.machine: Machine = start.server
+        self.origin, self.initial = origin, self.machine.initial(origin)
+        # The last move, and all since `taken` was set.
+        self.last: Move | None = None
+        self.moves: list[Move] = []
+
+    def down(self, disk: Disk) -> Local:
+        return self.known.setdefault("down", ServerLocal("down"))
+
+    def step(self, local: Any, happened: tuple[Any, ...], scheduler: Scheduler) -> Step:
+        kind, what = happened[:2]
+        if kind == BEGIN:
+            if self.initial.survey.events:
+                scheduler.clock(False)  # Its deadlines count from now, not from the first reading.
+            return self._step(local, self.initial, [])
+        given = Input(event=local.events[what]) if kind == DUE else input_of(what)
+        if kind != DUE and not given.request and given.end not in local.state.survey.sessions:
+            return self._step(local, local.state, [])
+        move = self.last = self.machine.step(
+            local.state, given, lambda: self.origin + scheduler.clock(True), scheduler.sample
+        )
+        self.start.remarks.fixed.update(move.effect.notes)
+        if self.taken is not None:
+            self.moves.append(move)
+        return self._step(local, move.after, replies_of(move), given.event)
+
+    def _step(
+        self, before: ServerLocal, state: State, sent: list[Packet], fired: Event | None = None
+    ) -> Step:
+        after = self.known.get(state.name) or self._local(state)
+        places = {each: at for at, each in enumerate(before.events) if each != fired}
+        origins = tuple(places.get(each, -1) for each in state.survey.events)
+        return Step(after, Recorded(before, after, (), (), [], {}), origins, sent)
+
+    def _local(self, state: State) -> Local:
+        survey = state.survey
+        made = self.known[state.name] = ServerLocal(state.name, is_up=True, state=state)
+        delays = [0 if each.at is None else max(0, each.at - state.now) for each in survey.events]
+        made.pending = tuple(
+            Pending(each.text, delay, delay, each.at is not None)
+            for each, delay in zip(survey.events, delays, strict=True)
+        )
+        made.keys, made.tasks = tuple(range(len(delays))), survey.lines
+        made.ends = _Sessions.fromkeys(survey.sessions, 0)
+        return made
+
+    def view(self, local: Any) -> ServerView:
+        return ServerView(self, local)
+
+    def keep_apart(self, why: str) -> None:
+        """The identity of a server's state comes from the server, and is not a fingerprint."""
+
+
+class ServerView:
+    """A real server in one state, as `world[name]` returns it. See `redis_server`."""
+
+    is_up, is_done = True, False
+
+    def __init__(self, states: ServerStates, local: ServerLocal) -> None:
+        self._states, self._local = states, local
+        self._state = local.state or states.initial
+        self.name, self.tasks = states.start.name, local.tasks
+
+    def happysim_local(self) -> Local:
+        """Return its state."""
+        return self._local
+
+    def __repr__(self) -> str:
+        return f"<{self.name}: {'; '.join(self.tasks)}>"
+
+    def query(self, *arguments: Any, **options: Any) -> Any:
+        """Run one command or statement in this state, and return its result. Nothing changes."""
+        machine = self._states.machine
+        return copy.deepcopy(surrounded(None, machine.query, self._state, arguments, options))
+
+    def run(self, function: Callable[..., Any], *arguments: Any) -> Any:
+        """Run `function` as a program against this state, and return its result.
+
+        It may be a coroutine function, and may use any driver. What it writes is discarded.
+        """
+        return surrounded(None, self._states.start.main, self._state, function, arguments)

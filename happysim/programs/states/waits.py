@@ -1,0 +1,59 @@
+"""What pauses and real servers need to know about the pending events of a program."""
+
+from __future__ import annotations
+
+from types import FrameType
+from typing import Any, NamedTuple
+
+from happysim.programs.clock import CLOCK_WORDS, EXACTLY
+from happysim.programs.frames import frames_of, package_of
+from happysim.programs.net.server_link import ServerEndpoint
+from happysim.programs.threads.thread import ProgramThread
+
+
+class Waits(NamedTuple):
+    """The first two have an entry for each pending event."""
+
+    # The thread that it wakes, or "".
+    threads: tuple[str, ...] = ()
+    # Whether it is the timeout of a driver that waits for a server.
+    of_driver: tuple[bool, ...] = ()
+    # Whether nothing can reach the program but one connection to a server.
+    has_one_source: bool = False
+    # Whether it has several threads or tasks, so that one of them can stall alone.
+    is_concurrent: bool = False
+    # Whether its code may read a clock, and so notice a pause.
+    reads_clock: bool = False
+
+
+def waits_of(loop: Any, keys: list[int]) -> Waits:
+    """Describe the pending events `keys` of `loop`."""
+    drivers = {name for each in loop.start.servers.values() for name in each.kind.drivers}
+    ends = loop.network.ends.values()
+    links = [each for each in ends if type(each) is ServerEndpoint]
+    is_owed = any(each.is_owed for each in links)
+    pending = [loop.pending[key] for key in keys]
+    sources = len(loop.network.bound) + len(ends) - sum(not each.expects_data for each in links)
+    return Waits(
+        tuple(held.title if type(held) is ProgramThread else "" for _, held in pending),
+        tuple(
+            is_owed and what.least > 0 and _is_in_driver(held, drivers) for what, held in pending
+        ),
+        sources == 1,
+        len(loop.threads.all) > 1 or sum(not each.done() for each in loop.tasks) > 1,
+        loop.clock.looks == EXACTLY or not CLOCK_WORDS.isdisjoint(loop.words),
+    )
+
+
+def _is_in_driver(held: Any, drivers: set[str]) -> bool:
+    frames: list[FrameType] = []
+    if type(held) is ProgramThread:
+        frames = held.strand.frames()
+        # A driver may also sleep, as between two attempts to take a lock.
+        if any(each.f_code.co_qualname == "Threads.sleep" for each in frames):
+            return False
+    for handle in held if type(held) is list else ():
+        # The callback of `asyncio.timeout`, and of its backport, is a method.
+        task = getattr(getattr(handle._callback, "__self__", None), "_task", None)
+        frames += [] if task is None else frames_of(task)
+    return not drivers.isdisjoint(map(package_of, frames))
