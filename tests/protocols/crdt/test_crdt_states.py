@@ -34,7 +34,7 @@ class TestEveryType:
 
     def test_a_state_of_the_wrong_length_is_refused(self, kind: Any) -> None:
         for wrong in (kind("a").state()[:-1], (*kind("a").state(), ())):
-            with pytest.raises(ValueError, match=f"a {kind.__name__} state is "):
+            with pytest.raises(ValueError, match=f"a {kind.__name__} state must be "):
                 kind("a").merge(wrong)
 
     def test_a_replica_id_is_a_name(self, kind: Any) -> None:
