@@ -76,7 +76,7 @@ def with_outcomes(
 
 def _of_results(found: Recording, results: list[Any], is_whole: bool) -> Iterator[tuple[int, str]]:
     """Yield the rows whose result is an outcome, with that outcome, and correct `results`."""
-    texts = {each for each in results if isinstance(each, str) and not each.isdecimal()} - {""}
+    texts = {x for x in filter(None, results) if isinstance(x, str) and not x.isdecimal()}
     meanings = {text: outcome_of_result(text) for text in texts}
     if not any(meanings.values()) and not any(map(_is_false, texts)) and False not in results:
         return

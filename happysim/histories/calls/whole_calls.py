@@ -6,7 +6,9 @@ A call without an end is indeterminate. Calls of one client may overlap, because
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from decimal import Decimal, localcontext
+from operator import le
 from typing import Any
 
 from happysim.histories.calls.faults import is_fault
@@ -102,6 +104,9 @@ def _spans(records: Records, times: dict[str, list[Any]]) -> tuple[list[Any], li
                     begins[row] = ends[row] - took
                 elif took is not None and begins[row] is not None and ends[row] is None:
                     ends[row] = begins[row] + took
+    with suppress(TypeError):  # a time is missing
+        if all(map(le, begins, ends)):
+            return begins, ends
     for line, begin, end in zip(records.lines, begins, ends, strict=True):
         if begin is None:
             raise FileError.at(line, "the call has no start time")

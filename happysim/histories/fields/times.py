@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from decimal import Decimal, localcontext
 from itertools import chain
@@ -82,21 +82,27 @@ def _of_numbers(columns: dict[str, list[Any]]) -> dict[str, list[Any]] | None:
 
 def _of_digits(columns: dict[str, list[str]]) -> dict[str, list[Any]] | None:
     """Return columns of plain numerals as ints or floats, if these keep their exact order."""
-    cells = [*chain(*columns.values())]
-    marks = "".join(cells).encode(errors="replace").translate(None, b"0123456789")
-    longest = max(map(len, cells))
-    if marks.strip(b".") or longest > _DIGITS_MAX or (marks and "duration" in columns):
-        return None
-    if longest > _FLOAT_DIGITS and any(map(are_rounded, columns.values())):
+    digits = "".join(map("".join, columns.values())).encode(errors="replace")
+    marks = digits.translate(None, b"0123456789")
+    if marks.strip(b".") or (marks and "duration" in columns):
         return None
     kind = float if marks else int
     try:
-        made = {name: [kind(x) if x else None for x in each] for name, each in columns.items()}
+        made = {name: _converted(kind, each) for name, each in columns.items()}
     except ValueError:
         return None
-    if marks and longest > _FLOAT_DIGITS and len({*chain(*made.values())}) < len(set(cells)):
+    if not marks and max(filter(None, chain(*made.values())), default=0) < 10**_FLOAT_DIGITS:
+        return made
+    longest = max(map(len, chain(*columns.values())))
+    if longest <= _FLOAT_DIGITS:
+        return made
+    if longest > _DIGITS_MAX or any(map(are_rounded, columns.values())):
         return None
-    return made
+    return made if len({*chain(*made.values())}) == len({*chain(*columns.values())}) else None
+
+
+def _converted(kind: Callable[[str], Any], cells: list[str]) -> list[Any]:
+    return [*map(kind, cells)] if all(cells) else [kind(x) if x else None for x in cells]
 
 
 def _text(cell: Any) -> str:

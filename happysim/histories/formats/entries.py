@@ -83,7 +83,7 @@ class Syntax(ABC):
             if not rest or (not rest.strip(b".") and max(map(len, tokens)) <= 16):
                 with suppress(ValueError):
                     return [*json.loads(f"[{joined.replace(self.nil, 'null')}]")]
-        distinct = dict.fromkeys(tokens)
+        distinct = set(tokens)
         values, _ = self.value(f"[{','.join(distinct)}]", 0)
         return [*map(dict(zip(distinct, values, strict=True)).__getitem__, tokens)]
 

@@ -165,7 +165,7 @@ def test_a_limit_of_time_or_memory_leaves_the_outcome_unknown_and_says_how_far_i
             f"unknown: {why}; the longest order found has {count} of 1035 completed calls on "
             "key 'x'"
         )
-    with pytest.raises(ValueError, match="seconds is a number from 0 on, not -1"):
+    with pytest.raises(ValueError, match="seconds must be at least 0, not -1"):
         linearize(history, KeyValue(0), seconds=-1)
 
 
