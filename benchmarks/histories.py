@@ -12,8 +12,9 @@ takes to make a `History` of them stands in a column of its own. A group is judg
 its own, whose peak of memory is shown, calls included.
 
 With --files, one history is written in each format, and `happysim history check` reads and checks
-it in a process of its own. The CPU time and peak memory are those of the whole process, imports
-included. CHECKOUT is another version to compare with: a checkout, or a Python that has it.
+it in a process of its own. The faster of two runs counts. The table has its CPU time without and
+with Python's start and imports, and its peak memory. CHECKOUT is another version to compare with: a
+checkout, or a Python that has it.
 
 Porcupine is a Go module: without `go`, or where the module cannot be had, its column says so. It
 may take LIMIT seconds (3) for a history, and counts with those where it does not end.
@@ -248,11 +249,24 @@ def write_files(folder: Path, count: int) -> None:
         (folder / name).write_text(write(calls), encoding="utf-8")
 
 
-def cost_of(version: Path, file: Path) -> tuple[float, float]:
-    """Return the CPU seconds and peak MiB of checking `file` with a checkout or an interpreter."""
+# Prints the exit code, and the CPU seconds of reading and checking.
+TIMED = """
+import sys, time
+from happysim.front.cli import main
+began = time.process_time()
+code = main(["history", "check", sys.argv[1]])
+print(code, time.process_time() - began)
+"""
+
+
+def cost_of(version: Path, file: Path) -> tuple[float, float, float]:
+    """Check `file` with a checkout or an interpreter.
+
+    Return the CPU seconds after the imports, those of the whole process, and its peak MiB.
+    """
     python, path = (version / ".venv/bin/python", version) if version.is_dir() else (version, "")
     python = python if python.exists() and version != ROOT else Path(sys.executable)
-    command = [str(python), "-m", "happysim", "history", "check", str(file)]
+    command = [str(python), "-c", TIMED, str(file)]
     environment = os.environ | {"PYTHONPATH": str(path)}
     with subprocess.Popen(command, cwd=file.parent, env=environment, stdout=subprocess.PIPE) as run:
         assert run.stdout is not None
@@ -260,23 +274,28 @@ def cost_of(version: Path, file: Path) -> tuple[float, float]:
         _, status, used = os.wait4(run.pid, 0)
         run.returncode = os.waitstatus_to_exitcode(status)
     assert run.returncode == 0, said
-    return used.ru_utime + used.ru_stime, used.ru_maxrss / 1024
+    code, seconds = said.split()[-2:]
+    assert code == b"0", said
+    return float(seconds), used.ru_utime + used.ru_stime, used.ru_maxrss / 1024
 
 
 def compare_files(count: int, baseline: Path | None) -> None:
     """Print a line for each format."""
-    print(f"{f'{count:,} calls':<16}{'CPU s':>8}{'MiB':>6}{'baseline s':>12}{'MiB':>6}{'ratio':>7}")
+    versions = [ROOT] if baseline is None else [ROOT, baseline.absolute()]
+    titles = f"{'read and check s':>18}{'process s':>11}{'MiB':>5}"
+    more = f"{titles.replace('read and check', '      baseline')}  ratios" if baseline else ""
+    print(f"{f'{count:,} calls':<14}{titles}{more}")
     with tempfile.TemporaryDirectory() as place:
         # A child's peak memory starts at that of its parent, so another process writes the files.
         script = [sys.executable, str(Path(__file__).resolve())]
         subprocess.run([*script, "--write", place, "--calls", str(count)], check=True)
         for name in FILES:
-            seconds, mib = cost_of(ROOT, Path(place, name))
-            line = f"{name:<16}{seconds:>8.2f}{mib:>6.0f}"
+            runs = [[cost_of(each, Path(place, name)) for each in versions] for _ in range(2)]
+            best = [min(each) for each in zip(*runs, strict=True)]
+            line = "".join(f"{own:>18.2f}{whole:>11.2f}{mib:>5.0f}" for own, whole, mib in best)
             if baseline is not None:
-                theirs, their_mib = cost_of(baseline.absolute(), Path(place, name))
-                line += f"{theirs:>12.2f}{their_mib:>6.0f}{theirs / seconds:>7.1f}"
-            print(line, flush=True)
+                line += f"  {best[1][0] / best[0][0]:.1f}, {best[1][1] / best[0][1]:.1f}"
+            print(f"{name:<14}{line}", flush=True)
 
 
 def main(folder: Path | None, seconds: float, texts: list[str]) -> None:

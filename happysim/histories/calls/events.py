@@ -41,7 +41,8 @@ def calls_of_events(records: Records, numbers: Numbers) -> tuple[Recording, list
     begins, ends, aside = _pair(records, clients, types)
     _check_same(records, clients, begins, ends)
     records.limits.check()
-    kinds = kinds_of(picked(names, begins))
+    asked = picked(names, begins)
+    kinds = kinds_of(asked)
     outcomes = [INFO if types[end] == INVOKE else types[end] for end in ends]
     keys = picked(records.columns["key"], begins) if "key" in records.columns else None
     results, has_results = _results(records, ends, kinds, outcomes)
@@ -51,7 +52,7 @@ def calls_of_events(records: Records, numbers: Numbers) -> tuple[Recording, list
     recording = Recording(
         lines=picked(records.lines, begins),
         clients=picked(clients, begins),
-        names=picked(names, begins),
+        names=asked,
         kinds=kinds,
         keys=keys,
         values=arguments(records, begins, kinds),

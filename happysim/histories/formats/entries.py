@@ -17,6 +17,7 @@ from itertools import chain
 from typing import Any
 
 from happysim.histories.fields.columns import KeptColumns
+from happysim.histories.fields.typed import Keyword
 from happysim.histories.recording import FileError, Table, picked
 from happysim.spec.linearizability.limits import Limits
 
@@ -24,6 +25,7 @@ BLOCK = 1 << 17  # characters
 SAMPLE = 1 << 13  # characters from which a layout is learnt
 _CLOSES = {"[": "]", "(": ")"}
 _SIMPLE_KEY = re.compile(r"[\w?/.-]+", re.ASCII)
+_ESCAPED = re.compile(r"[^ !#-\[\]-~]")
 _STRING = r'"(?:[^"\\\n]++|\\.)*+"'
 
 
@@ -34,7 +36,22 @@ def _nested(depth: int) -> str:
 
 
 # Exactly one value. All repeats are possessive, so matching takes linear time.
-_VALUE = rf"""([\w:.+/?*-]++|{_STRING}|\#?{_nested(4)})"""
+_ATOM = r"[\w:.+/?*-]++"
+_VALUE = rf"({_ATOM}|{_STRING}|\#?{_nested(4)})"
+# Narrower patterns match faster. Lines that they miss are left to the general parser.
+_NARROW = (
+    ({int}, r"([0-9-]++)"),
+    ({int, float, bool, type(None), Keyword}, f"({_ATOM})"),
+    ({str}, r'("[^"\\\n]*+")'),
+)
+
+
+def _token(key: str, entries: Sequence[dict[str, Any]]) -> str:
+    """Return a pattern for the values that `entries` have under `key`."""
+    kinds = {type(each[key]) for each in entries if key in each}
+    is_escaped = kinds == {str} and any(_ESCAPED.search(each.get(key, "")) for each in entries)
+    fitting = (pattern for types, pattern in _NARROW if kinds <= types and not is_escaped)
+    return next(fitting, _VALUE)
 
 
 def line_at(text: str, at: int) -> int:
@@ -134,6 +151,8 @@ class EntryReader:
                 self._add(self._columns(entries), lines)
                 self._learn(entries)
                 size = BLOCK
+            else:
+                size = SAMPLE
             line += text.count("\n", at, end)
             at = end
         return at
@@ -168,7 +187,9 @@ class EntryReader:
         syntax = self._syntax
         for keys, _ in Counter(map(tuple, entries)).most_common(1):
             if 0 < len(keys) <= 32 and all(map(_SIMPLE_KEY.fullmatch, keys)):
-                pairs = (syntax.key_form.format(re.escape(key)) + _VALUE for key in keys)
+                pairs = (
+                    syntax.key_form.format(re.escape(key)) + _token(key, entries) for key in keys
+                )
                 pattern = (
                     rf"^ *+{syntax.entry_start}{syntax.between_keys.join(pairs)} *+\}}[ ,]*+\n"
                 )
@@ -182,6 +203,8 @@ class EntryReader:
         gaps = parts[::step]
         if len(gaps) == 1:
             return False
+        if sum(map(len, gaps)) > len(block) // 2:
+            self._layout = None  # learn it again from the next entries
         try:
             columns = {key: self._syntax.column(parts[at::step]) for at, key in enumerate(keys, 1)}
             columns = {key: column for key, column in columns.items() if self._kept.keeps(key)}

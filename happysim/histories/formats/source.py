@@ -44,10 +44,11 @@ def history_file(path: Path) -> Path:
 
 def load(path: Path, limits: Limits) -> bytes:
     """Return the bytes of a file, decompressed. Raises `TooLarge` or `LimitReached`."""
-    _admit(path.stat().st_size, limits)
+    size = path.stat().st_size
+    _admit(size, limits)
     with path.open("rb") as file:
         # A pipe has no size, so it is measured as it is read.
-        data = b"".join(_chunks(file, limits))
+        data = b"".join(_chunks(file, limits, max(size, _CHUNK)))
     if data.startswith(_GZIP):
         # Measure first, so that a file beyond the limit takes no memory.
         with gzip.open(io.BytesIO(data)) as unpacked:
@@ -61,9 +62,11 @@ def load(path: Path, limits: Limits) -> bytes:
     return data
 
 
-def _chunks(file: BinaryIO | gzip.GzipFile, limits: Limits) -> Iterator[bytes]:
+def _chunks(
+    file: BinaryIO | gzip.GzipFile, limits: Limits, length: int = _CHUNK
+) -> Iterator[bytes]:
     size = 0
-    while chunk := file.read(_CHUNK):
+    while chunk := file.read(_CHUNK if size else length):
         size += len(chunk)
         _admit(size, limits, copies=1)
         yield chunk

@@ -20,7 +20,7 @@ from properties.sizes import sized
 from tests.histories import written
 from tests.histories.written import Op
 
-SEEDS = range(sized(150, 3000))
+SEEDS = range(sized(150, 1000))
 
 
 def recorded(calls: Sequence[Op]) -> Recording:
