@@ -13,10 +13,11 @@ release = happysim.__version__
 extensions = ["myst_parser", "sphinx.ext.autodoc", "sphinx.ext.napoleon", "reference_pages"]
 myst_heading_anchors = 3
 default_role = "literal"  # docstrings put code in single backticks
+# An annotation such as `Role` names a class of several protocols. It is then not linked.
+suppress_warnings = ["ref.python"]
 smartquotes = False  # it would turn --flag into a dash
 
 autodoc_member_order = "bysource"
-autodoc_preserve_defaults = True
 autodoc_inherit_docstrings = False
 napoleon_use_ivar = True
 python_maximum_signature_line_length = 90

@@ -110,11 +110,13 @@ def topic_of(home: str) -> str:
 
 
 def public_names(module: ModuleType) -> list[str]:
-    """Return `__all__`, or else the classes and functions that `module` defines."""
+    """Return `__all__`, or else what `module` defines, except for the protocols' helpers."""
+    is_protocol = module.__name__.startswith("happysim.protocols.")
     return getattr(module, "__all__", None) or [
         name
         for name, value in vars(module).items()
         if not name.startswith("_") and getattr(value, "__module__", None) == module.__name__
+        if not is_protocol or inspect.isclass(value) or name in happysim.__all__
     ]
 
 

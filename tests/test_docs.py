@@ -246,7 +246,7 @@ FILE = re.compile(r"`([\w./-]+\.(?:py|rs|md))`|(?<![\w/.-])((?:[\w-]+/)+[\w-]+\.
 
 def test_the_files_that_comments_and_pages_name_exist() -> None:
     folders = [ROOT / each for each in ("happysim", "properties", "tests", "benchmarks", "docs")]
-    folders.append(ROOT / "examples")
+    folders += [ROOT / "examples", ROOT / ".ci"]
     files = [path for each in folders for path in each.rglob("*.*") if "target" not in path.parts]
     parts = [path.relative_to(ROOT).parts for path in [*files, *ROOT.glob("*.md")]]
     there = {"/".join(each[at:]) for each in parts for at in range(len(each))}

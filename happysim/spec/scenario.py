@@ -169,7 +169,7 @@ class Scenario:
 
     @property
     def name(self) -> str:
-        """The module and name of the function, such as `properties.lock:two_clients`."""
+        """The module and the name of the function, joined by a colon."""
         return f"{self.function.__module__}:{self.function.__qualname__}"
 
     def __str__(self) -> str:
