@@ -378,9 +378,11 @@ class _Search:
 
     def judge_at_limit(self, key: int, index: int) -> None:
         """A world at the depth limit: it is judged, and not expanded."""
-        rows = [self.rows[slot][key >> shift & _MASK] for slot, shift in enumerate(self.shifts)]
-        if not any(plain or other for plain, other, _ in rows):
-            self.judge_end(index, key)
+        # Its steps may be most of a search, so they are only computed if somebody needs to know.
+        if self.judge.judges_quiescence:
+            rows = [self.rows[slot][key >> shift & _MASK] for slot, shift in enumerate(self.shifts)]
+            if not any(plain or other for plain, other, _ in rows):
+                self.judge_end(index, key)
         if self.nearest is None and not self.found.depth_limited:
             self.found.depth_limited = self.leads_on(key)
 

@@ -248,6 +248,8 @@ class Node:
     # Fields that no text shows: the names of a program's states differ between versions of Python.
     happysim_hidden: ClassVar[frozenset[str]] = frozenset()
     happysim_is_program: ClassVar[bool] = False
+    # Whether its steps are so expensive that a random run computes only the one that it takes.
+    happysim_is_costly: ClassVar[bool] = False
     happysim_control: ClassVar[ProgramControl | None] = None
     # Of a program, the timer by which it goes on: see `happysim.trace.divergence.changed_programs`.
     happysim_goes_on: ClassVar[str] = ""

@@ -2,11 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import enum
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager
-from typing import Protocol
+from typing import Any, Protocol
 
 from happysim.errors import DeterminismError, HappysimError
+
+# One outcome of a step of programs: the text of its picks; the frozen fields after it, or what was
+# raised; its records for the history; and the seconds until the next step, if one follows.
+Branched = tuple[str, tuple[Any, ...] | Exception, Sequence[tuple[str, str, Any]], float | None]
+# By the names of a program and of its state: each expression that was read, with its value as text.
+ValuesRead = dict[tuple[str, str], dict[str, str]]
 
 
 class RunsDiffer(DeterminismError):
@@ -26,6 +33,15 @@ class WrongMerge(HappysimError):
         )
 
 
+class Variety(enum.Enum):
+    """A kind of nondeterminism that a narrowed search can leave out."""
+
+    # More than one value for a random draw or a clock read.
+    VALUES = enum.auto()
+    # Events that arrive while a program still handles another.
+    OVERLAPS = enum.auto()
+
+
 class ProgramControl(Protocol):
     """All programs of one world."""
 
@@ -35,11 +51,28 @@ class ProgramControl(Protocol):
     def following(self, choosing: str) -> AbstractContextManager[None]:
         """Give a step the one outcome that `choosing`, the text of its picks, describes."""
 
+    def narrowed(self, without: Collection[Variety]) -> AbstractContextManager[set[Variety]]:
+        """Leave out the outcomes of the kinds in `without`, and collect the kinds that had any.
+
+        The steps are incomplete, so they must be cached in tables of their own.
+        """
+
+    def drawing(
+        self, below: Callable[[int], int], fault_rarity: int
+    ) -> AbstractContextManager[object]:
+        """Give a step one random outcome, which must not be cached. `below(n)` draws from 0 to n-1.
+
+        If a fault is possible, it happens one time in `fault_rarity`.
+        """
+
     def confirming(self) -> AbstractContextManager[None]:
         """Record the steps of one run, and on exit repeat them on new instances.
 
         Raises `WrongMerge` or `DeterminismError` if these behave differently.
         """
+
+    def reading(self) -> AbstractContextManager[ValuesRead]:
+        """Collect the values that properties read of the programs."""
 
     def audit(self) -> None:
         """Continue a sample of the merged states by both paths. Raises `WrongMerge`."""

@@ -62,7 +62,19 @@ class Packet(NamedTuple):
             return f"a connection to {port} is there"
         return f"{port if end.serves else f'a client of {port}'} hears {what}"
 
+    def readable(self, caption: str) -> str:
+        """Return `caption` with the whole payload as text in place of its bytes, if it is text."""
+        try:
+            text = self.data.decode().rstrip("\r\n") if self.kind in (DATA, DATAGRAM) else ""
+        except UnicodeDecodeError:
+            return caption
+        text = text.translate(_ESCAPES)
+        if not text.strip() or not text.isprintable():
+            return caption
+        return caption.replace(_as_bytes(self.data), text)
 
+
+_ESCAPES = str.maketrans({"\r": r"\r", "\n": r"\n", "\t": r"\t"})
 _WORDS = {
     ACCEPT: "accepts",
     REFUSE: "refuses",
@@ -78,4 +90,8 @@ def _short(data: bytes, is_alone: bool) -> str:
     line = data[:100].partition(b"\r\n")[0].decode("latin-1")
     if not is_alone and "HTTP/1.1" in line and line.isprintable():
         return line.replace("HTTP/1.1", "").strip()
+    return _as_bytes(data)
+
+
+def _as_bytes(data: bytes) -> str:
     return repr(data) if len(data) <= 40 else f"{data[:37]!r}... ({len(data)} bytes)"

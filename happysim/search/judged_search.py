@@ -48,6 +48,8 @@ class JudgedSearch:
         note_outside(scenario, self.tables, properties)
         # Budgets of faults that may be paid where the search does not look.
         self.hidden: tuple[str, ...] = ()
+        # Coverage and checkpoints are made from the tables, and need whole rows there.
+        self.needs_all_steps = bounds.coverage
         self.began, self.misses = time.perf_counter(), self.tables.misses
 
     @cached_property

@@ -98,6 +98,7 @@ class _Turns:
         progress: Progress | None,
     ) -> None:
         self.seed, self.mark = policy.seed, policy.head_start
+        self.has_checkpoints = bool(policy.checkpoint or policy.resume)
         self.properties, self.progress = properties, progress
         self.worlds_a_unit = _WORLDS_A_UNIT_TO_A_DEPTH if bounds.max_depth else _WORLDS_A_UNIT
         self.began = time.perf_counter()
@@ -141,6 +142,7 @@ class _Turns:
         search.tables.states_in_order = [len(each) for each in search.tables.states]
         beside = JudgedSearch(search.scenario, self.properties, bounds)
         beside.properties, beside.judge = search.properties, search.judge.fork()
+        beside.needs_all_steps |= self.has_checkpoints
         return MixedRuns(beside, self.seed)
 
     def searched_out(self, search: Exhaustive) -> set[Property]:

@@ -1,18 +1,19 @@
-"""How the portfolio begins where there are programs, whose worlds cost a thousand times as much.
+"""The portfolio for programs: the search widens step by step, from the simplest runs to all.
 
-Most of their worlds lie in the middle of what an event has set off, and are there only so that
-another may overlap it; most mistakes need none of them. So each round has a search of all worlds,
-one without these, and random runs. A step is computed once for all of them and for the search that
-follows, so little is lost where nothing is found. Nothing holds but by a search of all worlds.
+Most states differ only in the value of a draw, or in how two events overlap, and most bugs need
+neither. So each round has a full search, narrowed searches without these, and random runs. Local
+steps are computed once for all of them, so little is lost if nothing is found. Only a full search
+gives `Holds`.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
-from dataclasses import replace
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 
+from happysim.model.program_control import Variety
 from happysim.model.unexplored import Sampled
 from happysim.sandbox.watchdog import ended_by_the_watch
 from happysim.search.bfs import Bfs
@@ -20,15 +21,19 @@ from happysim.search.judge import is_decided
 from happysim.search.judged_search import JudgedSearch, Progress
 from happysim.search.mixed_runs import MixedRuns
 from happysim.search.sampling import EARLY, Samples
-from happysim.spec.property import Property, Sort
+from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken, Unknown, Verdict
 from happysim.step.process import NodeProcess
-from happysim.worlds.world import World
 
-# Worlds of the search of all, worlds of that without overlaps, and the work of all runs so far.
+# The states of the full search, those of the narrowest, and the work of all random runs so far.
 _ROUNDS = ((128, 512, 1024), (1024, 2048, 4096), (4096, 8192, 16_384))
+# Further rounds grow by this factor, for as long as a narrowed search goes on.
+_GROWTH = 3
+# Most states of a cluster combine known local states, unless draws keep making new ones. So its
+# narrowest search can visit so many times more states in the same time.
+_CLUSTER_FACTOR = 8
 # To one world without overlaps there are about so many in all. Where that makes few, all are
 # searched up to what was found, so that it is known to be shortest.
 _ALL_TO_ONE, _PROOF_WORLDS = 7, 1024
@@ -37,7 +42,21 @@ _NO_TIME = 1e-9
 _PATIENCE = 0.5
 _SAMPLE_STEPS = 200
 _DECIDED = "the search ended when every other property was decided"
-_NO_SHORTER = "found by the portfolio, and shortest among the runs in which nothing overlaps"
+_NO_SHORTER = "found by the portfolio, and shortest among the runs in which {}"
+_RUNS_WITHOUT = {
+    Variety.VALUES: "each draw and clock read has one value",
+    Variety.OVERLAPS: "nothing overlaps",
+}
+
+
+@dataclass
+class _Narrowed:
+    """A search `without` some kinds of outcomes. `left_out` are those that it has come across."""
+
+    without: frozenset[Variety]
+    scenario: Scenario | None = None
+    left_out: set[Variety] = field(default_factory=set)
+    is_over: bool = False
 
 
 class ProgramRounds:
@@ -59,28 +78,32 @@ class ProgramRounds:
         self.tables = next(iter(scenario.worlds.values())).tables
         nodes = [each for each in self.tables.processes if isinstance(each, NodeProcess)]
         self.programs = [each.name for each in nodes if each.kind.happysim_goes_on]
+        self.is_cluster = bool(self.programs[1:]) or any(e.kind.happysim_members for e in nodes)
         self.began, self.misses = time.perf_counter(), self.tables.misses
-        self.runs, self.has_left_out = 0, False
+        self.runs, self.told = 0, set[Property]()
+        self.narrowest = _Narrowed(frozenset(Variety))
+        self.wider = _Narrowed(frozenset({Variety.OVERLAPS}))
 
     def report(self) -> Report | None:
         """None where something is left to the search that follows."""
-        is_exhausted = False
-        for worlds, calm_worlds, work in _ROUNDS:
+        for worlds, narrow_worlds, work in self._rounds():
             if worlds >= (self.bounds.max_worlds or worlds + 1):
                 break
-            report = self._search(worlds, is_calm=False)
+            report = self._search(worlds)
             if report.stopped != "worlds" or self._is_decided:
                 return report
-            if is_exhausted:
+            if self._is_narrowing_over:
                 continue
-            if self.found and worlds > _PROOF_WORLDS:
-                break  # It is time to tell of that.
-            calm = self._search(calm_worlds, is_calm=True)
-            is_exhausted = calm.stopped is None
-            if calm.stopped == "interrupt":
-                return calm
-            if self._is_decided:  # Its measure alone: what holds without overlaps says nothing.
-                report = replace(report, worlds=calm.worlds, steps=calm.steps, depth=calm.depth)
+            if worlds > _PROOF_WORLDS:
+                self._tell()
+            last = report
+            for level, budget in self._levels(worlds, narrow_worlds):
+                last = self._search_narrowed(level, budget)
+                if last.stopped == "interrupt":
+                    return report.stopped_by("interrupt")
+                if self._is_decided:  # Only its counts: what holds in it says nothing.
+                    report = replace(report, worlds=last.worlds, steps=last.steps, depth=last.depth)
+                    break
             try:
                 with ended_by_the_watch(_PATIENCE):
                     self._sample(worlds)
@@ -88,10 +111,38 @@ class ProgramRounds:
             except KeyboardInterrupt:
                 return report.stopped_by("interrupt")
             if self._is_decided:
-                is_proof_cheap = calm.worlds * _ALL_TO_ONE <= _PROOF_WORLDS
-                return self._search(_PROOF_WORLDS, is_calm=False) if is_proof_cheap else report
+                is_proof_cheap = last.worlds * _ALL_TO_ONE <= _PROOF_WORLDS
+                return self._search(_PROOF_WORLDS) if is_proof_cheap else report
         self._tell()
         return None
+
+    def _rounds(self) -> Iterator[tuple[int, ...]]:
+        yield from _ROUNDS
+        budgets: tuple[int, ...] = _ROUNDS[-1]
+        while not self._is_narrowing_over and self.narrowest.left_out:
+            yield (budgets := tuple(_GROWTH * each for each in budgets))
+
+    @property
+    def _has_wider(self) -> bool:
+        """False while the wider search would repeat the narrowest or the full one."""
+        return self.narrowest.left_out == self.narrowest.without and not self.wider.is_over
+
+    @property
+    def _is_narrowing_over(self) -> bool:
+        return self.narrowest.is_over and not self._has_wider
+
+    @property
+    def _is_narrowest_cheap(self) -> bool:
+        return self.is_cluster and Variety.VALUES in self.narrowest.left_out
+
+    def _levels(self, worlds: int, narrow_worlds: int) -> Iterator[tuple[_Narrowed, int]]:
+        """Yield the narrowed searches of a round, each with its budget of states."""
+        if not self.narrowest.is_over and not self._is_narrowest_cheap:
+            yield self.narrowest, narrow_worlds
+        if not self.narrowest.is_over and self._is_narrowest_cheap:
+            yield self.narrowest, _CLUSTER_FACTOR * narrow_worlds
+        if self._has_wider:
+            yield self.wider, narrow_worlds if self.narrowest.is_over else worlds
 
     def joined(self, report: Report) -> Report:
         """The last report, with what was found before it."""
@@ -124,29 +175,35 @@ class ProgramRounds:
     def _is_decided(self) -> bool:
         return is_decided(self.properties, self.found, self.tables)
 
-    def _is_calm(self, world: World) -> bool:
-        if world[self.programs[0]].happysim_is_stepwise:
-            self.has_left_out = True
-            return False
-        return self.bounds.within is None or self.bounds.within(world)
-
-    def _search(self, worlds: int, is_calm: bool) -> Report:
+    def _bfs(self, scenario: Scenario, worlds: int) -> tuple[Report, dict[Property, Verdict]]:
+        """Return the report of a search, and its verdicts that have a schedule."""
         bounds = replace(self.left(), max_worlds=min(worlds, self.bounds.max_worlds or worlds))
-        if is_calm:
-            bounds = replace(bounds, within=self._is_calm)
-        report = Bfs().explore(self.scenario, self.properties, bounds, self.progress)
-        verdicts = dict(report.verdicts)
-        for prop, verdict in verdicts.items():
-            if getattr(verdict, "schedule", None) is None:
-                continue
-            if is_calm and isinstance(verdict, Broken):
-                own = replace(verdict, within=self.bounds.within)
-                if self.has_left_out:
-                    own = replace(own, shortest=False, notes=(_NO_SHORTER,))
-                known = self.found.get(prop, own)
-                verdicts[prop] = known if getattr(known, "shortest", False) else own
-            self.found[prop] = verdicts[prop]
-        return replace(report, verdicts=verdicts)
+        report = Bfs().explore(scenario, self.properties, bounds, self.progress)
+        verdicts = report.verdicts.items()
+        return report, {p: v for p, v in verdicts if getattr(v, "schedule", None) is not None}
+
+    def _search(self, worlds: int) -> Report:
+        report, found = self._bfs(self.scenario, worlds)
+        self.found |= found
+        return report
+
+    def _search_narrowed(self, level: _Narrowed, worlds: int) -> Report:
+        assert self.tables.programs is not None
+        level.scenario = level.scenario or self.scenario.with_new_tables()
+        with self.tables.programs.narrowed(level.without) as left_out:
+            report, found = self._bfs(level.scenario, worlds)
+        level.left_out |= left_out
+        level.is_over = report.stopped != "worlds"
+        runs = " and ".join(text for each, text in _RUNS_WITHOUT.items() if each in level.left_out)
+        for verdict in found.values():
+            own = verdict
+            if own.of.scenario is level.scenario:  # Nobody else may use its incomplete tables.
+                own = replace(own, of=no_handler_raises(self.scenario))
+            if isinstance(own, Broken) and runs:
+                own = replace(own, shortest=False, notes=(_NO_SHORTER.format(runs),))
+            if not getattr(self.found.get(own.of), "shortest", False):
+                self.found[own.of] = own
+        return report
 
     @cached_property
     def _mixed(self) -> MixedRuns:
@@ -181,5 +238,6 @@ class ProgramRounds:
     def _tell(self) -> None:
         """What is found already, before a long search for the rest."""
         if self.tell is not None:
-            for prop in self.found:
+            for prop in [each for each in self.found if each not in self.told]:
+                self.told.add(prop)
                 self.tell(prop, partial(self.found.__getitem__, prop))

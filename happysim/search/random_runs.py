@@ -18,6 +18,7 @@ from happysim.kernel.switch import kernel
 from happysim.model.choice import Choice
 from happysim.search.delegated import also_of_runs
 from happysim.search.judged_search import JudgedSearch, Progress
+from happysim.search.lazy_walk import LazyWalks
 from happysim.search.walk import Picker, PlainWalks, Walks, choices_at
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -97,6 +98,8 @@ class RandomRuns:
             if any(prop not in schedules for prop in judge.findings):
                 note(start, choices_at(worlds[start], places))
 
+        if judge.tables.costly_slots and not search.needs_all_steps:
+            return LazyWalks(search, note, self.seed)
         native = getattr(kernel(), "Walks", None)
         if native is None or self.native_picker is None or judge.tables.joint:
             return PlainWalks(search, note, self.seed)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from happysim.errors import HandlerRaised, NoClock, ScenarioError, ScheduleError
@@ -33,6 +33,7 @@ class Run:
         wrong: The property's message, or None if it was not violated.
         cycle: As in `Broken`.
         hot: As in `Broken`.
+        judged: The property that was checked along it, if any.
     """
 
     schedule: tuple[Choice, ...]
@@ -40,6 +41,7 @@ class Run:
     wrong: str | None = None
     cycle: int | None = None
     hot: int = 0
+    judged: Property | None = field(default=None, compare=False)
 
     @property
     def world(self) -> World:
@@ -119,7 +121,8 @@ def follow(  # noqa: C901 - one choice after the other, with all that may become
         if isinstance(move, Move) and move.raised is not None:
             taken.append(choice)
             raises = prop is not None and prop.is_broken_by(move.raised)
-            return Run(tuple(taken), tuple(worlds), move.raised.reason if raises else None)
+            wrong = move.raised.reason if raises else None
+            return Run(tuple(taken), tuple(worlds), wrong, judged=prop)
         after = at_time(world.take(choice, slot, move), choice.at)
         if within is not None and not within(after):
             if not skip_missing:
@@ -131,7 +134,7 @@ def follow(  # noqa: C901 - one choice after the other, with all that may become
         world = after
     if wrong is None:
         wrong = judge.last(world)
-    return Run(tuple(taken), tuple(worlds), wrong)
+    return Run(tuple(taken), tuple(worlds), wrong, judged=prop)
 
 
 def _left_in_flight(

@@ -394,6 +394,7 @@ class _Shrinker:
             (*self.best.schedule[:same], *tail.schedule),
             (*self.best.worlds[:same], *tail.worlds),
             tail.wrong,
+            judged=tail.judged,
         )
         if not self.breaks(run) or not _is_better(run, self.best):
             return False

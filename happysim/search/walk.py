@@ -6,11 +6,13 @@ The native library has one that makes the same runs, choice by choice, for the p
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any, Protocol
 
 from happysim.content.prng import Random
 from happysim.kernel.contract import DONE, LOCAL, OUTSIDE
 from happysim.model.choice import Choice
+from happysim.model.network import Inbox
 from happysim.search.judged_search import JudgedSearch
 from happysim.worlds.rows import Move, is_ignored
 from happysim.worlds.world import World
@@ -107,11 +109,15 @@ class PlainWalks:
             state, inbox = tables.cells[slot].values[cell]
             if (slot, state) not in self.local_states:
                 self.local_states.add((slot, state))
-                self.calls += 1 + len([*tables.network.heads(inbox)])
+                self.calls += self.calls_at(inbox)
         if bits & LOCAL:
             self.fine.add(local)
         self.conclude(bits)
         return True
+
+    def calls_at(self, inbox: Inbox) -> int:
+        """Return the handler calls that a new local state with this `inbox` costs."""
+        return 1 + len([*self.judge.tables.network.heads(inbox)])
 
     def run(self, number: int, policy: Drawing) -> None:
         """See `Walks.run`. Each run has a stream of its own: none depends on another's length.
@@ -145,21 +151,28 @@ class PlainWalks:
         """Take one of the choices that stay inside the bounds."""
         while enabled and not self.stopped:
             picked = enabled.pop(picker.pick(enabled))
-            choice, slot, move = picked
-            self.schedule.append(choice)
-            if isinstance(move, Move) and move.raised is not None:
-                self.steps += 1
-                self.conclude(self.judge.raised(0, slot, move))
-                return None
-            after = world.take(choice, slot, move)
-            if self.arrive(after):
-                self.steps += 1
-                picker.took(picked, len(self.schedule))
-                if self.judge.judges_steps and not is_ignored(move):
-                    self.conclude(self.judge.step(0, world.numbers, after.numbers))
+            after = self.take(world, picked, partial(picker.took, picked))
+            if after is not None or getattr(picked[2], "raised", None) is not None:
                 return after
-            self.schedule.pop()
         return None
+
+    def take(self, world: World, step: Enabled, took: Callable[[int], None]) -> World | None:
+        """Return the world after `step`, or None if it raises or leads out of the bounds."""
+        choice, slot, move = step
+        self.schedule.append(choice)
+        if isinstance(move, Move) and move.raised is not None:
+            self.steps += 1
+            self.conclude(self.judge.raised(0, slot, move))
+            return None
+        after = world.take(choice, slot, move)
+        if not self.arrive(after):
+            self.schedule.pop()
+            return None
+        self.steps += 1
+        took(len(self.schedule))
+        if self.judge.judges_steps and not is_ignored(move):
+            self.conclude(self.judge.step(0, world.numbers, after.numbers))
+        return after
 
 
 def choices_at(world: World, places: Sequence[int]) -> list[Choice]:

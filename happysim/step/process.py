@@ -48,6 +48,7 @@ from happysim.step.local_step import (
 )
 from happysim.step.node_disk import NodeDisk
 from happysim.step.node_fields import freeze_fields
+from happysim.step.program_steps import outcomes_of_programs
 from happysim.step.script_process import ScriptProcess
 
 # A handler's first runs are all checked for determinism, then one in so many.
@@ -236,6 +237,10 @@ class NodeProcess:
             if name is None:
                 self._check_unknown(event)
                 return [Outcome(state)]
+        elif event.kind == "fire" and self.kind.happysim_goes_on:
+            name = self._handler_of(event, state) or ""
+            self._calls[name] = 1
+            return self._refusal(name).run(outcomes_of_programs, self, state, self._where(name))
         elif event.kind in ("crash", "fill", "free"):
             return [self._after_fault(state, event)]
         else:

@@ -8,8 +8,9 @@ relies on that (the native kernel, symmetry, dead messages, proofs) leaves such 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any
 
 from happysim.content.freeze import freeze, thaw
@@ -164,10 +165,15 @@ class JointTables(Tables):
             self._own[slot][state] = free, faults
         return super().own_effects(slot, state)
 
-    def uncached_effects(self, slot: int, state: int, kind: Kind) -> list[Effect]:
-        """Compute the steps of one `kind` that a program takes by itself."""
-        ways = [way for way in self._ways(slot, self._has(slot, state)) if way[1].kind is kind]
-        return [each for way in ways for each in self._effects(slot, state, *way)]
+    def uncomputed_effects(
+        self, slot: int, state: int
+    ) -> Iterator[tuple[Choice, Callable[[], list[Effect]]]]:
+        """Yield each step that a program takes by itself, with a function that computes it."""
+        for way in self._ways(slot, self._has(slot, state)):
+            yield way[1], partial(self._listed, slot, state, *way)
+
+    def _listed(self, *step: Any) -> list[Effect]:
+        return list(self._effects(*step))
 
     def _ways(self, slot: int, has: set[str]) -> Iterator[tuple[Event, Choice, _Side | None]]:
         for kind, what in (Kind.FIRE, "next"), (Kind.CRASH, ""), (Kind.RESTART, ""):

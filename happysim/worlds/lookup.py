@@ -36,8 +36,9 @@ def find(world: World, choice: Choice | str) -> tuple[Choice, int, Move | int] |
     if wanted is None:
         return None
     found = _find_listed(world, wanted)
-    if found is None and wanted.choosing and world.tables.gap:
-        return find_uncached(world, wanted)  # It may hold a sampled value.
+    if found is None and wanted.choosing and world.tables.programs is not None:
+        # It may hold a sampled value, or the first picks of several programs.
+        return find_uncached(world, wanted)
     return found
 
 
@@ -51,7 +52,10 @@ def find_uncached(world: World, wanted: Choice) -> tuple[Choice, int, Move | int
     state, inbox = tables.cells[slot].values[world.cells[slot]]
     with tables.programs.following(wanted.choosing):
         if slot in tables.joint and wanted.kind is not Kind.DELIVER:
-            effects = tables.uncached_effects(slot, state, wanted.kind)
+            ways = tables.uncomputed_effects(slot, state)
+            effects = [
+                each for way, compute in ways if way.kind is wanted.kind for each in compute()
+            ]
             moves = [tables.move(slot, inbox, each) for each in effects]
         else:
             moves = [

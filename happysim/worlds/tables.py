@@ -90,6 +90,9 @@ class Tables(LocalSteps):
         self.letter_lines = [LetterLines(self.envelopes, self.names, name) for name in self.names]
         self._state_texts: list[dict[int, tuple[tuple[str, str], ...]]] = [{} for _ in slots]
         self.has_programs = any(kind and kind.happysim_is_program for kind in self.fixed_kinds)
+        self.costly_slots = frozenset(
+            slot for slot, kind in enumerate(self.fixed_kinds) if kind and kind.happysim_is_costly
+        )
         controls = (kind.happysim_control for kind in self.fixed_kinds if kind)
         self.programs = next(filter(None, controls), None)
         # See `Scenario`.

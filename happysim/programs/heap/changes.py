@@ -1,27 +1,31 @@
 """Finds the places that differ from their first content, with few Python calls.
 
-Places are compared in blocks, by iterators written in C. Only the places of a block that differs
-are read one by one.
+The native library compares their references by address. Without it, places are compared in blocks,
+by iterators written in C. Only the places that may differ are then read one by one.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from gc import get_referents
 from itertools import chain
 from operator import is_
 from typing import Any
 
+from happysim.content.codec import native_part
 from happysim.programs.heap.places import Held, Place
 
 _BLOCK = 24
 # Follows each container, so that an item cannot move to its neighbour unnoticed.
 _END = (object(),)
 _flat = chain.from_iterable
+_KEYS, _VALUES = type({}.keys()), type({}.values())
+_Watcher = native_part("Watcher")
+_Viewed = Sequence[tuple[Place, Any]]
 
 
 class _Block:
-    def __init__(self, viewed: Sequence[tuple[Place, Any]]) -> None:
+    def __init__(self, viewed: _Viewed) -> None:
         self.places = places = [place for place, _ in viewed]
         self.views = [view for _, views in viewed for view in (*views, _END)]
         self.items = list(_flat(self.views))
@@ -35,6 +39,33 @@ class _Block:
         return len(now) == len(self.referents) and all(map(is_, now, self.referents))
 
 
+class _Blocks:
+    def __init__(self, viewed: _Viewed) -> None:
+        self._blocks = [_Block(viewed[at : at + _BLOCK]) for at in range(0, len(viewed), _BLOCK)]
+
+    def suspects(self) -> Iterable[Place]:
+        return _flat(block.places for block in self._blocks if not block.is_unchanged())
+
+
+class _Watched:
+    """As `_Blocks`, in the native library."""
+
+    def __init__(self, viewed: _Viewed) -> None:
+        self._places = [place for place, _ in viewed]
+        parts = [
+            (
+                get_referents(*(each for each in views if type(each) is _KEYS)),
+                [each for each in views if type(each) not in (_KEYS, _VALUES)],
+                [place.owner] if place.has_referents and get_referents(place.owner) else [],
+            )
+            for place, views in viewed
+        ]
+        self._watcher = _Watcher(parts)
+
+    def suspects(self) -> Iterable[Place]:
+        return map(self._places.__getitem__, self._watcher.suspects())
+
+
 class Scanner:
     """Compares `places`, which must hold their first content when it is created."""
 
@@ -43,14 +74,13 @@ class Scanner:
         viewed = [(each, each.views()) for each in places]
         self._single = [place for place, views in viewed if views is None]
         fast = [each for each in viewed if each[1] is not None]
-        self._blocks = [_Block(fast[at : at + _BLOCK]) for at in range(0, len(fast), _BLOCK)]
+        self._viewed = _Blocks(fast) if _Watcher is None else _Watched(fast)
 
     def changed(self) -> dict[Place, Held]:
         """Return the content of each place that has changed, in the order of the places."""
-        suspects = (block.places for block in self._blocks if not block.is_unchanged())
         found = {
             place: held
-            for place in chain(self._single, _flat(suspects))
+            for place in chain(self._single, self._viewed.suspects())
             if differ(held := place.read(), place.first)
         }
         if len(found) > 1 and self._single:

@@ -119,6 +119,8 @@ class Walk:
 
     # How many sets are being sorted around the current object.
     sorting = 0
+    # Whether an object that cannot be hashed is left out, instead of raising `Opaque`.
+    skips_opaque = False
 
     def __init__(self, known: dict[int, str]) -> None:
         self.known = known
@@ -177,6 +179,7 @@ class Walk:
         """What would be told of an object next. Nothing is."""
         walk = Walk(self.known)
         walk.seen, walk.sorting = dict(self.seen), self.sorting
+        walk.skips_opaque = self.skips_opaque
         walk.tell(value)
         return bytes(walk.out)
 
@@ -357,6 +360,8 @@ class Walk:
             with warnings.catch_warnings(action="ignore"):  # such as of pickling an iterator
                 made = value.__reduce_ex__(4)
         except (TypeError, NotImplementedError):
+            if self.skips_opaque:
+                return
             kind = type(value)
             raise Opaque(f"a {kind.__module__}.{kind.__qualname__}") from None
         self.tell(made)
@@ -366,6 +371,9 @@ class Walk:
         base = base_in_c(type(value))
         hooks = (vars(base).get(name) for name in ("__getnewargs__", "__reduce__"))
         if (hook := next(filter(None, hooks), None)) is None:
+            if self.skips_opaque:
+                self.attributes(value)
+                return
             raise Opaque(f"a {type(value).__name__}, which extends {base.__name__}")
         self.tell(hook(value))
         self.attributes(value)

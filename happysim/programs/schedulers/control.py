@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace
 
-from happysim.model.program_control import ProgramControl
+from happysim.model.program_control import ProgramControl, ValuesRead, Variety
 from happysim.programs.schedulers.picks import Mode
 from happysim.programs.states.audit import audit_merges, confirm
+from happysim.programs.states.read_log import LOG, ReadLog
 from happysim.programs.states.transition_cache import States
 
 
@@ -23,6 +24,16 @@ class Control(ProgramControl):
 
     def following(self, choosing: str) -> AbstractContextManager[None]:
         return self._in_mode(replace(self.mode, given=choosing))
+
+    @contextmanager
+    def narrowed(self, without: Collection[Variety]) -> Iterator[set[Variety]]:
+        with self._in_mode(Mode(without=without)):
+            yield self.mode.left_out
+
+    def drawing(
+        self, below: Callable[[int], int], fault_rarity: int
+    ) -> AbstractContextManager[None]:
+        return self._in_mode(Mode(self.mode.sample, below=below, fault_rarity=fault_rarity))
 
     @contextmanager
     def _in_mode(self, mode: Mode) -> Iterator[None]:
@@ -43,6 +54,14 @@ class Control(ProgramControl):
         finally:
             for each in self.states.values():
                 each.taken = None
+
+    @contextmanager
+    def reading(self) -> Iterator[ValuesRead]:
+        token = LOG.set(log := ReadLog())
+        try:
+            yield log.values
+        finally:
+            LOG.reset(token)
 
     def audit(self) -> None:
         for each in self.states.values():

@@ -8,23 +8,29 @@ from __future__ import annotations
 import atexit
 import re
 import weakref
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any, ClassVar
 
-from happysim.errors import ScenarioError
+from happysim.content.freeze import Frozen, freeze, thaw
+from happysim.errors import HappysimError, ScenarioError
 from happysim.model.choice import BUDGETS, Faults
 from happysim.model.host import Host
 from happysim.model.node import IN_TIME, ONE_NODE, Node, durable, on
+from happysim.model.program_control import Branched
 from happysim.model.unexplored import joined
 from happysim.programs.blame import own_errors_rejected
 from happysim.programs.config import Start, in_one_world
+from happysim.programs.packets import Packet
+from happysim.programs.schedulers.branches import branches
 from happysim.programs.schedulers.members import joint, timed
 from happysim.programs.schedulers.pauses import PausingSystem
 from happysim.programs.schedulers.picks import Picks
-from happysim.programs.schedulers.search import BEGINS, System
+from happysim.programs.schedulers.search import BEGINS, Reached, System
+from happysim.programs.schedulers.transition import Change
 from happysim.programs.schedulers.with_servers import ServedSystem, faults_with_servers
 from happysim.programs.servers.states import ServerStates
+from happysim.programs.states.local_state import Local
 from happysim.programs.states.view import ProgramView
 
 # The name of the node of several programs.
@@ -58,8 +64,11 @@ class Program(Node):
 
     happysim_goes_on: ClassVar[str] = "next"
     happysim_is_program: ClassVar[bool] = True
+    happysim_is_costly: ClassVar[bool] = True
     happysim_start: ClassVar[Start]
     _system: ClassVar[System]
+    # Of each local state: its frozen tasks, its name, and the name of its disk.
+    _parts: ClassVar[dict[Local, tuple[Frozen, str, str]]]
 
     tasks: tuple[str, ...] = ()
     state: str = ""
@@ -71,32 +80,55 @@ class Program(Node):
     @on.timer("next")
     def go_on(self, host: Host) -> None:
         """Let something happen, and the programs run until there is a choice again."""
-        system, fields = self._system, vars(self)
-        picks = Picks(host, system.mode)
-        with own_errors_rejected(self.name):
-            if self.state:
-                reached, change = system.after(self.state, picks.choose(self.options), picks)
-            else:
-                reached, change = system.begin(fields.get("disks", ()), picks)
-        self.state, self.options = reached.name, tuple(reached.options)
-        for name, local in change.programs.items():
-            if field := self.happysim_members.get(name):
-                fields[f"{field}_tasks"], fields[f"{field}_state"] = local.tasks, local.name
-            else:
-                self.tasks = local.tasks
-        if "disks" in fields:
-            programs = change.programs.items()
-            fields["disks"] = tuple(system.states[n].down(each.disk).name for n, each in programs)
+        picks = Picks(host, self._system.mode)
+        reached, change = self._after(self.name, self.state, vars(self).get("disks", ()), picks)
+        vars(self).update(zip(self.happysim_fields, map(thaw, self._fields(reached)), strict=True))
+        if "disks" in vars(self):
             host.sync()
         for record in change.records:
             host._record_for(*record)
-        if self.options:
+        if reached.options:
             host.set_timer("next", seconds=reached.wait)
 
-    @property
-    def happysim_is_stepwise(self) -> bool:
-        """True in the middle of what an event has set off, where another may overlap it."""
-        return bool(self.state) and self._system.known[self.state].moment.burst.is_stepwise
+    @classmethod
+    def happysim_branches(cls, name: str, fields: tuple[Frozen, ...]) -> Iterator[Branched]:
+        """Yield each outcome of `go_on`, without the cost of a host and of thawing the node."""
+        state: Any = fields[1]
+        disks = thaw(fields[-1]) if not state and "disks" in cls.happysim_fields else ()
+        for branch in branches():
+            try:
+                reached, change = cls._after(name, state, disks, Picks(branch, cls._system.mode))
+            except HappysimError:
+                raise
+            except Exception as error:
+                yield ", ".join(branch.texts), error, (), None
+            else:
+                wait = reached.wait if reached.options else None
+                yield ", ".join(branch.texts), cls._fields(reached), change.records, wait
+
+    @classmethod
+    def _after(cls, name: str, state: str, disks: Any, picks: Picks) -> tuple[Reached, Change]:
+        system = cls._system
+        with own_errors_rejected(name):
+            if not state:
+                return system.begin(disks, picks)
+            return system.after(state, system.event(state, picks), picks)
+
+    @classmethod
+    def _fields(cls, reached: Reached) -> tuple[Frozen, ...]:
+        """Return the frozen fields in a state, in their order of declaration."""
+        parts, programs = cls._parts, reached.moment.programs
+        options = (tuple, *reached.options)
+        if not cls.happysim_members:
+            return freeze(programs[0].tasks), reached.name, options
+        found: list[Frozen] = [(tuple,), reached.name, options]
+        for states, local in zip(cls._system.states.values(), programs):  # noqa: B905
+            if local not in parts:
+                parts[local] = freeze(local.tasks), local.name, states.down(local.disk).name
+            found += parts[local][:2]
+        if len(found) < len(cls.happysim_fields):
+            found.append((tuple, *[parts[local][2] for local in programs]))
+        return tuple(found)
 
     def happysim_member(self, name: str) -> Any:
         """One of the programs, to read."""
@@ -115,6 +147,10 @@ class Program(Node):
     def happysim_detail(self, text: str, after: Any) -> str:
         """Return what a counterexample adds to the choice `text`, which leads to `after`."""
         return self.state and self._system.detail(self.state, text, after.state if after else "")
+
+    def happysim_packet(self, text: str) -> Packet | None:
+        """Return the packet that the choice `text` is about, if any."""
+        return self._system.packet_of(self.state, text)
 
     def happysim_faults(self) -> tuple[dict[str, float], str | None]:
         """What is left of the budgets that the programs keep, and the partition between them."""
@@ -233,7 +269,7 @@ def _node(starts: Sequence[Start], is_node: bool) -> Program:
         fields |= {f"{field}_tasks": (), f"{field}_state": ""}
     if any(each.folder for each in starts):
         fields["disks"] = durable(())
-    held = {"_system": system, "happysim_members": members, "__module__": __name__}
+    held = {"_system": system, "_parts": {}, "happysim_members": members, "__module__": __name__}
     held["happysim_control"] = system
     held["happysim_hidden"] = frozenset(
         {"state", "disks", *(f"{field}_state" for field in members.values())}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from happysim.programs.config import Start
@@ -14,7 +14,7 @@ class NeverEnds(str):
 
 
 def unending(
-    starts: Sequence[Start], known: Mapping[str, Any], steps: Sequence[tuple[str, str, str]]
+    starts: Sequence[Start], known: Mapping[str, Any], steps: Iterable[tuple[str, str, str]]
 ) -> Iterator[str]:
     """Notes on such programs, but for servers. A step is a moment, a choice, and the next one."""
     before, taken = defaultdict(list), defaultdict(set)

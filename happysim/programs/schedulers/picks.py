@@ -3,19 +3,21 @@
 A draw is enumerated while the step has few branches. Of any other, the first search tries the
 least, the middle and the greatest value, and each later sample tries one pseudo-random value. A
 replay takes the values from the text of its choice, so it needs no sample number.
+
+A narrowed search and a random run take one of the options that the full search has, and name it
+alike. So each of their runs is a run of the full search.
 """
 
 from __future__ import annotations
 
 from ast import literal_eval
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass, field
 from hashlib import shake_128
-from typing import Any, TypeVar
+from typing import Any, Protocol, TypeVar
 
-from happysim.content.describe import describe
-from happysim.content.freeze import freeze
-from happysim.model.host import Host
+from happysim.model.program_control import Variety
+from happysim.programs.schedulers.branches import text_of
 from happysim.sandbox.virtual import FLOAT_OUTCOMES, OUTCOMES_MAX
 
 _T = TypeVar("_T")
@@ -37,44 +39,103 @@ class Mode:
 
     sample: int = 0
     given: str | None = None
+    # See `ProgramControl.narrowed`.
+    without: Collection[Variety] = ()
+    left_out: set[Variety] = field(default_factory=set)
+    # See `ProgramControl.drawing`.
+    below: Callable[[int], int] | None = None
+    fault_rarity: int = 1
+
+
+class Chooser(Protocol):
+    """The part of a `Host` that branches."""
+
+    def choose(self, options: Sequence[_T]) -> _T: ...
+    def _record_choice(self, option: object) -> None: ...
 
 
 class Picks:
-    """Makes the picks of one step through `host`. `drawn` counts the draws of the whole run."""
+    """Makes the picks of one step through `host`.
 
-    def __init__(self, host: Host, mode: Mode) -> None:
-        self._host, self._sample, self.drawn = host, mode.sample, 0
+    `drawn` counts the draws of each program in the whole run, and `drawer` is the index of the one
+    that runs. With one count for all, a program's steps would depend on the draws of the others.
+    """
+
+    drawn: tuple[int, ...] = ()
+    drawer = 0
+    # Whether a pick was made; whether some outcomes were left out, and whether a small draw of the
+    # first search was.
+    has_picked = is_partial = has_too_many = False
+    _branches, _count = 1, 0
+
+    def __init__(self, host: Chooser, mode: Mode) -> None:
+        self._host, self._mode, self._sample = host, mode, mode.sample
         self._rest = None if mode.given is None else f"{mode.given}, "
-        self._branches, self._count = 1, 0
         # The extremes that all draws of this step have taken so far.
-        self._streaks = [] if mode.sample else ["least", "greatest"]
-        # Whether some outcomes were left out, and whether a small draw of the first search was.
-        self.has_sampled = self.has_too_many = False
+        self._streaks: Sequence[str] = () if mode.sample else ("least", "greatest")
 
-    def choose(self, options: Sequence[_T]) -> _T:
-        """Branch on `options`."""
-        if self._rest is None or len(set(options)) == 1:
+    @property
+    def has_more_given(self) -> bool:
+        """True if a replay has picks left for this step."""
+        return self._rest not in (None, "", ", ")
+
+    def event(self, options: Sequence[str], faults: int) -> str:
+        """Branch on what happens next. The last `faults` of `options` are faults."""
+        below = self._mode.below
+        if len(options) == 1:
+            return options[0]
+        if self._rest is not None:
+            return self._given(options)
+        if below is None:
             return self._host.choose(options)
-        texts = {f"{describe(freeze(each))}, ": each for each in options}
-        wanted = max(filter(self._rest.startswith, texts), key=len, default=next(iter(texts)))
+        if 0 < faults < len(options):
+            options = options[:-faults] if below(self._mode.fault_rarity) else options[-faults:]
+        return self._take(options[below(len(options))])
+
+    def choose(self, options: Sequence[_T], variety: Variety | None = None) -> _T:
+        """Branch on `options`. A search without `variety` takes the first."""
+        if len(set(options)) == 1:
+            return self._host.choose(options)
+        self.has_picked = True
+        return self._branch(options, variety, 0) if self._rest is None else self._given(options)
+
+    def _branch(self, options: Sequence[_T], variety: Variety | None, usual: int) -> _T:
+        mode = self._mode
+        if variety is not None and variety in mode.without:
+            mode.left_out.add(variety)
+        elif mode.below is not None:
+            usual = mode.below(len(options))
+        else:
+            return self._host.choose(options)
+        self.is_partial = True
+        return self._take(options[usual])
+
+    def _given(self, options: Sequence[_T]) -> _T:
+        self.is_partial = True
+        texts = {f"{text_of(each)}, ": each for each in options}
+        wanted = max(filter(str(self._rest).startswith, texts), key=len, default=next(iter(texts)))
         return self._take(texts[wanted])
 
     def draw(self, outcomes: int) -> int:
         """Return a number in `range(outcomes)`."""
         self._count += 1
+        self.has_picked = True
         most = _SAMPLE_BRANCHES_MAX if self._sample else BRANCHES_MAX
         named = {"least": 0, "middle": outcomes // 2, "greatest": outcomes - 1}
         options: Sequence[Any]
         if outcomes <= OUTCOMES_MAX and self._branches * outcomes <= most:
             options = range(outcomes)
         else:
-            self.has_sampled = True
+            self.is_partial = True
             self.has_too_many |= outcomes <= OUTCOMES_MAX and not self._sample
             options = self._some(outcomes, named, not self._sample and self._branches * 3 <= most)
         self._branches *= len(options)
-        if self._rest is None:
-            pick = self._host.choose(options) if options[1:] else self._take(options[0])
+        if self._rest is None and options[1:]:
+            pick = self._branch(options, Variety.VALUES, len(options) // 2)
+        elif self._rest is None:
+            pick = self._take(options[0])
         else:
+            self.is_partial = True
             pick = self._next_given()
             is_valid = pick in named or 0 <= _number(pick, outcomes) < outcomes
             pick = self._take(pick if is_valid else options[0])
@@ -85,7 +146,7 @@ class Picks:
     def seed(self) -> int:
         """Return a seed for many draws; see `Scheduler.seed`."""
         self._count += 1
-        self.has_sampled = True
+        self.has_picked = self.is_partial = True
         if self._rest is not None:
             digits = str(self._next_given()).partition(_SEED)[2]
             seed = int(digits) if digits.isdecimal() else 0
@@ -102,14 +163,20 @@ class Picks:
             return [_shown(self._random(outcomes), outcomes)]
         if outcomes <= _UNIQUE_OUTCOMES:
             return [*named]
-        offset, self.drawn = self.drawn * _APART, (self.drawn + 1) % _PERIOD
+        offset = self._serial(_PERIOD) * _APART
         values = offset, outcomes // 2 + offset, outcomes - 1 - offset
         return [_shown(each, outcomes) for each in values] if offset else [*named]
 
     def _random(self, outcomes: int) -> int:
-        key = f"{self._sample} {self.drawn} {self._count}".encode()
-        self.drawn = (self.drawn + 1) % (_SAMPLE_PERIOD if self._sample else _PERIOD)
+        serial = self._serial(_SAMPLE_PERIOD if self._sample else _PERIOD)
+        key = f"{self._sample} {serial} {self._count}".encode()
         return int.from_bytes(shake_128(key).digest(outcomes.bit_length() // 8 + 8)) % outcomes
+
+    def _serial(self, period: int) -> int:
+        """Count a draw. Return a number that no other of the last `period` of any program has."""
+        drawn, at = self.drawn, self.drawer
+        self.drawn = (*drawn[:at], (drawn[at] + 1) % period, *drawn[at + 1 :])
+        return drawn[at] * len(drawn) + at
 
     def _next_given(self) -> Any:
         """Return the next pick of a replay if it is a number or a word, or else None."""
@@ -122,7 +189,7 @@ class Picks:
     def _take(self, pick: _T) -> _T:
         self._host._record_choice(pick)
         if self._rest is not None:
-            self._rest = self._rest.removeprefix(f"{describe(freeze(pick))}, ")
+            self._rest = self._rest.removeprefix(f"{text_of(pick)}, ")
         return pick
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Sequence
-from hashlib import blake2b
-from itertools import combinations
+from itertools import combinations, compress
+from operator import attrgetter
 from typing import Any, NamedTuple
 
 from happysim.model.choice import DISK_BUDGETS
@@ -14,11 +14,11 @@ from happysim.programs import packets
 from happysim.programs.config import US_PER_S, Start, seconds
 from happysim.programs.errors import ProgramError
 from happysim.programs.packets import Packet
-from happysim.programs.schedulers import zone
 from happysim.programs.schedulers.control import Control
-from happysim.programs.schedulers.global_state import NOW, Due, Moment, next_of, owner
+from happysim.programs.schedulers.global_state import Moment
 from happysim.programs.schedulers.nontermination import unending
 from happysim.programs.schedulers.picks import Picks
+from happysim.programs.schedulers.timeline import Event
 from happysim.programs.schedulers.transition import CUT_EVERYWHERE_MAX, Change
 from happysim.programs.shims.files import first_disk
 from happysim.programs.states.local_state import Local
@@ -30,11 +30,15 @@ _Option = tuple[Any, ...]
 
 
 class Reached(NamedTuple):
-    """A moment with its name, its choices, and the seconds until the first of them may come."""
+    """A moment with its name and its choices, of which the last `faults` are faults.
+
+    `wait` is the seconds until the first of its choices may happen.
+    """
 
     name: str
     moment: Moment
     options: dict[str, _Option]
+    faults: int
     wait: float
 
 
@@ -53,61 +57,75 @@ class System(Control):
             for each in starts
         )
         self.known: dict[str, Reached] = {}
-        self._by_moment: dict[Moment, Reached] = {}
         # The programs that something was ever on its way to, and the budgets that ever paid.
         self._arrivals: set[str] = set()
         self._spent: set[str] = set()
-        self._steps: list[tuple[str, str, str]] = []
+        self._steps: dict[tuple[str, str, str], None] = {}
+        self._awaited = [each.name for each in starts if not each.daemon]
+        # The repairs and the faults of programs, by all that they depend on.
+        self._at_rest: dict[Any, tuple[list[_Option], list[_Option]]] = {}
 
     def begin(self, disks: tuple[str, ...], picks: Picks) -> tuple[Reached, Change]:
         """All begin: for the first time, or on the disks that a failure of all has left."""
         pairs = zip(self.states.values(), disks, strict=False)
         programs = tuple(states.known[name] for states, name in pairs) or self.first
-        change = self.change(self.states, Moment(programs, (NOW,), zone.NOW), picks)
+        change = self.change(self.states, Moment(programs), picks)
         change.begin(has_crashed=bool(disks))
         return self._reached(change), change
 
-    def after(self, name: str, text: str, picks: Picks) -> tuple[Reached, Change]:
-        """What a choice leads to. Raises what a program raises, or `Stuck`."""
+    def event(self, name: str, picks: Picks) -> str:
+        """Return the choice that `picks` take in the state `name`."""
         if name not in self.known:
             raise ProgramError(
                 f"program {', '.join(self.states)}: this state belongs to another process; a "
                 "search of programs runs in a single process and cannot resume from a checkpoint"
             )
-        _, moment, options, _ = self.known[name]
-        change = self.change(self.states, moment, picks)
-        _, method, *arguments = options[text]
-        method(change, *arguments)
+        reached = self.known[name]
+        return picks.event(tuple(reached.options), reached.faults)
+
+    def after(self, name: str, text: str, picks: Picks) -> tuple[Reached, Change]:
+        """What a choice leads to. Raises what a program raises, or `Stuck`."""
+        before = self.known[name]
+        change, option = self.change(self.states, before.moment, picks), before.options[text]
+        option[1](change, *option[2:])
         reached = self._reached(change)
-        if not picks.has_sampled:  # Another value may lead to an end.
-            self._steps.append((name, text, reached.name))
+        if not picks.is_partial:  # Another value may lead to an end.
+            self._steps[name, text, reached.name] = None
         return reached, change
 
     def _reached(self, change: Change) -> Reached:
-        awaited = [each for name, each in change.programs.items() if not self._start(name).daemon]
-        if awaited and all(each.is_done for each in awaited):
+        awaited = map(_IS_DONE, map(change.programs.__getitem__, self._awaited))
+        if self._awaited and all(awaited) and not change.unstarted:
             change.end()
-        moment = change.moment()
-        found = self._by_moment.get(moment)
+        name, moment = change.outcome()
+        found = self.known.get(name)
         if found is None:
-            content = repr(([each.name for each in moment.programs], moment[1:]))
-            name = blake2b(content.encode(), digest_size=16).hexdigest()
             options = [] if moment.is_over else self._options(moment)
-            waits = [-moment.zone[0][each[2]] for each in options if each[1] is Change.happen]
-            found = Reached(name, moment, _by_text(options), min(waits, default=0) / US_PER_S)
-            self.known[name] = self._by_moment[moment] = found
+            faults = len(
+                [each for each in options if each[1] not in _NO_FAULTS and each[0] != ENDS]
+            )
+            bounds = [moment.timeline.bound(0, e[2]) for e in options if e[1] is Change.happen]
+            wait = int(-max(bounds, default=0)) / US_PER_S
+            found = self.known[name] = Reached(name, moment, _by_text(options), faults, wait)
             self._spent.update(moment.spent)
         return found
 
     def _states_of(self, start: Start, renumbers: bool) -> States:
         return States(start, renumbers)
 
-    def _packet_text(self, packet: Packet) -> str:
-        return packet.text(self.is_alone)
+    def _packet_text(self, event: Event) -> str:
+        return event.text
 
     def detail(self, before: str, text: str, after: str) -> str:
         """Return what a counterexample adds to the choice `text` between two states."""
         return ""
+
+    def packet_of(self, name: str, text: str) -> Packet | None:
+        """Return the packet that the choice `text` in the state `name` is about, if any."""
+        option = self.known[name].options.get(text) if name else None
+        if option is None or not option[2:] or type(option[2]) is not int:
+            return None
+        return self.known[name].moment.timeline.event(option[2]).packet
 
     def _start(self, name: str) -> Start:
         return self.states[name].start
@@ -118,32 +136,37 @@ class System(Control):
     # -- choices ---------------------------------------------------------------------------------
 
     def _options(self, moment: Moment) -> list[_Option]:
-        programs = dict(zip(self.states, moment.programs, strict=True))
-        busy = next((name for name, each in programs.items() if each.is_busy), "")
+        if moment.unstarted:
+            name = moment.unstarted[0][0]
+            return [(self._of(name, BEGINS), Change.start, name)]
+        programs = dict(zip(self.states, moment.programs))  # noqa: B905 - `strict` is slow
+        busy = next(compress(programs, map(_IS_BUSY, moment.programs)), "")
         found: list[_Option] = []
         faults: list[_Option] = []
-        for at in next_of(moment.timed, moment.zone, busy):
-            each: Any = moment.timed[at]
-            name = owner(each)
-            pending = programs[name].pending[each.place] if isinstance(each, Due) else None
-            if pending is None or not pending.is_timer:
+        timeline, loses = moment.timeline, self.faults.drops or self.faults.duplicates
+        for at in timeline.enabled(busy):
+            event = timeline.event(at)
+            name, start = event.owner, self.states[event.owner].start
+            if not event.is_timer:
                 self._arrivals.add(name)
-                is_full = moment.burst.overlaps >= self._start(name).overlaps
-                if busy and (is_full or programs[name].has_rung):
+                if busy and (moment.burst.overlaps >= start.overlaps or programs[name].has_rung):
                     continue
-            elif not self._start(name).reorders_timers and _is_behind(moment, at, programs[name]):
+            elif not start.reorders_timers and _is_behind(moment, at):
                 continue
-            text = self._packet_text(each) if pending is None else self._of(name, pending.text)
+            text = self._packet_text(event) if event.packet else event.text
             found.append((text, Change.happen, at))
-            if pending is None and not busy:
-                faults += self._faults_of_packet(moment, each, text, at)
+            if event.packet and not busy and (loses or event.stream):
+                faults += self._faults_of_packet(moment, event.packet, text, at)
         if busy:
             cancels = self._cancels(moment, busy, programs[busy])
             return [(self._of(busy, GOES_ON), Change.go_on, busy), *found, *cancels]
-        found += self._repairs(moment)
+        key = moment.spent, moment.side, *map(_STATUS, moment.programs)
+        if (known := self._at_rest.get(key)) is None:
+            known = self._at_rest[key] = [*self._repairs(moment)], [*self._faults(moment)]
+        found += known[0]
         if not found:
             self._check_rest(moment)
-        faults += self._faults(moment)
+        faults += known[1]
         # A world is at rest only once no choice is left.
         return [*(found or [(ENDS, Change.end)] * bool(faults)), *faults]
 
@@ -190,6 +213,7 @@ class System(Control):
             yield "heal", Change.heal
 
     def _faults(self, moment: Moment) -> Iterator[_Option]:
+        """The result is cached by `spent`, `side` and the `_STATUS` of each program."""
         faults, names = self.faults, list(self.states)
         down = sum(not each.is_up and not each.is_done for each in moment.programs)
         may_crash = self._has(moment, "crashes") and down < faults.down_max
@@ -260,24 +284,29 @@ class System(Control):
 
 _SHARED = "the internal state of the standard library and of frameworks was not compared"
 _BUDGETS = ("crashes", "partitions", "drops", "duplicates", "fills", "pauses", *DISK_BUDGETS)
+_NO_FAULTS = frozenset({Change.happen, Change.go_on, Change.start, Change.restart, Change.heal})
+_IS_BUSY, _IS_DONE = attrgetter("is_busy"), attrgetter("is_done")
+_STATUS = attrgetter("is_up", "is_done", "cancellable")
 
 
-def _is_behind(moment: Moment, at: int, local: Local) -> bool:
+def _is_behind(moment: Moment, at: int) -> bool:
     """Return whether an older timer of the same program is due no later than the one at `at`."""
-    timer: Any = moment.timed[at]
+    timer = moment.timeline.event(at)
     return any(
-        each.program == timer.program
+        each.is_timer
+        and each.owner == timer.owner
         and each.place < timer.place
-        and local.pending[each.place].is_timer
-        and moment.zone[other][at] <= 0
-        for other, each in enumerate(moment.timed)
-        if type(each) is Due
+        and moment.timeline.bound(other, at) <= 0
+        for other, each in enumerate(moment.timeline.events)
     )
 
 
 def _by_text(options: list[_Option]) -> dict[str, _Option]:
     """Each has a name of its own, by which a trace finds it."""
-    found: dict[str, _Option] = {}
+    found = {each[0]: each for each in options}
+    if len(found) == len(options):
+        return found
+    found = {}
     for option in options:
         text, number = option[0], 1
         while text in found:

@@ -19,8 +19,7 @@ from happysim.model.unexplored import joined
 from happysim.programs.blame import own_errors_rejected
 from happysim.programs.net.mail import letter, send_letter
 from happysim.programs.packets import LETTER, Packet
-from happysim.programs.schedulers import zone
-from happysim.programs.schedulers.global_state import NOW, Moment, owner
+from happysim.programs.schedulers.global_state import Moment
 from happysim.programs.schedulers.member import Member, check_alive
 from happysim.programs.schedulers.picks import Picks
 from happysim.programs.schedulers.search import BEGINS, ENDS, System
@@ -36,11 +35,11 @@ _UNCOUNTED = ("partitions", "heals")
 
 
 class _JointChange(Change):
-    host: Any
+    # None in a trial, which sends no letters.
+    host: Any = None
 
     def deliver(self, packet: Packet) -> None:
-        self._add(packet, 0, math.inf)
-        self.happen(len(self.timed) - 1)
+        self.happen(self._add(self._arrival(packet), 0, math.inf))
 
     def end(self) -> None:
         """A daemon goes on where scripts may need it."""
@@ -49,7 +48,7 @@ class _JointChange(Change):
     def _send(self, packet: Packet) -> None:
         if packet.kind != LETTER:
             super()._send(packet)
-        else:
+        elif self.host is not None:
             send_letter(self.host._of(packet.end.client), packet)
 
     def _at_once(self, name: str, may_overlap: bool) -> tuple[bool | None, bool | None]:
@@ -88,6 +87,7 @@ class JointProgram(Member):
     """`state` names the moment of all programs; it is empty until they begin."""
 
     happysim_goes_on: ClassVar[str] = "next"
+    happysim_is_costly: ClassVar[bool] = True
     happysim_hidden: ClassVar[frozenset[str]] = frozenset({"own", "state"})
     _system: ClassVar[JointSystem]
     _place: ClassVar[int]
@@ -95,26 +95,25 @@ class JointProgram(Member):
     options: tuple[str, ...] = ()
     state: str = ""
 
-    @property
-    def happysim_is_stepwise(self) -> bool:
-        """See `Program`."""
-        return self._moment(self.state).burst.is_stepwise
+    def happysim_packet(self, text: str) -> Packet | None:
+        """Return the packet that the choice `text` is about, if any."""
+        return self._system.packet_of(self.state, text)
 
     @classmethod
     def _moment(cls, state: str) -> Moment:
         system = cls._system
-        return system.known[state].moment if state else Moment(system.first, (NOW,), zone.NOW)
+        return system.known[state].moment if state else Moment(system.first)
 
     @classmethod
     def _options(cls, state: str) -> dict[str, tuple[Any, ...]]:
         """What may happen to this program."""
         if not state:
             return {} if cls._place else {BEGINS: (BEGINS, Change.begin, False)}
-        timed, name = cls._moment(state).timed, cls._states.start.name
+        timeline, name = cls._moment(state).timeline, cls._states.start.name
         return {
             text: each
             for text, each in cls._system.known[state].options.items()
-            if name == (each[2] if isinstance(each[2], str) else owner(timed[each[2]]))
+            if name == (each[2] if isinstance(each[2], str) else timeline.event(each[2]).owner)
         }
 
     @classmethod
@@ -123,14 +122,15 @@ class JointProgram(Member):
         moment, options = cls._moment(state), cls._options(state)
         local: Local = moment.programs[cls._place]
         name = cls._states.start.name
-        rests = bool(state) and not any(each.is_busy for each in moment.programs)
+        has_begun = bool(state) and not moment.unstarted
+        rests = has_begun and not any(each.is_busy for each in moment.programs)
         has_room = moment.burst.overlaps < cls._states.start.overlaps and not local.has_rung
-        is_down = bool(state) and not local.is_up and not local.is_done
+        is_down = has_begun and not local.is_up and not local.is_done
         flags = {
             "crash": options.pop(f"crash {name}", None),
             "restart": options.pop(f"restart {name}", None),
             "fire": options,
-            "deliver": (rests and not is_down) or (local.is_busy and has_room),
+            "deliver": (rests and not is_down) or (has_begun and local.is_busy and has_room),
             "partition": rests and not cls._place and not moment.side,
             "heal": rests and not cls._place and moment.side,
             "down": is_down,
@@ -153,7 +153,8 @@ class JointProgram(Member):
         try:
             if kind == "fire":
                 options = cls._options(state)
-                _, method, *arguments = options[change.choose(cls.happysim_at(state)[0]["options"])]
+                text = change.picks.event(cls.happysim_at(state)[0]["options"], faults=0)
+                _, method, *arguments = options[text]
                 method(change, *arguments)
             elif kind != "deliver":
                 getattr(change, kind)(*{"partition": [what], "heal": []}.get(kind, [name]))

@@ -64,6 +64,10 @@ class TimedProgram(Member):
     def happysim_local(self) -> Local:
         return self._states.known.get(self.ended or self.own) or self._states.down(self.disk)
 
+    def happysim_packet(self, text: str) -> Packet | None:
+        """Return the packet that its timer is set for, if any."""
+        return next((each[3] for each in self.agenda[:1] if each[2] == PACKET), None)
+
     def on_start(self, host: Host) -> None:
         host.set_timer("next", BEGINS, seconds=(0, 0.000999))
 

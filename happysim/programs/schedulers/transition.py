@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
+from hashlib import blake2b
 from itertools import count
 from operator import attrgetter
 from typing import Any, TypeVar
 
+from happysim.model.program_control import Variety
 from happysim.model.unexplored import Sampled
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, seconds
@@ -16,19 +18,10 @@ from happysim.programs.net import rules
 from happysim.programs.net.connections import Numbering, renumbered
 from happysim.programs.packets import End, Packet, Port
 from happysim.programs.scheduler import PACES, STEPWISE, Scheduler
-from happysim.programs.schedulers import zone
-from happysim.programs.schedulers.global_state import (
-    EPOCH,
-    NOW,
-    Burst,
-    Due,
-    Moment,
-    Timed,
-    coming,
-    next_of,
-    owner,
-)
-from happysim.programs.schedulers.picks import BRANCHES_MAX, Picks
+from happysim.programs.schedulers.branches import Branch
+from happysim.programs.schedulers.global_state import Burst, Moment
+from happysim.programs.schedulers.picks import BRANCHES_MAX, Mode, Picks
+from happysim.programs.schedulers.timeline import EPOCH, NOW, Event, arrival, dues
 from happysim.programs.shims.files import File, after_crash
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
 from happysim.programs.states.transition_cache import States, Step
@@ -45,9 +38,9 @@ class Change(Scheduler):
 
     def __init__(self, states: Mapping[str, States], moment: Moment, picks: Picks) -> None:
         self.states, self.picks = states, picks
-        picks.drawn = moment.drawn
-        self.programs = dict(zip(states, moment.programs, strict=True))
-        self.timed, self.zone = list(moment.timed), moment.zone
+        picks.drawn = moment.drawn or (0,) * len(states)
+        self.programs = dict(zip(states, moment.programs))  # noqa: B905 - `strict` is slow
+        self.timeline, self.unstarted = moment.timeline.copy(), moment.unstarted
         self.spent, self.side, self.held = list(moment.spent), moment.side, list(moment.held)
         self.is_over, self.burst = False, moment.burst
         self.records: list[tuple[str, str, Any]] = []
@@ -55,68 +48,93 @@ class Change(Scheduler):
         self._start = next(iter(states.values())).start
         self._dialled: list[End] = []
 
-    def moment(self) -> Moment:
-        """What has come of it, in order of content."""
-        places = sorted(range(1, len(self.timed)), key=[*map(_order, self.timed)].__getitem__)
-        self._keep([0] if self.is_over else [0, *places])
-        spent, held = tuple(sorted(self.spent)), tuple(sorted(self.held, key=_order))
-        programs = tuple(self.programs.values())
-        burst = self.burst if self._is_busy else _AT_REST
-        rest = self.side, held, self.is_over, burst, 0 if self.is_over else self.picks.drawn
-        return Moment(programs, tuple(self.timed), self.zone, spent, *rest)
+    def outcome(self) -> tuple[str, Moment]:
+        """Return the resulting state in canonical form, and its fingerprint before it."""
+        timeline, programs = self.timeline, tuple(self.programs.values())
+        if self.is_over:
+            timeline.keep([0])
+        held = self.held and sorted(self.held, key=lambda each: self._arrival(each).order)
+        burst = self.burst if any(map(_IS_BUSY, programs)) else _AT_REST
+        drawn = () if self.is_over else self.picks.drawn
+        spent = tuple(sorted(self.spent))
+        rest = spent, self.side, tuple(held), self.is_over, burst, drawn, self.unstarted
+        content = _hashed(rest) + "".join(map(_NAME, programs)).encode() + timeline.canonical()
+        return blake2b(content, digest_size=16).hexdigest(), Moment(programs, timeline, *rest)
 
     # -- what may happen -------------------------------------------------------------------------
 
     def begin(self, has_crashed: bool) -> None:
-        for name in self.states:
+        self.unstarted = tuple((name, has_crashed) for name in self.states)
+        self.start(next(iter(self.states)))
+
+    def start(self, name: str) -> None:
+        """Start `name`, the first unstarted program, and those after it until a second one picks.
+
+        In one step their picks would multiply. Nothing else is enabled until all have started, so
+        the same states follow. Older traces name the picks of all programs in their first step.
+        """
+        while self.unstarted:
+            if self.picks.has_picked and not self.picks.has_more_given and self._start_picks():
+                return
+            (name, has_crashed), self.unstarted = self.unstarted[0], self.unstarted[1:]
             self._begin(name, has_crashed)
+
+    def _start_picks(self) -> bool:
+        """Return whether the next program makes a pick when it starts, by trying it on a copy."""
+        picks = Picks(Branch([]), Mode())
+        trial = type(self)(self.states, self.outcome()[1], picks)
+        try:
+            trial._begin(*self.unstarted[0])
+        except Exception as error:
+            # What the program raises comes again when it is really started.
+            if not hasattr(error, "happysim_place"):
+                raise
+        return picks.has_picked
 
     def go_on(self, name: str) -> None:
         self._step(name, GO_ON, None)
 
     def happen(self, at: int) -> None:
-        what = self.timed[at]
-        self._pass_until(at)
-        if self.burst.has_arrival or not self._is_timer(what):
-            counts = self._is_busy and self.states[owner(what)].start.overlaps != math.inf
+        event, is_busy = self.timeline.event(at), self._is_busy
+        name, packet = event.owner, event.packet
+        self.timeline.pass_until(at, is_busy)
+        if self.burst.has_arrival or not event.is_timer:
+            counts = is_busy and self.states[name].start.overlaps != math.inf
             self.burst = Burst(True, self.burst.overlaps + counts, self.burst.is_stepwise)
-        if isinstance(what, Due):
-            self._step(what.program, DUE, self.programs[what.program].keys[what.place])
-        elif isinstance(what, Packet) and self.programs[owner(what)].is_up:
-            self._step(owner(what), PACKET, what)
-        elif isinstance(what, Packet) and (replies := rules.replies_while_down(what)):
+        if packet is None:
+            self._step(name, DUE, self.programs[name].keys[event.place])
+        elif self.programs[name].is_up:
+            self._step(name, PACKET, packet)
+        elif replies := rules.replies_while_down(packet):
             for reply in replies:
                 self._send(reply)
             self._forget()
 
     def cut(self, at: int) -> None:
         """The first part of a segment arrives. The rest does when the whole would have."""
-        whole: Any = self.timed[at]
-        size, name = len(whole.data), owner(whole)
-        self.spent.append(f"cuts {name}")
+        whole: Any = self.timeline.event(at).packet
+        size = len(whole.data)
+        self.spent.append(f"cuts {whole.end.owner}")
         cuts = range(1, size) if size <= CUT_EVERYWHERE_MAX else (1, size // 2, size - 1)
         cut = self._pick({f"after byte {each}": each for each in cuts})
-        self.zone = zone.with_time(self.zone, -self.zone[0][at], math.inf)
-        self.timed[at] = whole._replace(data=whole.data[cut:])
-        self.timed.append(whole._replace(data=whole.data[:cut]))
-        self.happen(len(self.timed) - 1)
+        self.timeline.replace(at, self._arrival(whole._replace(data=whole.data[cut:])))
+        first = self._arrival(whole._replace(data=whole.data[:cut]))
+        self.happen(self.timeline.add(first, -self.timeline.bound(0, at), math.inf))
 
     def drop(self, at: int) -> None:
         """A datagram is lost. With a segment its connection is: both ends hear of a reset."""
-        lost: Any = self.timed[at]
+        lost: Any = self.timeline.event(at).packet
         self.spent.append("drops")
-        self._pass_until(at)
+        self.timeline.pass_until(at, self._is_busy)
         if lost.kind != packets.DATAGRAM:
             ends = lost.end, lost.end.other
-            self._keep(
-                [n for n, each in enumerate(self.timed) if getattr(each, "end", 0) not in ends]
-            )
+            self._remove(lambda each: each.end in ends)
             for end in ends:
                 self._send(Packet(packets.RESET, end))
             self._forget()
 
     def duplicate(self, at: int) -> None:
-        twice: Any = self.timed[at]
+        twice: Any = self.timeline.event(at).packet
         self.spent.append("duplicates")
         self.happen(at)
         self._send(twice)
@@ -131,7 +149,7 @@ class Change(Scheduler):
         for end in self.programs[name].ends:
             self._send(Packet(packets.RESET, end.other))
         self.programs[name] = self.states[name].down(self.programs[name].disk)
-        self._renumber(name, ())
+        self.timeline.reschedule(name, (), ())
         self._forget()
 
     def restart(self, name: str) -> None:
@@ -142,10 +160,7 @@ class Change(Scheduler):
     def partition(self, side: tuple[str, ...]) -> None:
         self._befall("partitions")
         self.side = side
-        self.held = [
-            each for each in self.timed if isinstance(each, Packet) and self._crosses(each)
-        ]
-        self._keep([at for at, each in enumerate(self.timed) if each not in self.held])
+        self.held = self._remove(self._crosses)
 
     def heal(self) -> None:
         self._befall("heals")
@@ -162,31 +177,13 @@ class Change(Scheduler):
     def _is_busy(self) -> bool:
         return any(map(_IS_BUSY, self.programs.values()))
 
-    def _is_timer(self, what: Timed) -> bool:
-        return type(what) is Due and self.programs[what.program].pending[what.place].is_timer
-
-    def _pass_until(self, at: int) -> None:
-        """That time is now."""
-        self.zone = zone.as_first(self.zone, at, tuple(coming(self.timed) + [0] * self._is_busy))
-        self.timed[at] = NOW
-        self._keep([at, *range(1, at), *range(at + 1, len(self.timed))])
-
     def _befall(self, budget: str) -> None:
         """A fault comes at any time before whatever else would have been next."""
         self.spent.append(budget)
-        self._add(NOW, 0, math.inf)
-        self._pass_until(len(self.timed) - 1)
+        self.timeline.pass_until(self._add(NOW, 0, math.inf), self._is_busy)
 
-    def _add(self, what: Timed, least: float, most: float) -> None:
-        self.timed.append(what)
-        self.zone = zone.with_time(self.zone, least, most)
-
-    def _keep(self, places: list[int]) -> None:
-        if places != list(range(len(self.timed))):
-            self.timed, self.zone = (
-                [self.timed[at] for at in places],
-                zone.only(self.zone, tuple(places)),
-            )
+    def _add(self, event: Event, least: float, most: float) -> int:
+        return self.timeline.add(event, least, most)
 
     # -- steps of programs -----------------------------------------------------------------------
 
@@ -213,9 +210,11 @@ class Change(Scheduler):
         """Let a program run until it rests, or there is a choice. Raises what it raises."""
         states = self.states[name]
         self._start = states.start
+        self.picks.drawer = states.start.names.index(name)
         may_overlap = self.burst.overlaps < states.start.overlaps
         may_ring, may_arrive = self._at_once(name, may_overlap)
-        may_cancel = self.spent.count(f"cancels {name}") < states.start.cancels
+        cancels = states.start.cancels
+        may_cancel = cancels > 0 and self.spent.count(f"cancels {name}") < cancels
         while True:
             if kind == GO_ON and (may_ring or may_arrive):  # One turn, for either reason.
                 may_ring = may_arrive = True
@@ -240,7 +239,7 @@ class Change(Scheduler):
                 or (may_arrive and not after.has_rung)
                 or (may_cancel and after.cancellable)
             ):
-                if self.burst.is_stepwise or self.choose(PACES) == STEPWISE:
+                if self.burst.is_stepwise or self.picks.choose(PACES, Variety.OVERLAPS) == STEPWISE:
                     self.burst = Burst(*self.burst[:2], True)
                     return
                 may_overlap = may_cancel = False
@@ -252,8 +251,9 @@ class Change(Scheduler):
         before = self.programs[name]
         after = self.programs[name] = step.after
         self.records += step.records
-        if step.origins != before.keys:
-            self._renumber(name, step.origins)
+        if step.origins or before.keys:
+            pending = dues(name, after.pending, len(self.states) == 1)
+            self.timeline.reschedule(name, step.origins, pending)
         for packet in step.sent:
             self._send(packet)
         if step.numbering:
@@ -267,55 +267,52 @@ class Change(Scheduler):
         """Whether a timer of a program may ring at this very moment, and something arrive."""
         if self.burst.has_arrival and not may_overlap:
             return None, None
-        rings = [
-            self._is_timer(self.timed[at]) for at in next_of(tuple(self.timed), self.zone, name)
-        ]
-        return any(rings), not all(rings) if may_overlap else None
-
-    def _renumber(self, name: str, origins: tuple[int, ...]) -> None:
-        """What is pending in a program keeps its time, or gets one."""
-        kept = []
-        for at, each in enumerate(self.timed):
-            if type(each) is Due and each.program == name:
-                if each.place not in origins:
-                    continue
-                self.timed[at] = Due(name, origins.index(each.place))
-            kept.append(at)
-        self._keep(kept)
-        for place, what in enumerate(self.programs[name].pending):
-            if origins[place] < 0:
-                self._add(Due(name, place), what.least, what.most)
+        may_ring, may_arrive = self.timeline.at_once(name)
+        return may_ring, may_arrive if may_overlap else None
 
     # -- the network -----------------------------------------------------------------------------
 
     def _crosses(self, packet: Packet) -> bool:
         return (packet.end.client in self.side) != (packet.end.server in self.side)
 
+    def _arrival(self, packet: Packet) -> Event:
+        return arrival(packet, self.states[packet.end.owner].start.latency, len(self.states) == 1)
+
     def _send(self, packet: Packet) -> None:
-        if self._crosses(packet):
+        if self.side and self._crosses(packet):
             self.held.append(packet)
         else:
-            self._add(packet, *self.states[packet.end.owner].start.latency)
+            event = self._arrival(packet)
+            self._add(event, event.least, event.most)
 
     def _renumber_connections(self, name: str, numbering: Numbering) -> None:
-        for at, each in enumerate(self.timed):
-            if type(each) is Packet and each.kind != packets.DATAGRAM:
-                self.timed[at] = Packet(each.kind, renumbered(each.end, numbering, name), *each[2:])
+        for at, event in enumerate(self.timeline.events):
+            if (each := event.packet) and each.kind != packets.DATAGRAM:
+                packet = Packet(each.kind, renumbered(each.end, numbering, name), *each[2:])
+                self.timeline.replace(at, self._arrival(packet))
 
     def _packets(self) -> list[Packet]:
-        return [each for each in self.timed if type(each) is Packet] + self.held
+        return [each.packet for each in self.timeline.events if each.packet] + self.held
+
+    def _remove(self, is_gone: Callable[[Packet], bool]) -> list[Packet]:
+        """Take the packets for which `is_gone` off the timeline, and return them."""
+        events = self.timeline.events
+        gone = {at: each.packet for at, each in enumerate(events) if each.packet}
+        gone = {at: each for at, each in gone.items() if is_gone(each)}
+        self.timeline.keep([at for at in range(len(events)) if at not in gone])
+        return list(gone.values())
 
     def _forget(self) -> None:
         """Leave out the packets that nobody will hear."""
+        if not (self.held or self.timeline.has_streams()):
+            return
         found = self._packets()
         deaf = {each.end for each in found if each.end not in self.programs[each.end.owner].ends}
         if deaf:
             deaf -= {each.end for each in found if each.kind in (packets.CONNECT, packets.DATAGRAM)}
         if deaf:
             self.held = [each for each in self.held if each.end not in deaf]
-            self._keep(
-                [at for at, each in enumerate(self.timed) if getattr(each, "end", 0) not in deaf]
-            )
+            self._remove(lambda each: each.end in deaf)
             for each in rules.resets_for(found, deaf, self._is_open):
                 self._send(each)
 
@@ -359,20 +356,20 @@ class Change(Scheduler):
 
     def clock(self, is_exact: bool) -> int:
         """The earliest time that it can be; where it is to be exact, that or the latest."""
-        if EPOCH not in self.timed:
-            self._add(EPOCH, 0, 0)
-        at = self.timed.index(EPOCH)
-        now, latest = -self.zone[at][0], self.zone[0][at]
+        timeline = self.timeline
+        events = timeline.events
+        at = events.index(EPOCH) if EPOCH in events else self._add(EPOCH, 0, 0)
+        now, latest = -timeline.bound(at, 0), timeline.bound(0, at)
         if is_exact and now != latest:
             self._start.remarks.fixed.add(
                 f"clock reads of program {self._start.name} returned the earliest or the latest "
                 "possible time; times in between were not tried"
             )
             latest = now + _LONG_US if latest == math.inf else latest
-            now = self._pick(
-                {f"early, at {seconds(now)}": now, f"late, at {seconds(latest)}": latest}
-            )
-            self.zone = zone.with_distance(self.zone, at, now)
+            times = {f"early, at {seconds(int(now))}": now, f"late, at {seconds(latest)}": latest}
+            now = times[self.picks.choose(list(times), Variety.VALUES)]
+            timeline.limit(0, at, now)
+            timeline.limit(at, 0, -now)
         return int(now)
 
     def port_owner(self, is_datagram: bool, port: Port) -> str:
@@ -394,13 +391,9 @@ class Change(Scheduler):
         return unread + sum(len(each.data) for each in self._packets() if each.end == end) > room
 
 
-_IS_BUSY, _AT_REST = attrgetter("is_busy"), Burst()
+_IS_BUSY, _NAME, _AT_REST = attrgetter("is_busy"), attrgetter("name"), Burst()
 
 
-@lru_cache(maxsize=1 << 10)
-def _order(each: Timed) -> tuple[Any, ...]:
-    """By content; the packets of one connection stay in their order."""
-    if type(each) is not Packet:
-        return type(each) is Due, each
-    client, server, port, number, serves = each.end
-    return 2, client, server, str(port), number, serves, each.data * (each.kind == packets.DATAGRAM)
+@lru_cache(maxsize=1 << 12)
+def _hashed(parts: tuple[Any, ...]) -> bytes:
+    return blake2b(ascii(parts).encode(), digest_size=16).digest()

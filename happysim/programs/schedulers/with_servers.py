@@ -19,10 +19,11 @@ from happysim.programs.config import Start, seconds
 from happysim.programs.engine import ServerError
 from happysim.programs.net.server_link import unpacked
 from happysim.programs.packets import Packet
-from happysim.programs.schedulers.global_state import Due, Moment, coming, next_of, owner
+from happysim.programs.schedulers.global_state import Moment
 from happysim.programs.schedulers.pauses import PausingChange, PausingSystem
 from happysim.programs.schedulers.picks import Picks
 from happysim.programs.schedulers.search import ENDS, Reached
+from happysim.programs.schedulers.timeline import Event
 from happysim.programs.schedulers.transition import Change
 from happysim.programs.servers.states import ServerLocal, ServerStates, wall_start_us
 from happysim.programs.states.local_state import Local
@@ -61,7 +62,7 @@ class ServedChange(PausingChange):
         """Its requests in flight are lost, as if it had crashed just before it sent them."""
         lost = [e for e in self._packets() if _is_request(e, self._start) and e.end.client == name]
         self.held = [each for each in self.held if each not in lost]
-        self._keep([at for at, each in enumerate(self.timed) if each not in lost])
+        self._remove(lost.__contains__)
         self.crash(name)
 
     def rest(self) -> None:
@@ -69,14 +70,14 @@ class ServedChange(PausingChange):
 
     def end(self) -> None:
         """A request that was sent is still served after its sender has ended."""
-        self.is_over = not any(_is_request(each, self._start) for each in self.timed)
+        self.is_over = not any(_is_request(e.packet, self._start) for e in self.timeline.events)
 
     def _step(self, name: str, kind: str, what: Any) -> None:
         states = self.states[name]
         if type(states) is not ServerStates:
             super()._step(name, kind, what)
             return
-        self._start = states.start
+        self._start, self.picks.drawer = states.start, states.start.names.index(name)
         try:
             step = states.step(self.programs[name], (kind, what), self)
         except ServerError as error:
@@ -86,8 +87,9 @@ class ServedChange(PausingChange):
             raise ServerError(f"program {what.end.client}{at}: {error}") from None
         self._take_over(name, step)
         for reply in step.sent:
-            if not self._is_busy and reply in self.timed and self._is_alone(reply):
-                self.happen(self.timed.index(reply))
+            flying = [each.packet for each in self.timeline.events]
+            if not self._is_busy and reply in flying and self._is_alone(reply):
+                self.happen(flying.index(reply))
 
     def _is_alone(self, reply: Packet) -> bool:
         """Return whether nothing can happen to the receiver of `reply` before it arrives."""
@@ -99,14 +101,14 @@ class ServedChange(PausingChange):
             return False
         if self._has("drops") or self._has("partitions") or self.is_paused(name):
             return False
-        rivals = [self.timed[at] for at in next_of(tuple(self.timed), self.zone, name)]
+        rivals = [self.timeline.event(at).packet for at in self.timeline.enabled(name)]
         flying = [e for e in self._packets() if e.end.client == name and e.end != reply.end.other]
         return rivals == flying == [reply]
 
     def _send(self, packet: Packet) -> None:
         is_reply = packet.end.server in self._start.servers and not packet.end.serves
         if is_reply and not self._crosses(packet):
-            self._add(packet, 0, 0)
+            self._add(self._arrival(packet), 0, 0)
         else:
             super()._send(packet)
 
@@ -124,7 +126,7 @@ class ServedChange(PausingChange):
         ]
         if idle:
             self.held = [each for each in self.held if each not in idle]
-            self._keep([at for at, each in enumerate(self.timed) if each not in idle])
+            self._remove(idle.__contains__)
 
 
 class ServedSystem(PausingSystem):
@@ -159,17 +161,16 @@ class ServedSystem(PausingSystem):
 
     def detail(self, before: str, text: str, after: str) -> str:
         """Return the replies in a step, and the line of the user's code that sent its request."""
-        moment, options = self.known[before][1:3]
-        _, _, *arguments = options.get(text, (text, None))
-        event: Any = moment.timed[arguments[0]] if arguments and type(arguments[0]) is int else None
-        line = event.host if _is_request(event, self._world) else ""
+        packet: Any = self.packet_of(before, text)
+        line = packet.host if _is_request(packet, self._world) else ""
         replies = self._replies.get((before, text, after), "")
         return f"{replies and f' => {replies}'}{line and f' ({line})'}"
 
-    def _packet_text(self, packet: Packet) -> str:
+    def _packet_text(self, event: Event) -> str:
+        packet: Any = event.packet
         end = packet.end
         if end.server not in self._servers or packet.kind != packets.DATA:
-            return super()._packet_text(packet)
+            return event.text
         kind = self._servers[end.server].machine.kind
         if end.serves:
             return f"{end.client} -> {end.server}: {kind.describe(unpacked(packet.data)[1])}"
@@ -177,8 +178,8 @@ class ServedSystem(PausingSystem):
 
     def _options(self, moment: Moment) -> list[Any]:
         programs = dict(zip(self.states, moment.programs, strict=True))
-        events = [moment.timed[at] for at in coming(moment.timed)]
-        is_idle = not any(each.is_busy for each in moment.programs)
+        events = [each for each in moment.timeline.events if each.owner]
+        is_idle = not moment.unstarted and not any(each.is_busy for each in moment.programs)
         is_idle = is_idle and all(_is_passive(programs, each) for each in events)
         # A run does not go on only to let its keys expire.
         if is_idle and events and not any(self._repairs(moment)):
@@ -229,6 +230,6 @@ class ServedSystem(PausingSystem):
         return found
 
 
-def _is_passive(programs: dict[str, Local], each: Any) -> bool:
-    local = programs[owner(each)]
-    return type(each) is Due and type(local) is ServerLocal and local.events[each.place].is_passive
+def _is_passive(programs: dict[str, Local], each: Event) -> bool:
+    local = programs[each.owner]
+    return each.place >= 0 and type(local) is ServerLocal and local.events[each.place].is_passive

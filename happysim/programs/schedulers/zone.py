@@ -35,10 +35,9 @@ def as_first(zone: Zone, at: int, others: tuple[int, ...]) -> Zone:
     return _tightened(zone, at, [*map(min, zone[at], zone[at], *[zone[each] for each in others])])
 
 
-def with_distance(zone: Zone, at: int, distance: float) -> Zone:
-    """Where now is exactly so long after a time."""
-    zone = _tightened(zone, 0, [distance + each for each in zone[at]])
-    return _tightened(zone, at, [each - distance for each in zone[0]])
+def with_limit(zone: Zone, later: int, earlier: int, bound: float) -> Zone:
+    """Return the part of `zone` in which time `later` minus time `earlier` is at most `bound`."""
+    return _tightened(zone, later, [bound + each for each in zone[earlier]])
 
 
 @_remembered

@@ -13,6 +13,7 @@ from contextlib import suppress
 from functools import partial
 from itertools import filterfalse, islice
 from typing import Any, TypeVar
+from weakref import WeakValueDictionary
 
 from happysim.programs.clock import CLOCK_WORDS
 from happysim.programs.errors import ProgramError, is_assertion
@@ -104,6 +105,11 @@ class Running:
         # The key of the timer that a loop waits for after it has spun for long; see `_spin_on`.
         self._spinning = 0
         self._outer_task: Any = None
+        # See `shown.py`: its fingerprint since the last step, if that is known; whether a property
+        # has looked at it since; and the proxies for its objects, by `id`.
+        self.mark: Any = None
+        self.was_shown = False
+        self.proxies = WeakValueDictionary[int, Any]()
 
     def __enter__(self) -> Running:
         hooks = sys.get_asyncgen_hooks()
@@ -163,6 +169,11 @@ class Running:
             found += [executor] * (executor is not None)
         return [*found, factory] if factory or any(found) else []
 
+    @property
+    def is_stale(self) -> bool:
+        """True if this paused instance is useless, as after an import by another one."""
+        return self._changed.version != self.isolation.version
+
     def look(self, function: Callable[..., _T], *args: Any) -> _T:
         """What a function finds among the objects of this run."""
         with self:
@@ -183,7 +194,7 @@ class Running:
         does not, even if the program sets one off.
         Raises `HappysimError` for what cannot be checked; what the program raises is its `error`.
         """
-        loop, network = self.loop, self.loop.network
+        loop, network, self.mark = self.loop, self.loop.network, None
         loop.scheduler, loop.yields = scheduler, may_arrive is not None
         loop.may_ring, loop.may_arrive = bool(may_ring), bool(may_arrive)
         network.sent, network.written, loop.clock.answers = [], {}, {}

@@ -6,6 +6,8 @@ enter states as leave them, so an instance is usually close by.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from happysim.programs.states.instance import Running
 from happysim.programs.states.local_state import Local, Move
 
@@ -35,6 +37,10 @@ class SpareRuns:
             del self._runs[local]
         del self._states[runs[0]]
         return runs.pop(0)
+
+    def at(self, local: Local) -> Sequence[Running]:
+        """Return the instances that are in `local`, without taking them."""
+        return self._runs.get(local, ())
 
     def nearest(self, local: Local) -> tuple[Running | None, list[Move]]:
         """A run, or None for a new one, and the moves that bring it to a state."""

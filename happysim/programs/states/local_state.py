@@ -108,6 +108,9 @@ class Local:
     stuck: Exception | None = None
     # By what happens: a `Step`, or the first question on the way to one.
     steps: dict[Any, Any] = field(default_factory=dict)
+    # See `reads.py` and `shown.py`.
+    results: dict[Any, Any] = field(default_factory=dict)
+    was_shown: bool = False
 
     def first_way(self) -> list[Move]:
         """From the beginning of the program."""
@@ -147,6 +150,15 @@ class Content:
     def name(self) -> str:
         """One text for all states with the same future. Raises `Opaque` or `StartAgain`."""
         return with_walk(self._name, self.running.isolation.reachable.names)
+
+    def partial_name(self) -> str:
+        """Return the fingerprint of all but the objects that cannot be hashed."""
+
+        def skipping(walk: Walk) -> str:
+            walk.skips_opaque = True
+            return self._name(walk)
+
+        return with_walk(skipping, self.running.isolation.reachable.names)
 
     def _name(self, walk: Walk) -> str:
         running = self.running

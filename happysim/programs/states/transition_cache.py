@@ -17,13 +17,12 @@ from happysim.model.program_control import RunsDiffer, WrongMerge
 from happysim.programs.config import Start
 from happysim.programs.errors import StartAgain
 from happysim.programs.heap.difference import first_difference
-from happysim.programs.heap.fingerprint import digest, hashed
+from happysim.programs.heap.fingerprint import Opaque, digest, hashed
 from happysim.programs.net.connections import Numbering
 from happysim.programs.packets import Packet
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 from happysim.programs.shims.files import Disk
 from happysim.programs.states.instance import Running
-from happysim.programs.states.instance_pool import SpareRuns
 from happysim.programs.states.isolation import Isolation
 from happysim.programs.states.local_state import Content, Local, Move
 from happysim.programs.states.questions import Answer, Question, ask
@@ -37,6 +36,7 @@ from happysim.programs.states.replay import (
     recorder,
     replay,
 )
+from happysim.programs.states.shown import Instances, Mark
 from happysim.programs.states.task_text import task_texts
 from happysim.sandbox.intercept import surrounded
 from happysim.sandbox.watchdog import end_if_late
@@ -87,7 +87,7 @@ class States:
         self._may_merge, self._has_ended = True, False
         self._named = self._merge_count = 0
         self.has_threads = False
-        self._spare, self._shown = SpareRuns(_LIVE_SMALL_MAX), SpareRuns(_LIVE_MAX)
+        self._paused = Instances(_LIVE_SMALL_MAX, _LIVE_MAX, self._mark)
 
     @cached_property
     def isolation(self) -> Isolation:
@@ -132,7 +132,7 @@ class States:
     def _attempt(
         self, local: Local, happened: tuple[Any, ...], answers: list[Answer], live: Scheduler
     ) -> Step:
-        spare, way = self._spare.nearest(local)
+        spare, way = self._paused.nearest(local)
         count, is_kept = self._named, False
         with spare or Running(self.isolation) as running:
             try:
@@ -158,7 +158,7 @@ class States:
                     running.close()
         after = move.after
         if is_kept:
-            self._spare.keep(after, running)
+            self._paused.spare.keep(after, running)
         is_first_end = after.is_done and not self._has_ended
         self._has_ended |= after.is_done
         if is_first_end or (
@@ -182,13 +182,12 @@ class States:
         else:
             name = self._name(content, before, happened, answers)
             if not 0 < content.size_bytes <= _SMALL_BYTES or running.loop.lists_tasks:
-                self._spare.most = self._shown.most
+                self._paused.limit()
             if threads := len(running.loop.threads.all):
                 self.has_threads = True
-                self._shown.most = min(self._shown.most, max(1, _THREADS_MAX // threads))
-                self._spare.most = self._shown.most
+                self._paused.limit(max(1, _THREADS_MAX // threads))
             if (folder := running.surroundings.folder) and (most := folder.runs_max()):
-                self._spare.most = self._shown.most = min(self._shown.most, most)
+                self._paused.limit(most)
             self._named += name not in self.known
             after = self.known.get(name) or Local(name, may_pause=content.may_pause)
         order = list(map(running.keys.index, content.keys))
@@ -223,6 +222,7 @@ class States:
             cause = "; ".join([str(error), *task_texts(content.running.loop.tasks)])
             self._note_unmerged(f"holds an object that cannot be hashed ({cause})")
             return by_history(before, happened, answers)
+        content.running.mark = Mark.of(name, content)
         return name if self._may_merge else by_history(before, happened, answers)
 
     def _note_unmerged(self, why: str) -> None:
@@ -297,24 +297,33 @@ class States:
             self.is_stable(way, encoding)
 
     def shown(self, local: Local) -> Running:
-        """A run that stays in a state, for properties to look at."""
-        running = self._shown.take(local)
-        if running is None:
-            spare, way = self._spare.nearest(local)
+        """Return an instance in the state `local`, for a property to look at."""
+        while (running := self._paused.shown(local)) is None:
+            spare, way = self._paused.nearest(local, is_for_look=True)
             running = spare or Running(self.isolation)
             try:
-                with running:
-                    replay(running, way)
+                if way or spare is None or running.is_stale:
+                    with running:
+                        replay(running, way)
             except (StartAgain, Diverged) as error:
                 with running:
                     running.close()
                 if type(error) is Diverged:
                     raise self.divergence(str(error)) from None
-                return self.shown(local)
-        self._shown.keep(local, running)
+            else:
+                self._paused.show(local, running)
         return running
+
+    def _mark(self, running: Running) -> Mark | None:
+        """Return all that a look could change in a paused instance, or None if that is unknown."""
+        with suppress(Exception), running:  # What an object raises is noted by `_name`.
+            content = surrounded(None, Content, running, self.renumbers)
+            try:
+                return Mark.of(surrounded(None, content.name), content)
+            except Opaque:
+                return Mark.of(surrounded(None, content.partial_name), content, is_whole=False)
+        return None
 
     def close(self) -> None:
         """Let go of the runs that are alive."""
-        self._spare.close()
-        self._shown.close()
+        self._paused.close()

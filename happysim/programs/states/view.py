@@ -9,14 +9,16 @@ import operator
 import sys
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import lru_cache
 from typing import Any, NoReturn
-from weakref import WeakValueDictionary
 
 from happysim.programs.net.asgi import is_serving
 from happysim.programs.scheduler import UNSCHEDULED
 from happysim.programs.states.instance import BEGIN, DUE, GO_ON, Running
 from happysim.programs.states.local_state import Local
+from happysim.programs.states.read_log import LOG, Source, call_text
+from happysim.programs.states.reads import Uncacheable, key_of, plain_copy
 from happysim.programs.states.transition_cache import States
 from happysim.sandbox.type_calls import View
 
@@ -42,22 +44,47 @@ class ProgramView:
     @property
     def app(self) -> Any:
         """The target that was passed to `program`, in its current state."""
-        return _seen(self._running(), lambda: self._states.start.target)
+        return self._noted("app", _seen(self._running(), lambda: self._states.start.target))
 
     @property
     def arguments(self) -> Any:
         """The arguments that were passed to `program`, in their current state."""
-        return _seen(self._running(), lambda: tuple(self._states.isolation.arguments))
+        found = _seen(self._running(), lambda: tuple(self._states.isolation.arguments))
+        return self._noted("arguments", found)
 
     @property
     def globals(self) -> Any:
         """The module that defines the target, with this program's globals."""
         target = self._states.start.target
-        return self.read(lambda: sys.modules[getattr(target, "func", target).__module__])
+        module = getattr(target, "func", target).__module__
+        return self._noted("", _seen(self._running(), lambda: sys.modules[module]))
 
     def read(self, function: Callable[[], Any]) -> Any:
-        """Call `function` with this program's globals, and return its result."""
-        return _seen(self._running(), function)
+        """Call `function` with this program's globals, and return its result.
+
+        A result that is plain data is cached for each state of this program, so this is the
+        fastest way to read one.
+        """
+        found = self._read(function)
+        return found if LOG.get() is None else self._noted(call_text(function), found)
+
+    def _noted(self, text: str, value: Any) -> Any:
+        if (log := LOG.get()) is not None:
+            log.note(Source(self.name, self._local.name, text), value)
+        return value
+
+    def _read(self, function: Callable[[], Any]) -> Any:
+        results = self._local.results
+        try:
+            key = key_of(function, self._states.isolation.reachable.names)
+        except Uncacheable:
+            return _seen(self._running(), function)
+        if key in results:
+            return plain_copy(results[key])
+        found = _seen(self._running(), function)
+        with suppress(Uncacheable):
+            results[key] = plain_copy(found)
+        return found
 
     @property
     def result(self) -> Any:
@@ -65,13 +92,15 @@ class ProgramView:
         if not self.is_done:
             return None
         running = self._running()
-        return _seen(running, lambda: running.main._result)
+        return self._noted("result", _seen(running, lambda: running.main._result))
 
     @property
     def files(self) -> dict[str, bytes]:
         """The contents of the files in the program's `folder`, by relative path."""
         files = [each for each in self._local.disk if each.contents]
-        return {each.name.split("/", 1)[-1]: each.contents[-1] for each in files}
+        found = {each.name.split("/", 1)[-1]: each.contents[-1] for each in files}
+        self._noted("files", found)
+        return found
 
     def _running(self) -> Running:
         """An app that is down, or starts, shows what it will hold once it has started."""
@@ -120,12 +149,23 @@ def _copy(running: Running, value: Any, around: tuple[int, ...]) -> Any:
     return value if is_kept else _proxy(running, value)
 
 
-def _forwarded(function: Any) -> Any:
-    return lambda self, *args: _seen(self._happysim_running, function, self, *args)
+def _used(proxy: Seen, operation: str, function: Callable[..., Any], *args: Any) -> Any:
+    """Return `function(value, *args)` for the value behind `proxy`. `operation` is for the log."""
+    found = _seen(proxy._happysim_running, function, proxy, *args)
+    if (log := LOG.get()) is not None:
+        log.note_use(proxy, operation, args, found)
+    return found
+
+
+def _forwarded(function: Any, operation: str = "") -> Any:
+    return lambda self, *args: _used(self, operation or function.__name__, function, *args)
 
 
 def _method(name: str) -> Any:
-    return _forwarded(lambda value, *args: getattr(type(value), name)(value, *args))
+    def call(value: Any, *args: Any) -> Any:
+        return getattr(type(value), name)(value, *args)
+
+    return _forwarded(call, name.strip("_"))
 
 
 class Seen(View):
@@ -143,7 +183,7 @@ class Seen(View):
         if isinstance(other, Seen) and other._happysim_running is not running:
             # One object may hold other things in each of two runs.
             other = other._happysim_running.look(copy.deepcopy, other._happysim_value)
-        return bool(_seen(running, operator.eq, self, other))
+        return bool(_used(self, "eq", operator.eq, other))
 
     def __hash__(self) -> int:
         return self._happysim_running.look(hash, self._happysim_value)
@@ -168,12 +208,12 @@ class Seen(View):
 
 
 def _call(self: Seen, *args: Any, **how: Any) -> Any:
-    return _seen(self._happysim_running, lambda *given: self._happysim_value(*given, **how), *args)
+    return _used(self, "call", lambda value, *given: value(*given, **how), *args)
 
 
 def _listed(function: Callable[[Any], Any]) -> Any:
     """Return a method that iterates inside the run, to the end."""
-    items = _forwarded(lambda value: list(function(value)))
+    items = _forwarded(lambda value: list(function(value)), function.__name__)
     return lambda self: iter(items(self))
 
 
@@ -206,16 +246,12 @@ def _proxy_class(kind: type) -> type[Seen]:
     return made
 
 
-# One proxy for each object of a run, so that `is` works between proxies. It keeps both alive.
-_PROXIES: WeakValueDictionary[tuple[int, int], Seen] = WeakValueDictionary()
-
-
 def _proxy(running: Running, value: Any) -> Seen:
-    key = id(running), id(value)
-    found = _PROXIES.get(key)
+    """Return the one proxy for an object of a run, so that `is` works. It keeps both alive."""
+    found: Seen | None = running.proxies.get(id(value))
     if found is None:
         kind: Any = type(value)
-        found = _PROXIES[key] = object.__new__(_proxy_class(kind))
+        found = running.proxies[id(value)] = object.__new__(_proxy_class(kind))
         object.__setattr__(found, "_happysim_running", running)
         object.__setattr__(found, "_happysim_value", value)
     return found

@@ -11,6 +11,7 @@ from happysim.search.schedule import Run
 from happysim.sim.runtime.event_queue import NS
 from happysim.trace.changes import Change, changes, replaced, sent_at, set_anew
 from happysim.trace.render.program_captions import down_programs, program_step
+from happysim.trace.render.values_read import changes_read
 from happysim.worlds.rows import DISK, STATUS, SYNCED
 from happysim.worlds.world import World
 
@@ -50,6 +51,7 @@ def captions(
 
     `shown` are the numbers of those that are wanted: by default all.
     """
+    read = changes_read(run, shown)
     moved: dict[str, int] = {}  # the last step of each process
     for number, (choice, sent) in enumerate(zip(run.schedule, sent_at(run), strict=True), 1):
         before = run.worlds[number - 1]
@@ -69,7 +71,10 @@ def captions(
                 "" if is_apart or step.drawn.node in (choice.node, "") else f"{step.drawn.node}: "
             )
             states = states_of(before, columns), states_of(after or before, columns)
-            texts = time + whose + step.event, "", step.notes, step.notes
+            values = read.get(number, ())
+            notes = [e if name == step.drawn.node else f"{name}: {e}" for name, e in values]
+            notes += step.notes
+            texts = time + whose + step.event, "", tuple(notes), tuple(notes)
             yield Caption(number, step.drawn if is_apart else choice, *texts, *states, False)
             continue
         drawn = f", choosing {choice.choosing}" if choice.choosing else ""

@@ -72,10 +72,13 @@ def program_step(choice: Choice, before: World, after: World | None) -> ProgramS
         if node.happysim_members or names[1:]:
             moved = next((e for e in after.own_nodes() if e.name == node.name), 0) if after else 0
             detail = node.happysim_detail(event, moved) if node.happysim_members else ""
+            packet = node.happysim_packet(event)
             drawn, event = _drawn(event, names)
-            event += detail
+            event = (packet.readable(event) if packet else event) + detail
     else:
         event = ast.literal_eval(choice.what.removeprefix("next "))
+        if names[1:] and (packet := node.happysim_packet(event)):
+            event = packet.readable(event)
     if event == _GOES_ON and drawn.node in names and (ready := _details(before, drawn.node).ready):
         event += f" with {', '.join(ready)}"
     if draws := [str(each) for each in picks if each not in (*PACES, _NEXT_LINE)]:
@@ -93,16 +96,25 @@ def program_step(choice: Choice, before: World, after: World | None) -> ProgramS
 
 def logged_in(world: World) -> list[Stack]:
     """Return the errors that the programs of `world` have logged."""
+    return [each for name in programs_in(world) for each in _details(world, name).logged]
+
+
+def programs_in(world: World) -> list[str]:
+    """Return the names of the programs of `world`."""
     programs = [each for each in world.own_nodes() if each.happysim_is_program]
-    names = [name for each in programs for name in each.happysim_members or [each.name]]
-    return [each for name in names for each in _details(world, name).logged]
+    return [name for each in programs for name in each.happysim_members or [each.name]]
 
 
-def _details(world: World, name: str) -> Details:
+def local_of(world: World, name: str) -> Any:
+    """Return the local state of the program `name`."""
     program: Any = world[name]
     if not hasattr(program, "happysim_local"):  # The only program is its own node.
         program = program.happysim_member(name)
-    details: Details = program.happysim_local().details
+    return program.happysim_local()
+
+
+def _details(world: World, name: str) -> Details:
+    details: Details = local_of(world, name).details
     return details
 
 

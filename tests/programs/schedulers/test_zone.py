@@ -50,5 +50,5 @@ def test_every_order_that_delays_allow_is_met_and_no_other(seed) -> None:
 def test_a_time_that_is_read_binds_what_is_to_come() -> None:
     both = zone.with_time(zone.with_time(zone.NOW, 0, 4), 10, 10)
     after_first = zone.only(zone.as_first(both, 1, (1, 2)), (1, 0, 2))
-    read = zone.with_distance(after_first, 1, 3)
+    read = zone.with_limit(zone.with_limit(after_first, 0, 1, 3), 1, 0, -3)
     assert (-read[0][2], read[2][0]) == (7, 7)

@@ -39,8 +39,10 @@ mod store;
 mod tables;
 #[cfg(test)]
 mod tests;
+mod timeline;
 mod views;
 mod walk;
+mod watcher;
 mod parents;
 
 use std::path::PathBuf;
@@ -61,7 +63,7 @@ use tables::{Exports, Tables};
 use parents::Parents;
 
 /// The version of the contract that this kernel was built for; see `contract.VERSION`.
-const CONTRACT: u32 = 17;
+const CONTRACT: u32 = 18;
 
 /// Worlds of any width, kept whole (`W`) or as fingerprints (`F`).
 macro_rules! worlds {
@@ -376,5 +378,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<agenda::Queue>()?;
     module.add_class::<stable_fields::SetFinder>()?;
     module.add_class::<stable_fields::StableFields>()?;
+    module.add_class::<timeline::Timeline>()?;
+    module.add_class::<watcher::Watcher>()?;
     module.add_class::<walk::Walks>()
 }

@@ -187,6 +187,8 @@ pub struct Tables {
     model: Model,
     kind: Kind,
     drop_cost: u32,
+    /// The slots whose messages, sent or received, are never dropped.
+    spared: Vec<usize>,
     duplicate_cost: u32,
     /// Some messages are left out of inboxes.
     forgetful: bool,
@@ -229,6 +231,8 @@ impl Tables {
         let view = model.getattr(intern!(model.py(), "kernel_view"))?;
         let (kind, drop_cost, duplicate_cost): (String, u32, u32) =
             view.call_method0(intern!(model.py(), "network"))?.extract()?;
+        let spared = view.getattr_opt(intern!(model.py(), "spared"))?;
+        let spared = spared.map_or(Ok(Vec::new()), |slots| slots.extract())?;
         let forgetful = view.getattr(intern!(model.py(), "forgetful"))?.is_truthy()?;
         let kind = match kind.as_str() {
             "unordered" => Kind::Unordered,
@@ -240,6 +244,7 @@ impl Tables {
             model: Model { model: model.unbind(), view: view.unbind() },
             kind,
             drop_cost,
+            spared,
             duplicate_cost,
             forgetful,
             slots,

@@ -17,14 +17,16 @@ impl Search {
         let Context { tables, layout, .. } = context;
         let mut numbers = Vec::new();
         layout.unpack(&key, &mut numbers);
-        let moving = tables.look(|tables| {
-            let mut moving = false;
-            for slot in 0..tables.slots {
-                let row = tables.row(slot, numbers[slot])?;
-                moving |= row.plain != row.faults;
-            }
-            Ok(moving)
-        })?;
+        // Its steps may be most of a search, so they are only computed if somebody needs to know.
+        let moving = !self.judges_quiescence
+            || tables.look(|tables| {
+                let mut moving = false;
+                for slot in 0..tables.slots {
+                    let row = tables.row(slot, numbers[slot])?;
+                    moving |= row.plain != row.faults;
+                }
+                Ok(moving)
+            })?;
         if !self.cut && !self.depth_limited {
             self.depth_limited = tables.look(|tables| leads_on(tables, &numbers))?;
         }

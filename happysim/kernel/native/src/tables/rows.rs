@@ -138,7 +138,7 @@ impl Tables {
         }
         for &envelope in &heads {
             let source = self.envelopes.get(envelope).source;
-            if self.drop_cost != 0 {
+            if self.drop_cost != 0 && !self.spared.iter().any(|&end| end == slot || end == source as usize) {
                 content[..].clone_into(after);
                 kind.lose(after, envelope, source);
                 faults.push(self.make_fault(slot, cell, after, self.drop_cost)?);

@@ -1,0 +1,57 @@
+"""Enumerates the picks of one step, as `Host.choose` does for a handler, but without a host."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import lru_cache
+from typing import Any, TypeVar
+
+from happysim.content.describe import describe
+from happysim.content.freeze import freeze
+
+_T = TypeVar("_T")
+
+
+@lru_cache(maxsize=1 << 14, typed=True)
+def text_of(option: Any) -> str:
+    """Return a pick as a choice shows it."""
+    return describe(freeze(option))
+
+
+class Branch:
+    """One run of a step. It takes the options numbered `picks`, and after those the first."""
+
+    __slots__ = ("_counts", "_picks", "texts")
+
+    def __init__(self, picks: list[int]) -> None:
+        self._picks = picks
+        self._counts: list[int] = []
+        self.texts: list[str] = []
+
+    def choose(self, options: Sequence[_T]) -> _T:
+        if len(set(options)) < len(options):
+            options = list({text_of(each): each for each in options}.values())
+        if len(options) == 1:
+            return options[0]
+        at = len(self._counts)
+        if at == len(self._picks):
+            self._picks.append(0)
+        self._counts.append(len(options))
+        picked = options[self._picks[at]]
+        self.texts.append(text_of(picked))
+        return picked
+
+    def _record_choice(self, option: object) -> None:
+        self.texts.append(text_of(option))
+
+
+def branches() -> Iterator[Branch]:
+    """Yield a branch for each combination of picks, in order. Run each before taking the next."""
+    picks: list[int] = []
+    while True:
+        yield (branch := Branch(picks))
+        while picks and picks[-1] + 1 == branch._counts[len(picks) - 1]:
+            picks.pop()
+        if not picks:
+            return
+        picks[-1] += 1

@@ -1,0 +1,99 @@
+"""Records what a property reads of each program, so that a diagram can show those values."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from contextvars import ContextVar
+from typing import Any, NamedTuple
+
+from happysim.model.program_control import ValuesRead
+from happysim.programs.states.reads import Uncacheable, plain_copy
+from happysim.sandbox.type_calls import View
+
+_OF_ONE = {"len": "len({})", "bool": "bool({})", "str": "str({})", "repr": "repr({})", "iter": "{}"}
+
+
+class Source(NamedTuple):
+    """The names of a program and of its state, and an expression such as `app.state.sold`."""
+
+    program: str
+    state: str
+    text: str
+
+
+class ReadLog:
+    """`values` gets each result that is plain data. A proxy is named by the first way to it."""
+
+    def __init__(self) -> None:
+        self.values: ValuesRead = {}
+        self._sources: dict[int, tuple[Source, Any]] = {}
+
+    def note(self, source: Source, value: Any) -> None:
+        """Record that `source` gave `value`."""
+        if issubclass(type(value), View):
+            self._sources.setdefault(id(value), (source, value))
+            return
+        try:
+            text = _text(plain_copy(value))
+        except Uncacheable:
+            for key, each in _items(value):
+                self.note(source._replace(text=f"{source.text}[{key!r}]"), each)
+        else:
+            self.values.setdefault(source[:2], {})[source.text.removeprefix(".")] = text
+
+    def note_use(self, proxy: Any, operation: str, arguments: tuple[Any, ...], value: Any) -> None:
+        """Record that `operation`, such as "getattr" or "len", gave `value` for `proxy`."""
+        if id(proxy) not in self._sources:
+            return
+        source = self._sources[id(proxy)][0]
+        of, given = source.text, ", ".join(map(self._argument, arguments))
+        texts = {
+            "getitem": f"{of}[{given}]",
+            "call": f"{of}({given})",
+            "contains": f"{given} in {of}",
+        }
+        if operation == "getattr":
+            self.note(source._replace(text=f"{of}.{arguments[0]}"), value)
+        elif operation in texts or operation in _OF_ONE:
+            text = texts.get(operation) or _OF_ONE[operation].format(of)
+            self.note(source._replace(text=text), value)
+        elif operation == "eq":
+            self.note(source._replace(text=f"({of} == {given})"), value)
+
+    def _argument(self, value: Any) -> str:
+        known = self._sources.get(id(value))
+        return known[0].text if known else "..." if isinstance(value, View) else repr(value)
+
+
+def call_text(function: Callable[..., Any]) -> str:
+    """Return a name for `read(function)`. A lambda is named by the attributes that it uses."""
+    name = getattr(function, "__name__", "read")
+    if name != "<lambda>":
+        return f"{name}()"
+    code = function.__code__
+    held = zip(code.co_freevars, function.__closure__ or (), strict=True)
+    given = [f"{key}={e.cell_contents!r}" for key, e in held if type(e.cell_contents) in (str, int)]
+    return f"read({', '.join(filter(None, ['.'.join(code.co_names), *given]))})"
+
+
+def _items(value: Any) -> list[tuple[Any, Any]]:
+    if isinstance(value, dict):
+        return [each for each in value.items() if type(each[0]) in (str, int)]
+    return list(enumerate(value)) if type(value) in (list, tuple, deque) else []
+
+
+def _text(value: Any) -> str:
+    """As `repr`, but a set is sorted, so that the hash seed does not show."""
+    if type(value) in (set, frozenset) and value:
+        return f"{{{', '.join(sorted(map(_text, value)))}}}"
+    if type(value) is dict:
+        return f"{{{', '.join(f'{_text(key)}: {_text(each)}' for key, each in value.items())}}}"
+    if type(value) in (list, deque):
+        return f"[{', '.join(map(_text, value))}]"
+    if type(value) is tuple:
+        return f"({', '.join(map(_text, value))}{',' * (len(value) == 1)})"
+    return repr(value)
+
+
+LOG: ContextVar[ReadLog | None] = ContextVar("read_log", default=None)

@@ -1,0 +1,79 @@
+"""The instances that properties look at, and when a step may use one again.
+
+If a look took the only instance away, the next step would replay the whole run, and a simulation
+would take quadratic time. But a look can change a program, as a lookup in a `defaultdict` does. So
+an instance goes on only if its fingerprint is still the same, and no proxy points into it.
+
+A change inside an object that cannot be hashed does not show. An instance with one therefore never
+computes a step again, and only moves on to be looked at in later states.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+from happysim.programs.states.instance import Running
+from happysim.programs.states.instance_pool import SpareRuns
+from happysim.programs.states.local_state import Content, Local, Move
+
+
+class Mark(NamedTuple):
+    """The fingerprint of an instance. It `is_whole` unless an object was left out."""
+
+    content: Any
+    is_whole: bool
+
+    @classmethod
+    def of(cls, name: str, content: Content, is_whole: bool = True) -> Mark:
+        """Return the mark for the fingerprint `name`, with what a look could change beside it."""
+        loop = content.running.loop
+        return cls((name, content.accidents, loop.expected, len(loop.network.sent)), is_whole)
+
+
+class Instances:
+    """The paused instances of one program. `mark` returns None if it cannot fingerprint one."""
+
+    def __init__(self, small_max: int, most: int, mark: Callable[[Running], Mark | None]) -> None:
+        # For any use; for later looks only; and those that stay where they are.
+        self.spare, self._trailing, self._fixed = map(SpareRuns, (small_max, most, most))
+        self._mark = mark
+
+    def limit(self, most: int | None = None) -> None:
+        """Keep no more than `most` in each pool, and in any case no more than of large ones."""
+        most = min(most or self._fixed.most, self._fixed.most)
+        self.spare.most = self._trailing.most = self._fixed.most = most
+
+    def nearest(self, local: Local, is_for_look: bool = False) -> tuple[Running | None, list[Move]]:
+        """Take an instance, or None for a new one, with the moves that bring it to `local`."""
+        for pool in (self._trailing, self.spare) if is_for_look else (self.spare,):
+            running, way = pool.nearest(local)
+            while running is not None:
+                if not running.was_shown or (
+                    not running.proxies and self._mark(running) == running.mark
+                ):
+                    running.was_shown = False
+                    return running, way
+                self._fixed.keep(way[0].before if way else local, running)
+                running, way = pool.nearest(local)
+        return None, way
+
+    def shown(self, local: Local) -> Running | None:
+        """Return the instance that was already looked at in `local`, if it is still there."""
+        if running := self._fixed.take(local):
+            self._fixed.keep(local, running)
+            return running
+        paused = (*self.spare.at(local), *self._trailing.at(local))
+        return next((each for each in paused if each.was_shown), None)
+
+    def show(self, local: Local, running: Running) -> None:
+        """Keep `running` for a look at `local`. A state that is needed twice keeps it for good."""
+        may_go_on = local.is_up and local.may_pause and not local.was_shown
+        mark = running.mark = (running.mark or self._mark(running)) if may_go_on else None
+        local.was_shown = running.was_shown = True
+        pool = self._fixed if mark is None else self.spare if mark.is_whole else self._trailing
+        pool.keep(local, running)
+
+    def close(self) -> None:
+        for each in self.spare, self._trailing, self._fixed:
+            each.close()

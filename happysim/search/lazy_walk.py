@@ -1,0 +1,172 @@
+"""Random runs that compute only the step they take, for programs and external nodes.
+
+`PlainWalks` computes every enabled step and then picks one. Here the picker sees the events, which
+are known without running a handler. Only the picked one is run, and one of its outcomes is drawn.
+If it has none, as for a message that is ignored, another is picked. Every step of the world can be
+drawn, and no other, but the same seed gives other runs than with `PlainWalks`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from functools import partial
+
+from happysim.content.prng import Random
+from happysim.model.choice import Choice, Kind
+from happysim.model.network import Inbox
+from happysim.search.walk import Drawing, Enabled, Picker, PlainWalks
+from happysim.step.local_step import Event
+from happysim.worlds.joint import JointTables
+from happysim.worlds.rows import CRASH, FREE, NOWHERE, Effect, Move, is_ignored
+from happysim.worlds.tables import Tables
+from happysim.worlds.world import World
+
+# A step of programs is drawn again up to so often if it leaves the bounds or the fault budget.
+_DRAWS_MAX = 8
+# In one run of programs, a possible fault happens one time in 2, 4, ... or 2 to this power.
+_FAULT_RARITIES = 5
+
+
+class _Planned(Move):
+    """Stands for the moves that `compute` returns. It has their sender, and the kind of cost."""
+
+    compute: Callable[[], list[Move]]
+    # Whether programs draw one of its outcomes themselves.
+    is_drawn = False
+
+
+class LazyWalks(PlainWalks):
+    """The walker for tables with costly steps."""
+
+    def run(self, number: int, policy: Drawing) -> None:
+        """See `PlainWalks.run`."""
+        self._random = Random(self.seed, f"run {number}")
+        self.start = self._random.below(len(self.starts))
+        picker = policy.picker(self._random, policy.steps)
+        self._fault_rarity = 2 << self._random.below(_FAULT_RARITIES)
+        self._uses_up, self.schedule = number % 2 == 1, []
+        world: World | None = self.starts[self.start]
+        if world is None or not self.arrive(world):
+            return
+        for taken in range(policy.steps + 1):
+            self.depth = max(self.depth, taken + 1)
+            steps = self._steps(world, picker)
+            step = next(steps, None) if taken < policy.steps else None
+            is_moving = step is not None and _is_free(step[1][2])
+            if self.judge.judges_quiescence and not is_moving and _is_at_rest(world):
+                self.conclude(self.judge.quiescent(0, world.numbers))
+            after = None
+            while step is not None and after is None and not self.stopped:
+                picked, taking = step
+                after = self.take(world, taking, partial(picker.took, picked))
+                if getattr(taking[2], "raised", None) is not None:
+                    return
+                step = None if after is not None else next(steps, None)
+            if (world := after) is None:
+                return
+
+    def _steps(self, world: World, picker: Picker) -> Iterator[tuple[Enabled, Enabled]]:
+        """Yield the events that `picker` picks, each with one of its outcomes."""
+        events = [each for each in _events(world) if self._uses_up or not is_ignored(each[2])]
+        while events:
+            picked = _, slot, planned = events.pop(picker.pick(events))
+            if type(planned) is not _Planned:
+                yield picked, picked
+                continue
+            for move in self._outcomes(world.tables, planned):
+                is_wanted = self._uses_up or not move.is_ignored
+                if is_wanted and world.tables.can_take(world.ledger, move, slot):
+                    yield picked, (move.choice, slot, move)
+
+    def _outcomes(self, tables: Tables, planned: _Planned) -> Iterator[Move]:
+        """Yield outcomes in random order."""
+        for _ in range(_DRAWS_MAX if planned.is_drawn else 1):
+            if planned.is_drawn and tables.programs is not None:
+                with tables.programs.drawing(self._random.below, self._fault_rarity):
+                    moves = planned.compute()
+            else:
+                moves = planned.compute()
+            while moves:
+                yield moves.pop(self._random.below(len(moves)))
+
+    def calls_at(self, inbox: Inbox) -> int:
+        return 1
+
+
+def _is_free(move: Move | int) -> bool:
+    return isinstance(move, Move) and not move.cost
+
+
+def _is_at_rest(world: World) -> bool:
+    """Return whether only faults are enabled. Stop at the first step that shows otherwise."""
+    for _, _, move in _events(world):
+        if type(move) is not _Planned:
+            if _is_free(move):
+                return False
+        elif _is_free(move) and any(map(_is_free, move.compute())):
+            return False
+    return True
+
+
+def _events(world: World) -> Iterator[Enabled]:
+    """Yield what `World.enabled` does, but the steps of costly processes as `_Planned`."""
+    tables = world.tables
+    for slot, cell in enumerate(world.cells):
+        if slot in tables.costly_slots:
+            moves = [*_plans(tables, slot, *tables.cells[slot].values[cell])]
+        else:
+            moves = [each for some in tables.moves(slot, cell) for each in some]
+        for move in moves:
+            # The cost of a program's fault is only known afterwards.
+            is_open = slot in tables.joint and type(move) is _Planned and move.source == NOWHERE
+            if is_open or tables.can_take(world.ledger, move, slot):
+                yield move.choice, slot, move
+    for ledger, choice in tables.fault_budgets.network_faults(world.ledger):
+        yield choice, -1, ledger
+
+
+def _plans(tables: Tables, slot: int, state: int, inbox: Inbox) -> Iterator[Move]:
+    """Yield the moves of one process. Those that run a handler are `_Planned`."""
+    name, value = tables.names[slot], tables.states[slot].values[state]
+
+    def own(choice: Choice, cost: int, effects: Callable[[], list[Effect]]) -> _Planned:
+        made = _Planned(-1, (), 0, cost, NOWHERE, choice)
+        made.compute = lambda: [tables.move(slot, inbox, each) for each in effects()]
+        made.is_drawn = is_program and choice.kind in (Kind.FIRE, Kind.RESTART)
+        return made
+
+    def uncached(event: Event, choice: Choice, cost: int) -> _Planned:
+        return own(choice, cost, partial(tables.effects_of, slot, state, event, choice, cost))
+
+    is_program = bool(getattr(tables.fixed_kinds[slot], "happysim_goes_on", ""))
+    for number in tables.network.heads(inbox) if tables.receives(slot, state) else ():
+        envelope = tables.envelopes.values[number]
+        choice = Choice(Kind.DELIVER, name, tables.names[envelope.source], envelope.text)
+        made = _Planned(-1, (), 0, FREE, envelope.source, choice)
+        made.compute = partial(_deliveries, tables, slot, state, inbox, number)
+        yield made
+    yield from tables.faults_of(slot, state, inbox, [])
+    if isinstance(tables, JointTables) and slot in tables.joint:
+        for choice, effects in tables.uncomputed_effects(slot, state):
+            yield own(choice, FREE if choice.kind is Kind.FIRE else CRASH, effects)
+        return
+    for event in tables.events(slot, state):
+        what = str(event.what) if event.kind in ("fire", "act") else ""
+        choice = Choice(Kind(event.kind), name, "", what)
+        if is_program:
+            yield uncached(event, choice, FREE)
+        else:
+            yield own(choice, FREE, partial(tables.event_effects, slot, state, event))
+    yield from (tables.move(slot, inbox, each) for each in tables.crash_effects(slot, state))
+    for way in (*tables.restarts(slot, value), *tables.disk_fills(slot, value)):
+        yield uncached(*way)
+
+
+def _deliveries(tables: Tables, slot: int, state: int, inbox: Inbox, number: int) -> list[Move]:
+    source, network = tables.envelopes.values[number].source, tables.network
+    effects = tables.delivery_effects(slot, state, number)
+    found = [tables.move(slot, network.take(inbox, number, source), e, source) for e in effects]
+    ignored = tables.ignored_effects(slot, state, number)
+    return found + [
+        tables.move(slot, network.drop(inbox, number, source), each, source) for each in ignored
+    ]

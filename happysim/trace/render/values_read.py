@@ -1,0 +1,51 @@
+"""The values that a property read of the programs of a cluster, and the steps that changed them."""
+
+from __future__ import annotations
+
+from collections.abc import Container
+from contextlib import suppress
+
+from happysim.model.program_control import ValuesRead
+from happysim.search.schedule import Run
+from happysim.spec.property import Property, PropertyError, Sort
+from happysim.trace.render.program_captions import local_of, programs_in
+
+_OF_ONE_STATE = (Sort.ALWAYS, Sort.REACHABLE, Sort.QUIESCENT, Sort.EVENTUALLY)
+
+
+def changes_read(run: Run, shown: Container[int] | None) -> dict[int, list[tuple[str, str]]]:
+    """Return, for the steps in `shown`, each value that changed: its program, and a note."""
+    prop, programs = run.judged, run.worlds[0].tables.programs
+    if prop is None or programs is None or len(names := programs_in(run.worlds[0])) <= 1:
+        return {}
+    numbers = [each for each in range(1, len(run.worlds)) if shown is None or each in shown]
+    with programs.reading() as read:
+        for number in numbers:
+            _evaluate(prop, run, number)
+    found: dict[int, list[tuple[str, str]]] = {}
+    last: dict[tuple[str, str], str] = {}
+    for number in numbers:
+        last |= _values(read, run, number - 1, names)
+        now = _values(read, run, number, names)
+        changed = [(key, text) for key, text in now.items() if last.get(key) != text]
+        found[number] = [(name, f"{source} = {text}") for (name, source), text in changed]
+    return found
+
+
+def _evaluate(prop: Property, run: Run, number: int) -> None:
+    """Evaluate `prop` around a step. It may raise in a state for which it was not written."""
+    before, after = run.worlds[number - 1 : number + 1]
+    if prop.sort is Sort.STEP_ALWAYS:
+        with suppress(PropertyError):
+            prop.judge(before, after)
+    for world in (before, after) if prop.sort in _OF_ONE_STATE else ():
+        with suppress(PropertyError):
+            prop.judge(world)
+
+
+def _values(read: ValuesRead, run: Run, at: int, names: list[str]) -> dict[tuple[str, str], str]:
+    return {
+        (name, source): text
+        for name in names
+        for source, text in read.get((name, local_of(run.worlds[at], name).name), {}).items()
+    }
