@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 # Page title -> the modules whose public names it lists. The longest matching prefix wins.
 TOPICS = {
-    "Nodes and clients": "model content",
+    "Nodes and clients": "model content external",
     "States and histories": "worlds",
     "Networks": "model.network model.link model.latency model.topology",
     "Faults": "model.choice model.byzantine model.disk sim.faults sim.nemesis sim.runtime",

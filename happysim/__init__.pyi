@@ -8,6 +8,7 @@ from happysim.errors import (
     CheckpointError,
     DeterminismError,
     DiskFull,
+    ExternalError,
     FreezeError,
     HandlerRaised,
     HappysimError,
@@ -16,6 +17,7 @@ from happysim.errors import (
     ScenarioError,
     ScheduleError,
 )
+from happysim.external.node import External, external
 from happysim.front.hypothesis_strategies import DrawnRun, runs
 from happysim.front.reporting.counterexamples import show
 from happysim.histories.files import read_transactions
@@ -226,6 +228,8 @@ __all__ = [
     "Drift",
     "Echo",
     "Enqueue",
+    "External",
+    "ExternalError",
     "Fault",
     "Faults",
     "FencedStore",
@@ -369,6 +373,7 @@ __all__ = [
     "every_call_is_answered",
     "explore",
     "exponential",
+    "external",
     "induction",
     "internet_network",
     "isolated",

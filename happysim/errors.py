@@ -26,6 +26,13 @@ class DeterminismError(ProtocolError):
     """
 
 
+class ExternalError(ProtocolError):
+    """The process of an `external` node is missing, exited, hung, or broke the line protocol.
+
+    The message has the node's inputs and the end of its stderr.
+    """
+
+
 class DiskFull(HappysimError):
     """`Host.sync` found the disk full, so the writes since the last sync are not durable.
 

@@ -38,6 +38,7 @@ ARROWS = {
     "real": {"real", "sim", *WORLDS},
     "protocols": {"protocols", "model", "content", "errors"},
     "programs": {"programs", "model", *BASE},
+    "external": {"external", "model", *BASE},
     # The topic namespaces only re-export.
     "faults": {"sim", "model"},
     "networks": {"model"},

@@ -97,6 +97,10 @@ class KernelView(Protocol):
     def network(self) -> tuple[str, int, int]:
         """The kind of network; what a drop and a duplicate cost, 0 where there are none."""
 
+    @property
+    def spared(self) -> Sequence[int]:
+        """The slots whose messages, sent or received, are never dropped."""
+
     def cell_content(self, slot: int, cell: int) -> tuple[int, tuple[Any, ...]]:
         """The local state and the inbox of a cell."""
 

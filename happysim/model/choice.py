@@ -293,6 +293,9 @@ class Faults:
             time until the last one plus a second. Nodes are untimed, so a search of them covers
             every pause without this budget. A simulation ignores it, and has `Pause`.
         pause_max: The longest pause in seconds, for a lease that is not a timer or a TTL.
+        droppable: The names of the nodes, programs and scripts between which `drops` can lose a
+            message. Both its sender and its receiver must be listed. The default is all of them.
+            A simulation loses messages as its links say, and ignores this like the budgets.
 
     Raises:
         ScenarioError: If a budget is invalid, or lacks the crashes or restarts that it needs.
@@ -322,6 +325,7 @@ class Faults:
     partial_sends: float = 0
     pauses: float = 0
     pause_max: float | None = None
+    droppable: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         longest = self.pause_max
@@ -346,6 +350,7 @@ class Faults:
         if not isinstance(self.atlas, Atlas | None):
             raise ScenarioError(f"Faults(atlas={self.atlas!r}): write atlas=Atlas(quorum=2)")
         _check_names("crashable", self.crashable)
+        _check_names("droppable", self.droppable)
         if isinstance(self.splits, str):
             _check_names("splits", self.splits)
         for side in self.splits:
@@ -359,6 +364,10 @@ class Faults:
                 f"Faults({name}={budget!r}): a budget is a whole number of at least 0, or "
                 "happysim.unlimited"
             )
+
+    def may_drop(self, source: str, target: str) -> bool:
+        """For the engine: return whether `droppable` covers a message from `source` to `target`."""
+        return not self.droppable or (source in self.droppable and target in self.droppable)
 
     @property
     def budgets(self) -> tuple[float, ...]:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, TypeVar, dataclass_transform, g
 
 from happysim.content.freeze import freeze, refuse_kind, thaw
 from happysim.errors import ProtocolError
+from happysim.model.external_control import ExternalControl
 from happysim.model.foreign import Foreign, unwrapping
 from happysim.model.host_ping import HostPing, HostPong
 from happysim.model.program_control import ProgramControl
@@ -187,6 +188,8 @@ class Handlers:
     actions: dict[str, Callable[[Any], bool] | None]
     # A program takes messages as a node does, and calls as a script does.
     is_program: ClassVar[bool] = False
+    # An external node accepts messages and sets timers that are not declared here.
+    is_open: ClassVar[bool] = False
 
     @property
     def receives(self) -> dict[type, str]:
@@ -251,6 +254,7 @@ class Node:
     # Whether its steps are so expensive that a random run computes only the one that it takes.
     happysim_is_costly: ClassVar[bool] = False
     happysim_control: ClassVar[ProgramControl | None] = None
+    happysim_external: ClassVar[ExternalControl | None] = None
     # Of a program, the timer by which it goes on: see `happysim.trace.divergence.changed_programs`.
     happysim_goes_on: ClassVar[str] = ""
     # Of a node that runs several programs: their names, each with how its fields begin.

@@ -12,6 +12,7 @@ from typing import Any
 from happysim.content.freeze import Frozen, freeze
 from happysim.errors import FreezeError, ScenarioError
 from happysim.kernel.memory import machine_mib
+from happysim.model.external_control import children_stopped
 from happysim.model.program_control import WrongMerge
 from happysim.model.unexplored import Unexplored
 from happysim.sandbox.watchdog import OutOfBudget, Watch
@@ -19,6 +20,7 @@ from happysim.search.bfs import Bfs
 from happysim.search.covered import coverage_of, handlers_run, tracing_handlers
 from happysim.search.dfs import Dfs
 from happysim.search.exhaustive import SHARE_OF_MEMORY
+from happysim.search.external_nodes import audited, errors_traced
 from happysim.search.judged_search import Progress
 from happysim.search.liveness.policies import searches_runs, with_runs
 from happysim.search.portfolio import Portfolio
@@ -178,12 +180,13 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         each.renew()
     budget_mib = bounds.memory_mib or SHARE_OF_MEMORY * machine_mib()
     has_tables, traced = isinstance(policy, Bfs | Dfs | RandomRuns), dict[str, Arcs]()
-    with Watch(bounds.seconds, budget_mib) as watch, ExitStack() as stack:
+    with children_stopped(), Watch(bounds.seconds, budget_mib) as watch, ExitStack() as stack:
         try:
             if coverage and has_tables:
                 ownership = ownership_of(subject, _tables(subject), properties)
                 stack.enter_context(tracing_handlers(_tables(subject), ownership, traced))
-            report = with_runs(properties, bounds, partial(_search, subject, progress=progress))
+            with errors_traced(subject, bounds, partial(_search_all, properties, None)):
+                report = audited(partial(_search_all, properties, progress, subject, bounds))
         except OutOfBudget:
             if watch.ended is None:
                 raise
@@ -197,6 +200,12 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
 
 def _tables(scenario: Scenario) -> Tables:
     return next(iter(scenario.worlds.values())).tables
+
+
+def _search_all(
+    properties: Sequence[Property], progress: Progress | None, scenario: Scenario, bounds: Bounds
+) -> Report:
+    return with_runs(properties, bounds, partial(_search, scenario, progress=progress))
 
 
 def _search(

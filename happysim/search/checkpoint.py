@@ -56,10 +56,12 @@ class SearchIdentity:
     def as_data(self) -> dict[str, Any]:
         """What must be the same, in words."""
         worlds = self.scenario.worlds
+        tables = next(iter(worlds.values())).tables
+        lossy = ", ".join(sorted(tables.faults.droppable))
         return {
             "scenario": f"{self.scenario.name}, {self.scenario}",
             "first worlds": {name: world.digest() for name, world in worlds.items()},
-            "network": next(iter(worlds.values())).tables.network.kind,
+            "network": tables.network.kind + (lossy and f", with drops between {lossy}"),
             "properties": [f"{prop.sort.value} {prop.name}" for prop in self.properties],
             "within": self.within and getattr(self.within, "__qualname__", "within"),
             "max_depth": self.max_depth,

@@ -23,6 +23,7 @@ from typing import Any
 
 from happysim.errors import NotReproduced, ProtocolError
 from happysim.model.choice import Choice, Kind
+from happysim.model.external_control import children_stopped
 from happysim.model.raised import site_of
 from happysim.search.deadline import Deadline
 from happysim.search.delayed import count_delayed, less_delayed
@@ -77,6 +78,7 @@ def _last(known: str, name: str) -> str:
     return name or known
 
 
+@children_stopped()
 def shrink(
     broken: Verdict,
     *,

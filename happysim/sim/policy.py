@@ -12,6 +12,7 @@ from typing import Any
 from happysim.cluster.executors import check_executor
 from happysim.cluster.runs import results_on
 from happysim.errors import NotReproduced, ScenarioError
+from happysim.model.external_control import children_stopped
 from happysim.model.raised import is_deadlock
 from happysim.sandbox.hidden_state import HiddenState
 from happysim.sandbox.watchdog import OutOfBudget, Watch, end_with, ended_by_the_watch
@@ -192,6 +193,7 @@ class _Runs:
         seconds = self.bounds.seconds
         return None if seconds is None else seconds - (time.perf_counter() - self.began)
 
+    @children_stopped()
     def job(self, number: int) -> RunResult:
         """Make run `number`."""
         knobs = self.knobs(number)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from happysim.model.external_control import children_stopped
 from happysim.sim.nemesis import At, Randomly, plans_of
 from happysim.sim.policy import check_time
 from happysim.sim.simulation import Simulation
@@ -14,6 +15,7 @@ from happysim.spec.scenario import Scenario, scenario_of
 from happysim.worlds.world import World
 
 
+@children_stopped()
 def simulate(
     scenario: Scenario | World | Callable[..., Any],
     *properties: Property,

@@ -11,6 +11,8 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from happysim.errors import ScenarioError
+from happysim.model.external_control import children_stopped
+from happysim.search.external_nodes import audited
 from happysim.smt.runs.encoding import CLOCKS
 from happysim.smt.runs.smt_prover import SmtProver
 from happysim.smt.verdicts import report_of, verdict_of
@@ -111,6 +113,7 @@ def smt(
     return Smt(seconds, layers_max, steps_max, clock, least, effort, search)
 
 
+@children_stopped()
 def prove(prop: Property, **options: float | int | str | bool) -> Verdict:
     """Check one property with the SMT solver, and return the verdict.
 
@@ -127,12 +130,19 @@ def prove(prop: Property, **options: float | int | str | bool) -> Verdict:
     prover = SmtProver(policy, scenario, Bounds(within=declared.within))
     tables = next(iter(scenario.worlds.values())).tables
     note_outside(scenario, tables, [prop])
-    verdict = verdict_of("smt()", prop, prover)
+
+    def solve() -> Report:
+        return Report(
+            scenario, {prop: verdict_of("smt()", prop, prover)}, 0, 0, 0, 0, complete=True
+        )
+
+    report = audited(solve)
+    verdict = report[prop]
     check_outside(scenario, tables)
     assumed = assumption(
         tables.allows, ignored_of_links(tables, [prop]), is_drawn=scenario.is_drawn
     )
-    return replace(verdict, notes=(*verdict.notes, *filter(None, [assumed])))
+    return replace(verdict, notes=(*verdict.notes, *report.held_fixed, *filter(None, [assumed])))
 
 
 __all__ = ["Smt", "prove", "smt"]

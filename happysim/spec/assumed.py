@@ -29,11 +29,12 @@ def ignored_of_links(tables: Tables, properties: Collection[Property]) -> tuple[
     if not sorts:
         return ()
     kind, faults = tables.network.kind, tables.faults
-    links = [tables.topology.link(*ends) for ends in permutations(tables.names, 2)]
+    links = {ends: tables.topology.link(*ends) for ends in permutations(tables.names, 2)}
     found = []
     sees_ends = Sort.QUIESCENT in sorts or any(prop.is_of_liveness for prop in properties)
-    if not faults.drops and (kind == "ordered" or sees_ends):
-        found += ["loses"] * any(link and (link.loss or link.corrupt) for link in links)
+    if kind == "ordered" or sees_ends:
+        spared = (links[ends] for ends in links if not (faults.drops and faults.may_drop(*ends)))
+        found += ["loses"] * any(link and (link.loss or link.corrupt) for link in spared)
     if not faults.duplicates and kind != "duplicating":
-        found += ["duplicates"] * any(link and link.duplicate for link in links)
+        found += ["duplicates"] * any(link and link.duplicate for link in links.values())
     return tuple(found)

@@ -11,6 +11,7 @@ from functools import cached_property, partial
 from typing import Any, Protocol, TypeVar
 
 from happysim.errors import HappysimError, ScenarioError
+from happysim.model.external_control import one_scenario
 from happysim.model.node import IN_TIME
 from happysim.sandbox.intercept import Reach, Surroundings, surrounded, watch
 from happysim.worlds.program_forms import in_form
@@ -214,7 +215,8 @@ class Scenario:
         self.check_arguments()
         watch()
         noted = _Noted()
-        made = surrounded(noted, partial(self.function, **dict(self.arguments)))
+        with one_scenario():
+            made = surrounded(noted, partial(self.function, **dict(self.arguments)))
         vars(self)["is_drawn"] = "chance" in noted.kinds
         worlds = made if isinstance(made, Mapping) else {"": made}
         for world in worlds.values():

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from happysim.errors import NoClock, ProtocolError
 from happysim.model.choice import Choice
+from happysim.model.external_control import children_stopped
 from happysim.search.liveness.lassos import follow_lasso
 from happysim.search.liveness.piles import can_pile_up
 from happysim.search.schedule import Run, follow
@@ -69,6 +70,7 @@ class Replayed:
         return self.trace.start if found is None else found.start
 
 
+@children_stopped()
 def replay(
     trace: Trace, root: Path, effort: Effort = Effort.MATCH, shared: SharedResults | None = None
 ) -> Replayed:

@@ -55,11 +55,15 @@ def tables_of(
             "duplicating(), or a Network of links"
         )
     names = [getattr(each, "name", "") for each in processes]
+    for name in faults.droppable:
+        if name not in names:
+            raise ScenarioError(f"Faults(droppable=...): {name!r} is not a node of this world")
     if joins := [join for each in processes if (join := getattr(each, "happysim_join", None))]:
         processes, faults = joins[0](processes, faults, _allowed(allows), form)
     sets = _symmetric_sets(symmetric, processes)
     if joins and form != ONE_NODE:
         sets = ()  # No name can be exchanged inside a program.
+    _check_symmetric(sets, processes, faults)
     made = _processes_of(processes, faults, sets, _allowed(allows))
     if topology is None:
         topology = Network(delivery=delivery)
@@ -169,6 +173,23 @@ def _symmetric_sets(
             "fewer nodes"
         )
     return tuple(sets)
+
+
+def _check_symmetric(
+    sets: tuple[tuple[str, ...], ...], given: tuple[Node | Script, ...], faults: Faults
+) -> None:
+    """Raise `ScenarioError` for an asymmetry that rerunning the handlers would not show."""
+    if sets and any(getattr(each, "happysim_external", None) for each in given):
+        raise ScenarioError(
+            "World.of(symmetric=...): names cannot be swapped inside an external node; leave "
+            "symmetric out"
+        )
+    for names in sets:
+        if len({name in faults.droppable for name in names}) > 1:
+            raise ScenarioError(
+                f"Faults(droppable=...) lists only some of the symmetric nodes {', '.join(names)}; "
+                "list all of them or none"
+            )
 
 
 def _with_names(script: Script, names: set[str]) -> Script:

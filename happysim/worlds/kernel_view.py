@@ -34,6 +34,12 @@ class KernelView:
             DUPLICATE if budgets[DUPLICATE - 1] else FREE,
         )
 
+    @property
+    def spared(self) -> list[int]:
+        """The slots whose messages, sent or received, are never dropped."""
+        may_drop = self.tables.faults.may_drop
+        return [slot for slot, name in enumerate(self.tables.names) if not may_drop(name, name)]
+
     def cell_content(self, slot: int, cell: int) -> Cell:
         """The local state and the inbox of a cell."""
         found: Cell = self.tables.cells[slot].values[cell]

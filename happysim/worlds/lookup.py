@@ -70,6 +70,12 @@ def find_uncached(world: World, wanted: Choice) -> tuple[Choice, int, Move | int
     return None
 
 
+def run_again(world: World, slot: int, choice: Choice) -> None:
+    """Run the handler of the enabled `choice`, even if its effects are cached."""
+    state, inbox = world.tables.cells[slot].values[world.cells[slot]]
+    list(_effects(world.tables, slot, state, inbox, replace(choice, crashing=""), True))
+
+
 def _find_listed(world: World, wanted: Choice) -> tuple[Choice, int, Move | int] | None:
     text, tables = str(wanted), world.tables
     for slot in tables.joint:

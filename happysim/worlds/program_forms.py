@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from happysim.errors import NotReproduced, ScenarioError
-from happysim.model.choice import Choice
+from happysim.model.choice import OF_HANDLERS, Choice
 from happysim.model.node import IN_TIME
 from happysim.model.raised import Raised
-from happysim.worlds.lookup import find_uncached
+from happysim.worlds.lookup import find, find_uncached, run_again
 from happysim.worlds.world import World
 
 
@@ -42,10 +42,13 @@ def stuck_in(world: World) -> str | None:
 
 
 def confirm(world: World, schedule: Iterable[Choice]) -> None:
-    """Repeat what the programs do along `schedule` on new instances, without caches.
+    """Repeat `schedule` on new instances of the programs and external nodes, without caches.
 
     Raises `WrongMerge` or `DeterminismError` if they behave differently.
     """
+    schedule = tuple(schedule)
+    if world.tables.externals:
+        _confirm_externals(world, schedule)
     if world.tables.programs is None:
         return
     with world.tables.using_up(True), world.tables.programs.confirming():
@@ -55,3 +58,22 @@ def confirm(world: World, schedule: Iterable[Choice]) -> None:
                 raise NotReproduced.of("its property")
             if getattr(found[2], "raised", None) is None:
                 world = world.take(*found)
+
+
+def _confirm_externals(world: World, schedule: Iterable[Choice]) -> None:
+    controls = world.tables.externals
+    exchanges: dict[int, list[object]] = {slot: [] for slot in controls}
+    with world.tables.using_up(True):
+        for wanted in (each for each in schedule if not each.kind.is_timed):
+            found = find(world, wanted)
+            if found is None:
+                raise NotReproduced.of("its property")
+            choice, slot, move = found
+            if slot in controls and choice.kind in OF_HANDLERS:
+                with controls[slot].recording() as recorded:
+                    run_again(world, slot, choice)
+                exchanges[slot] += recorded.get(choice.choosing, ())
+            if getattr(move, "raised", None) is None:
+                world = world.take(*found)
+    for slot, control in controls.items():
+        control.confirm(exchanges[slot])

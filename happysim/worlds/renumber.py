@@ -64,7 +64,8 @@ def loosened(tables: Tables) -> Tables:
         and (name not in NAMED_BUDGETS or getattr(tables.faults, name))
     }
     free["down_max"] = unlimited
-    return with_faults(tables, replace(tables.faults, **free, crashable=(), atlas=None))
+    faults = replace(tables.faults, **free, crashable=(), droppable=(), atlas=None)
+    return with_faults(tables, faults)
 
 
 def with_faults(tables: Tables, faults: Faults) -> Tables:

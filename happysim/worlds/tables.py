@@ -95,6 +95,11 @@ class Tables(LocalSteps):
         )
         controls = (kind.happysim_control for kind in self.fixed_kinds if kind)
         self.programs = next(filter(None, controls), None)
+        self.externals = {
+            slot: kind.happysim_external
+            for slot, each in enumerate(self.processes)
+            if (kind := getattr(each, "kind", None)) and kind.happysim_external
+        }
         # See `Scenario`.
         self.kept_apart: dict[str, str] = {}
         # Those that move together, by slot (`joint.py`), and the first world with them in a form.
@@ -203,7 +208,7 @@ class Tables(LocalSteps):
         for number in messages if drops or duplicates else ():
             envelope: Envelope = self.envelopes.values[number]
             about = (self.names[slot], self.names[envelope.source], envelope.text)
-            if drops:
+            if drops and self.faults.may_drop(about[1], about[0]):
                 rest = network.drop(inbox, number, envelope.source)
                 choice = Choice(Kind.DROP, *about)
                 yield Move(cells.number(Cell(state, rest)), (), 0, DROP, NOWHERE, choice)

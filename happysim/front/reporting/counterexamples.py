@@ -13,6 +13,7 @@ from happysim.content.plain_text import plain
 from happysim.front.reporting.errors_as_text import short_path
 from happysim.front.reporting.short_run import shortened
 from happysim.model.choice import Choice
+from happysim.model.external_control import children_stopped
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import first_world
 from happysim.search.shrink import shrink
@@ -54,6 +55,7 @@ def shrink_and_prove(
     return shrink(verdict, progress=progress, prove_by=_SHORTEST_BY, seconds=seconds)
 
 
+@children_stopped()
 def show(verdict: Verdict, *, fold: bool = True, **look: Any) -> str:
     """Format a verdict, with its counterexample or witness as a space-time diagram.
 

@@ -200,7 +200,8 @@ class Program(Node):
             return _as_members(processes, faults, allows, form), faults
         # A program that is alone and has no disk is a node like any other, and crashes as one.
         is_node = len(given) == 1 and not (given[0].happysim_start.folder or faults.pauses)
-        inner = Faults(drops=faults.drops, duplicates=faults.duplicates) if is_node else faults
+        lossy = Faults(faults.drops, faults.duplicates, droppable=faults.droppable)
+        inner = lossy if is_node else faults
         if is_node:
             outer = faults if others else replace(faults, drops=0, duplicates=0)
         else:
@@ -254,7 +255,7 @@ def _of_nodes(faults: Faults, nodes: Sequence[str]) -> Faults:
     if crashable := tuple(name for name in nodes if name in (faults.crashable or nodes)):
         return replace(faults, crashable=crashable)
     kept = ("drops", "duplicates", "partitions", "heals", "splits", "ignores_unknown")
-    return Faults(**{name: getattr(faults, name) for name in kept})
+    return Faults(droppable=faults.droppable, **{name: getattr(faults, name) for name in kept})
 
 
 def _node(starts: Sequence[Start], is_node: bool) -> Program:

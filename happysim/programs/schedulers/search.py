@@ -200,7 +200,8 @@ class System(Control):
                 self.remarks.fixed.add(
                     "long segments were only split near their ends and in the middle"
                 )
-        if (is_segment or is_datagram) and self._has(moment, "drops"):
+        may_drop = self.faults.may_drop(packet.end.client, packet.end.server)
+        if (is_segment or is_datagram) and may_drop and self._has(moment, "drops"):
             yield f"drop {text}", Change.drop, at
         if is_datagram and self._has(moment, "duplicates"):
             yield f"duplicate {text}", Change.duplicate, at

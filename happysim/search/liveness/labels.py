@@ -15,7 +15,7 @@ from difflib import get_close_matches
 from typing import NamedTuple
 
 from happysim.model.choice import OF_MESSAGES, Choice, Kind
-from happysim.model.timer import is_named
+from happysim.model.timer import ANY_TIMER, is_named
 from happysim.search.liveness.graph import FAULT, OWED, PATIENT, STRONG, Graph
 from happysim.search.liveness.renewals import Renewals
 from happysim.spec.fairness import Fairness
@@ -64,7 +64,10 @@ class Labels:
         self._variants: dict[tuple[int, ...], int] = {}
         # Timers that are owed although they are set anew.
         self._insistent: set[int] = set()
-        self._timers = [sorted(_declared(tables, at)[0], key=len) for at in tables.slot_of.values()]
+        self._timers = [
+            sorted(_declared(tables, at)[0] - {ANY_TIMER}, key=len)
+            for at in tables.slot_of.values()
+        ]
         for rule in self.rules:
             _check(rule, tables, prop.name)
 
@@ -181,6 +184,8 @@ def _declared(tables: Tables, slot: int) -> tuple[set[str], set[str], set[str]]:
 
 def _check(rule: Fairness, tables: Tables, name: str) -> None:
     """A misspelt rule would fit no step, and a verdict would rest on other fairness than meant."""
+    if tables.externals:
+        return  # Their timers are not known until they are set.
     steps, classes = set(tables.names), set[str]()
     kinds = {kind.value for kind in Kind if not kind.is_timed}
     for node, slot in tables.slot_of.items():

@@ -217,10 +217,13 @@ class Space:
         Else newer ones could pay for one that starves. No fair run is lost: if the least is never
         delivered, it stays the same in the end, unless messages are dropped without end.
         """
-        if self.tables.faults.drops == unlimited:
-            return offers
+        faults = self.tables.faults
         texts: dict[int, set[str]] = {}
         for offer in offers:
+            if faults.drops == unlimited and faults.may_drop(
+                offer.choice.source, offer.choice.node
+            ):
+                continue
             if offer.choice.kind is Kind.DELIVER and not self.labels.flags[offer.label] & STRONG:
                 texts.setdefault(offer.label, set()).add(offer.choice.what)
         least = {label: min(some, key=_by_size) for label, some in texts.items() if len(some) > 1}

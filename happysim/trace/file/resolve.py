@@ -16,6 +16,7 @@ from happysim.search.schedule import first_world
 from happysim.spec.property import NO_RAISE, Property, no_handler_raises
 from happysim.spec.scenario import Scenario
 from happysim.trace.file.class_names import class_of
+from happysim.trace.file.commands import check_commands
 from happysim.trace.file.format import ClassName, Trace, TraceError
 from happysim.trace.file.imports import import_below
 from happysim.worlds.world import World
@@ -52,6 +53,7 @@ def resolve(trace: Trace, root: Path) -> Property:
             f"{trace.where('scenario')}: the arguments do not match the scenario "
             f"{trace.scenario}: {error}"
         ) from None
+    check_commands(trace, module, prop, dict(arguments))
     if tuple(prop.scenario.arguments) == arguments and not trace.loose:
         prop.name = name
         return prop

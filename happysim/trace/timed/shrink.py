@@ -17,6 +17,7 @@ from typing import NamedTuple
 
 from happysim.errors import ProtocolError
 from happysim.model.choice import Choice, Kind
+from happysim.model.external_control import children_stopped
 from happysim.model.raised import is_deadlock, site_of
 from happysim.search.deadline import Deadline
 from happysim.search.schedule import first_world, follow
@@ -41,6 +42,7 @@ _VALUES = re.compile(r"'[^']*'|\"[^\"]*\"|\(.*\)|\[.*\]|\{.*\}|\S*\d\S*")
 Progress = Callable[[tuple[Choice, ...]], None]
 
 
+@children_stopped()
 def shrink_in_time(
     broken: Verdict, *, progress: Progress | None = None, seconds: float | None = None
 ) -> Broken:

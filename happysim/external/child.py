@@ -1,0 +1,226 @@
+"""Brings the process of an external node into a state, by `start` and the inputs since.
+
+A child never loads a state. Every replayed reply is compared with the recorded one, so each replay
+also tests that the child is deterministic.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from itertools import zip_longest
+
+from happysim.errors import ExternalError
+from happysim.external.pipes import Launch, Pipes
+from happysim.external.protocol import Misbehaved, Object, Reply, encode, parse, shown
+from happysim.model.external_control import THIS_THREAD
+from happysim.model.program_control import RunsDiffer
+
+# Limits for one step.
+_LINES_MAX = 10_000
+ASKS_MAX = 1000
+_INPUTS_SHOWN = 20
+
+
+class Exchange:
+    """One input and its reply, after the exchange `before`, which is None for `start`.
+
+    `state` names the child's state afterwards.
+    """
+
+    __slots__ = ("before", "depth", "line", "reply", "state")
+
+    def __init__(self, before: Exchange | None, line: bytes, reply: Reply, state: str) -> None:
+        self.before, self.line, self.reply, self.state = before, line, reply, state
+        self.depth: int = before.depth + 1 if before else 1
+
+
+def history(last: Exchange | None, after: Exchange | None = None) -> list[Exchange]:
+    """Return the exchanges up to `last`: those since `after` if it is among them, otherwise all."""
+    found = []
+    while last is not None and last is not after:
+        found.append(last)
+        last = last.before
+    return found[::-1]
+
+
+def failure(launch: Launch, what: str, inputs: Sequence[bytes], stderr: str = "") -> ExternalError:
+    """Return the error for a node that did `what` in reply to the last of `inputs`."""
+    lines = [f"external node {launch.node} {what}", f"  command: {shlex.join(launch.command)}"]
+    lines += _listed("its inputs, up to the one that it was handling", inputs)
+    if stderr.strip():
+        lines += ["  the end of its stderr:", *(f"    {each}" for each in stderr.splitlines())]
+    return ExternalError("\n".join(lines))
+
+
+class Child:
+    """The process of one node in one thread. It is started when it is needed."""
+
+    def __init__(self, launch: Launch) -> None:
+        self.launch = launch
+        self._pipes: Pipes | None = None
+        # The exchange whose history the process has consumed, and a question that it has open.
+        self._at: Exchange | None = None
+        self._question: Object | None = None
+
+    @classmethod
+    def of(cls, launch: Launch) -> Child:
+        """Return this thread's child for `launch`."""
+        child = THIS_THREAD.children.get(launch)
+        if not isinstance(child, Child):
+            child = THIS_THREAD.children[launch] = cls(launch)
+        return child
+
+    def ask(self, before: Exchange | None, line: bytes) -> Exchange:
+        """Return the exchange for the input `line` after the history of `before`, still unnamed."""
+        if self._pipes is None or not self._pipes.is_open:
+            self.stop()
+        missing = history(before, self._at)
+        if before is None or (missing and missing[0].before is None):
+            self._finish_step()
+        self._at = None
+        reply = self._run(missing, line, before)
+        self._at = Exchange(before, line, reply, "")
+        return self._at
+
+    def verify(self, walk: Sequence[Exchange]) -> None:
+        """Send the inputs of `walk`, which begins with `start`, and expect the same replies."""
+        self._finish_step()
+        self._run(walk, b"", None)
+        self._at = None
+
+    def replay(self, last: Exchange) -> None:
+        """Verify the history of `last`, and stay in its state."""
+        self.verify(history(last))
+        self._at = last
+
+    def repeat(self) -> None:
+        """Repeat the inputs since `start` on a new process."""
+        if (last := self._at) is not None:
+            self.stop()
+            self.replay(last)
+
+    def stop(self) -> None:
+        """Kill the process and its descendants."""
+        pipes, self._pipes, self._at, self._question = self._pipes, None, None, None
+        if pipes is not None:
+            pipes.stop()
+
+    def error(self, what: str, last: Exchange | None) -> ExternalError:
+        """Return the error for the reply of `last`, which is well-formed but cannot be applied."""
+        pipes = self._pipes
+        self.stop()
+        inputs = [each.line for each in history(last)]
+        return failure(self.launch, what, inputs, pipes.stderr if pipes else "")
+
+    def _run(self, known: Sequence[Exchange], line: bytes, at: Exchange | None) -> Reply:
+        """Send the inputs of `known`, then `line` (if any) after `at`. Return the last reply."""
+        count = 0
+        try:
+            with self._running() as pipes:
+                pipes.send(b"".join([*(each.line for each in known), line]))
+                for each in known:
+                    pipes.begin_reply()
+                    reply = each.reply
+                    if not pipes.skip(reply.raw):
+                        reply = _read(pipes)
+                        if reply.lines != each.reply.lines:
+                            raise self._difference(_whole(known[: count + 1]), reply)
+                    count += 1
+                if line:
+                    pipes.begin_reply()
+                    reply = _read(pipes)
+                if pipes.unread.strip():
+                    raise Misbehaved(f"printed {shown(pipes.unread)!r} after the end of its reply")
+        except _Failed as failed:
+            sent = _whole(known[: count + 1]) if known else history(at)
+            inputs = [each.line for each in sent] + [line] * bool(line and count == len(known))
+            raise failure(self.launch, failed.args[0], inputs, failed.args[1]) from None
+        self._question = reply.last if "ask" in reply.last else None
+        return reply
+
+    @contextmanager
+    def _running(self) -> Iterator[Pipes]:
+        """Yield the pipes. After any exception the process is in an unknown state, so stop it."""
+        pipes = self._pipes
+        try:
+            if pipes is None or not pipes.is_open:
+                pipes = self._pipes = Pipes(self.launch)
+            yield pipes
+        except BaseException as error:
+            self.stop()
+            if isinstance(error, Misbehaved):
+                raise _Failed(str(error), pipes.stderr if pipes else "") from None
+            raise
+
+    def _finish_step(self) -> None:
+        """Answer open questions, so that a child never gets `start` in the middle of a step."""
+        for _ in range(ASKS_MAX):
+            if self._question is None:
+                return
+            if self._question["ask"] != "choice" or not (self._pipes and self._pipes.is_open):
+                break
+            try:
+                self._run((), answer(self._question["options"][0]), None)
+            except ExternalError:
+                break  # It is reported if a search takes this step.
+        self.stop()
+
+    def _difference(self, walk: Sequence[Exchange], reply: Reply) -> RunsDiffer:
+        """Return the error for `reply`, which is not that of the last exchange of `walk`."""
+        first, second = ([each.line for each in way] for way in (history(walk[-1]), walk))
+        pairs = zip_longest(walk[-1].reply.lines, reply.lines, fillvalue=b"nothing")
+        was, now = next((shown(one), shown(other)) for one, other in pairs if one != other)
+        if first == second:
+            lines = [
+                f"external node {self.launch.node} is not deterministic: it gave two replies to "
+                "the same inputs. It must forget everything at `start`, print nothing after "
+                "`done`, and ask the checker for the time and for random choices",
+                *_listed("inputs", first),
+                f"  one reply had: {was}",
+                f"  the other had: {now}",
+            ]
+        else:
+            lines = [
+                f"external node {self.launch.node} gave different replies in two states with the "
+                "same key. Either the key leaves out state that affects its behaviour, or it is "
+                "not deterministic. Add that state to the key, or send no key",
+                *_listed("after the inputs", first),
+                f"  its reply had: {was}",
+                *_listed("but after the inputs", second),
+                f"  its reply had: {now}",
+            ]
+        return RunsDiffer("\n".join(lines))
+
+
+class _Failed(Exception):
+    """What a process did wrong, and its stderr."""
+
+
+def answer(value: object) -> bytes:
+    """Return the input that answers a question with `value`."""
+    return encode({"do": "answer", "value": value})
+
+
+def _read(pipes: Pipes) -> Reply:
+    raw, parsed = list[bytes](), list[Object]()
+    while len(raw) < _LINES_MAX:
+        raw.append(pipes.read_line())
+        if raw[-1].strip():
+            line = parse(raw[-1])
+            if "done" in line or "ask" in line:
+                return Reply(b"".join(raw), tuple(parsed), line)
+            parsed.append(line)
+    raise Misbehaved(f'flooded stdout: {_LINES_MAX:,} lines without {{"done": true}}')
+
+
+def _whole(walk: Sequence[Exchange]) -> list[Exchange]:
+    return [*history(walk[0].before), *walk]
+
+
+def _listed(title: str, inputs: Sequence[bytes]) -> list[str]:
+    lines = [shown(each) for each in inputs[-_INPUTS_SHOWN:]]
+    if len(inputs) > _INPUTS_SHOWN:
+        lines[:2] = shown(inputs[0]), f"... {len(inputs) - _INPUTS_SHOWN + 1:,} more ..."
+    return [f"  {title}:", *(f"    {each}" for each in lines)]

@@ -1,0 +1,266 @@
+"""`external`: a node whose handlers send their event to a child process, and apply its reply."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import shutil
+from collections.abc import Sequence
+from dataclasses import field, is_dataclass
+from pathlib import Path
+from typing import Any, ClassVar
+
+from happysim.errors import ExternalError, ProtocolError, ScenarioError
+from happysim.external.child import ASKS_MAX, Exchange, answer
+from happysim.external.pipes import Launch
+from happysim.external.protocol import VERSION, Object, body_of, encode, result_of
+from happysim.external.steps import Steps
+from happysim.model.external_control import THIS_THREAD
+from happysim.model.host import Host, picks_text
+from happysim.model.node import Handlers, Node, durable, on
+from happysim.model.script import Operation
+from happysim.model.timer import ANY_TIMER
+from happysim.sandbox.intercept import surrounded
+
+
+def external(
+    name: str, command: str | Sequence[str | os.PathLike[str]], *, timeout: float = 10.0
+) -> External:
+    """Return a node that runs in a child process, which can be written in any language.
+
+    The process reads events from stdin and writes its replies to stdout, as JSON lines; the manual
+    has the protocol. Use the node like any other::
+
+        World.of(*(external(name, ["./raft", "-terms", "2"]) for name in ("n1", "n2", "n3")))
+
+    A search asks the process for each local step once, and returns it to an earlier state by
+    replaying inputs. So the process must be deterministic, and must forget everything at `start`.
+    Before a `Holds` verdict its state keys are audited on a new process, and a counterexample is
+    repeated on one. A difference raises `DeterminismError`.
+
+    Each node has its own process, which runs in the current folder with `PYTHONHASHSEED=0`. It is
+    killed with its descendants when the check ends, or when Python exits if you step by hand. This
+    needs a POSIX system. Descendants that leave the process group are only killed on Linux.
+
+    A process that exits, hangs, prints an invalid line, or prints over 10,000 lines, 16 MiB on
+    stdout or 64 MiB on stderr in one reply raises `ExternalError`.
+
+    Args:
+        name: The node's unique name.
+        command: The program and its arguments. A string is split into words, but no shell runs.
+        timeout: The wall-clock seconds that one reply may take, including the start of the process.
+
+    Raises:
+        ScenarioError: If an argument is invalid.
+        ExternalError: If the program does not exist.
+    """
+    words = _words(name, command)
+    if type(timeout) not in (int, float) or not 0 < timeout < 1e6:
+        raise ScenarioError(f"external({name!r}, timeout={timeout!r}): give seconds above 0")
+    if THIS_THREAD.permit is not None:
+        THIS_THREAD.permit(words)
+    if os.name != "posix":
+        raise ScenarioError("external nodes need a POSIX system; on Windows, use WSL")
+    if shutil.which(words[0]) is None:
+        raise ExternalError(
+            f"external node {name}: the command {words[0]!r} was not found, or is not executable; "
+            "build or install it, or give its full path"
+        )
+    launch = Launch(str(name), words, str(Path.cwd()), timeout)
+    classes = {} if THIS_THREAD.classes is None else THIS_THREAD.classes
+    if launch not in classes:
+        held = {"happysim_external": Steps(launch), "__module__": __name__}
+        classes[launch] = type(External.__name__, (External,), held)
+        classes[launch].happysim_handlers = _OpenHandlers(**vars(External.happysim_handlers))
+    made: External = classes[launch](name)
+    return made
+
+
+def _words(name: str, command: Any) -> tuple[str, ...]:
+    try:
+        words = tuple(map(os.fsdecode, shlex.split(command) if type(command) is str else command))
+    except (TypeError, ValueError):
+        words = ()
+    if not words or any("\0" in each for each in words):
+        raise ScenarioError(
+            f"external({name!r}, {command!r:.200}): give the command as a list of strings, such "
+            'as ["./node", "--terms", "2"]'
+        )
+    return words
+
+
+class _AnyMessage(dict[type, str]):
+    """Accepts every dataclass as it is, because a client's call must stay an operation."""
+
+    def __contains__(self, kind: object) -> bool:
+        return is_dataclass(kind)
+
+    def get(self, kind: type, default: Any = None) -> Any:
+        return super().get(kind, "receive")
+
+
+class _OpenHandlers(Handlers):
+    is_open = True
+
+    @property
+    def receives(self) -> dict[type, str]:
+        return _AnyMessage(super().receives)
+
+
+class _Live:
+    """The state of a simulated node. Its history is kept only if the node is frozen."""
+
+    def __init__(self, name: str, last: Exchange | None = None, steps: Steps | None = None) -> None:
+        self.name, self.last, self._steps = name, last, steps
+
+    def __freeze__(self) -> str:
+        if self._steps and self.last:
+            self._steps.states.setdefault(self.name, self.last)
+        return self.name
+
+    @classmethod
+    def __thaw__(cls, name: str) -> _Live:
+        return cls(name)
+
+
+class External(Node):
+    """A node that runs in a child process. Create one with `external`.
+
+    Attributes:
+        view: The `view` of the process's last reply. It is empty while the node is down.
+        disk: The value that the process last wrote to disk, or None.
+    """
+
+    view: dict[str, Any] = field(default_factory=dict)
+    disk: Any = durable(None)
+    _state: Any = ""
+
+    happysim_external: ClassVar[Steps]
+    happysim_is_costly: ClassVar[bool] = True
+    # A key may change with every build, which must not invalidate a saved trace.
+    happysim_hidden: ClassVar[frozenset[str]] = frozenset({"_state"})
+
+    @classmethod
+    def happysim_where(cls, handler: str, name: str) -> str:
+        return f"external node {name}"
+
+    def on_start(self, host: Host) -> None:
+        """Send `start`, with the contents of the disk."""
+        nodes = sorted((self.name, *host.peers))
+        event = {"do": "start", "version": VERSION, "node": self.name, "nodes": nodes}
+        self._state = ""
+        self._handle(host, {**event, "disk": self.disk})
+
+    @on.foreign
+    def receive(self, host: Host, sender: str, message: Any) -> None:
+        """Send a message from a node or a client."""
+        body, call = body_of(message), host.operation
+        if call is not None and isinstance(body, dict):
+            sender, body = call.client, {**body, "msg_id": call.number}
+        self._handle(host, {"src": sender, "dest": self.name, "body": body})
+
+    @on.timer(ANY_TIMER)
+    def fire(self, host: Host, timer: str) -> None:
+        """Send a timer that has fired."""
+        self._handle(host, {"do": "timer", "name": timer}, timer)
+
+    def _handle(self, host: Host, event: Object, fired: str = "") -> None:
+        steps, state = self.happysim_external, self._state
+        try:
+            line = encode(event)
+        except (TypeError, ValueError) as error:
+            raise ProtocolError(
+                f"external node {self.name} can only receive JSON values: {error}"
+            ) from None
+        before = (state.last or steps.states[state.name]) if type(state) is _Live else None
+        before = before or steps.states.get(state)
+        step = _Step(self, host, before)
+        try:
+            last = surrounded(None, step.run, line)
+        finally:
+            if steps.recorded is not None:
+                steps.recorded[picks_text(host._options, host._picks)] = step.exchanges
+        done = last.reply.last
+        if done.get("failed") is not None:
+            failed = AssertionError(done["failed"])
+            failed.__dict__["happysim_place"] = "reported by its process"
+            raise failed
+        self._state = _Live(last.state, last, steps) if step.is_live else last.state
+        self.view = done.get("view") or {}
+        _set_timers(host, {*_timers(before)} - {fired}, last)
+
+
+class _Step:
+    """One step of a node: an event, and the answers to the questions that it raises."""
+
+    def __init__(self, node: External, host: Host, before: Exchange | None) -> None:
+        self.node, self.host, self.before = node, host, before
+        self.steps = node.happysim_external
+        # Searches and replays use `Host` itself.
+        self.is_live = type(host) is not Host
+        self.exchanges: list[Exchange] = []
+        self.has_sent = False
+
+    def run(self, line: bytes) -> Exchange:
+        """Send `line`, apply the replies, and return the last exchange."""
+        ask, last = self.steps.live if self.is_live else self.steps.cached, self.before
+        for _ in range(ASKS_MAX):
+            last = ask(last, line)
+            self.exchanges.append(last)
+            for effect in last.reply.effects:
+                if "disk" in effect:
+                    self._write(effect["disk"])
+                elif problem := self._send(effect):
+                    raise self.steps.rejected(problem, last)
+            question = last.reply.last
+            if "ask" not in question:
+                return last
+            is_choice = question["ask"] == "choice"
+            host = self.host
+            line = answer(host.choose(question["options"]) if is_choice else host.now_seconds)
+        raise self.steps.rejected(f"asked {ASKS_MAX:,} questions in one step", self.exchanges[-1])
+
+    def _write(self, value: Any) -> None:
+        if self.has_sent:
+            # A crash point at which the messages are in flight, and the write has not begun.
+            self.host.sync()
+            self.has_sent = False
+        self.node.disk = value
+        self.host.sync()
+
+    def _send(self, message: Object) -> str:
+        """Send `message`, or return what is wrong with it."""
+        host, dest, body = self.host, message["dest"], message["body"]
+        if message.get("src") not in (None, host.name):
+            return f"sent a message with the src {message['src']!r:.60}, which is not its name"
+        self.has_sent = True
+        try:
+            if not host._site.is_client(dest):
+                host.send(dest, body)
+            elif isinstance(body, dict) and type(body.get("in_reply_to")) is int:
+                host.respond(result_of(body.get("value")), Operation(dest, body["in_reply_to"]))
+            else:
+                return (
+                    f'sent the client {dest} a body without "in_reply_to", the msg_id of its call'
+                )
+        except ProtocolError:
+            if dest in host._site.receivers:
+                return f"sent a message to {dest}, which needs an @on.foreign handler to receive it"
+            known = ", ".join(host._site.receivers)
+            return f"sent a message to {dest!r:.60}, but this world only has {known}"
+        return ""
+
+
+def _timers(exchange: Exchange | None) -> Object:
+    return (exchange and exchange.reply.last.get("timers")) or {}
+
+
+def _set_timers(host: Host, pending: set[str], last: Exchange) -> None:
+    """Make the timers of `last` the pending ones. One that stays pending keeps its deadline."""
+    timers, reset = _timers(last), last.reply.last.get("reset") or ()
+    for name in sorted(pending.difference(timers)):
+        host.cancel_timer(ANY_TIMER, name)
+    for name, seconds in timers.items():
+        if name not in pending or name in reset:
+            delay = (seconds[0], seconds[1]) if isinstance(seconds, list) else seconds
+            host.set_timer(ANY_TIMER, name, seconds=delay)

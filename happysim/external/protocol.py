@@ -1,0 +1,170 @@
+"""The JSON lines between the checker and an external node. docs/external.md specifies them."""
+
+from __future__ import annotations
+
+import dataclasses
+import enum
+import json
+import math
+import re
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+VERSION = 1
+# Timer names become part of a step's text, which has to be parsed again.
+_TIMER_NAME = re.compile(r"[\w.:/-]+", re.ASCII)
+_SHOWN = 300
+_DEPTH_MAX = 100
+Object = dict[str, Any]
+
+
+class Misbehaved(Exception):
+    """A child broke the protocol. The text completes the sentence "the node ..."."""
+
+
+class Reply(NamedTuple):
+    """A child's output for one input: sends and writes in order, then a `done` or an `ask` line."""
+
+    raw: bytes
+    effects: tuple[Object, ...]
+    last: Object
+
+    @property
+    def lines(self) -> list[bytes]:
+        """The canonical form, in which spacing and the order of keys do not matter."""
+        return [encode(each) for each in (*self.effects, self.last)]
+
+
+def encode(value: Any) -> bytes:
+    """Return `value` as one line. Raises `TypeError` or `ValueError` if JSON cannot hold it."""
+    return _ENCODER.encode(value).encode() + b"\n"
+
+
+def shown(line: bytes) -> str:
+    """Return the start of `line`, for an error message."""
+    text = line[:_SHOWN].decode(errors="replace").rstrip("\r\n")
+    return text + "..." * (len(line) > _SHOWN)
+
+
+def parse(line: bytes) -> Object:
+    """Return the object in a line of a child's output. Raises `Misbehaved` if it is invalid."""
+    try:
+        value = _DECODER.decode(line.decode())
+    except (ValueError, RecursionError):
+        value = None
+    if not isinstance(value, dict):
+        raise Misbehaved(
+            f"printed a line that is not a JSON object: {shown(line)!r}. Write logs to stderr"
+        )
+    if line.count(b"[") + line.count(b"{") > _DEPTH_MAX and _is_deeper(value, _DEPTH_MAX):
+        raise Misbehaved(f"printed JSON that is nested over {_DEPTH_MAX} deep: {shown(line)}")
+    if problem := _problem_of(value):
+        raise Misbehaved(f"printed {shown(line)}, but {problem}")
+    return value
+
+
+def body_of(message: Any) -> Any:
+    """Return the JSON body for a Python message. `Write(1)` is `{"type": "write", "value": 1}`."""
+    return _plain(message) if dataclasses.is_dataclass(message) else message
+
+
+def result_of(value: Any) -> Any:
+    """Return a JSON value as an immutable result: a list as a tuple, an object as its pairs."""
+    if isinstance(value, dict):
+        return tuple((key, result_of(each)) for key, each in value.items())
+    return tuple(map(result_of, value)) if isinstance(value, list) else value
+
+
+def _plain(value: Any) -> Any:
+    if isinstance(value, enum.Enum):
+        return value.name
+    if not dataclasses.is_dataclass(value):
+        raise TypeError(f"a {type(value).__name__} has no JSON form")
+    name = re.sub(r"(?<=[a-z\d])(?=[A-Z])", "_", type(value).__name__).lower()
+    fields = {each.name: getattr(value, each.name) for each in dataclasses.fields(value)}
+    return {"type": name, **fields}
+
+
+def _in_order(pairs: list[tuple[str, Any]]) -> Object:
+    """Sort an object's keys, because their order means nothing. `type` reads best in front."""
+    return dict(sorted(pairs, key=lambda pair: (pair[0] != "type", pair[0])))
+
+
+def _finite(text: str) -> float:
+    if not math.isfinite(number := float(text)):
+        raise ValueError(text)
+    return number
+
+
+def _is_deeper(value: Any, depth: int) -> bool:
+    if not isinstance(value, dict | list):
+        return False
+    parts = value.values() if isinstance(value, dict) else value
+    return not depth or any(_is_deeper(each, depth - 1) for each in parts)
+
+
+_ENCODER = json.JSONEncoder(separators=(",", ":"), allow_nan=False, default=_plain)
+_DECODER = json.JSONDecoder(
+    object_pairs_hook=_in_order, parse_float=_finite, parse_constant=_finite
+)
+
+
+def _is_delay(seconds: Any) -> bool:
+    pair = seconds if isinstance(seconds, list) else [seconds, seconds]
+    are_numbers = len(pair) == 2 and all(type(each) in (int, float) for each in pair)
+    return are_numbers and bool(0 <= pair[0] <= pair[1])
+
+
+def _are_timers(timers: Any) -> bool:
+    return isinstance(timers, dict) and all(
+        _TIMER_NAME.fullmatch(name) and _is_delay(seconds) for name, seconds in timers.items()
+    )
+
+
+_Rule = tuple[Callable[[Any], object], str]
+_ANY: _Rule = (lambda _: True, "")
+_TEXT: _Rule = (lambda value: isinstance(value, str), "a string")
+# By the field that identifies a kind of line: its fields, each with a test and its description.
+_LINES: dict[str, dict[str, _Rule]] = {
+    "done": {
+        "done": (lambda value: value is True, "true"),
+        "view": (lambda value: isinstance(value, dict), "an object"),
+        "timers": (
+            _are_timers,
+            "an object from names (letters, digits and _.:/-) to seconds or [low, high]",
+        ),
+        "reset": (
+            lambda value: isinstance(value, list) and all(type(each) is str for each in value),
+            "a list of timer names",
+        ),
+        "key": _ANY,
+        "failed": _TEXT,
+        "version": (lambda value: value == VERSION, f"{VERSION}, which this happysim speaks"),
+    },
+    "dest": {"dest": _TEXT, "body": _ANY, "src": _TEXT},
+    "disk": {"disk": _ANY},
+    "ask": {
+        "ask": (lambda value: value in ("choice", "clock"), '"choice" or "clock"'),
+        "options": (lambda value: isinstance(value, list) and value, "a nonempty list"),
+    },
+}
+
+
+def _problem_of(line: Object) -> str:
+    kind = next((each for each in _LINES if each in line), None)
+    if kind is None:
+        return f"a line needs one of the fields {', '.join(_LINES)}"
+    rules = _LINES[kind]
+    for field, value in line.items():
+        if field not in rules:
+            return f'a "{kind}" line has no field {field!r:.60}; it can have {", ".join(rules)}'
+        # Many JSON libraries write an empty map or list as null.
+        if not rules[field][0](value) and (value is not None or field == kind):
+            return f'"{field}" must be {rules[field][1]}'
+    if kind == "dest" and "body" not in line:
+        return 'a message needs a "body"'
+    if line.get("ask") == "choice" and not line.get("options"):
+        return 'a choice needs "options"'
+    if unset := set(line.get("reset") or ()).difference(line.get("timers") or ()):
+        return f'the timer {min(unset)!r:.60} in "reset" is not in "timers"'
+    return ""

@@ -1,0 +1,119 @@
+"""The cached steps of one external node, and the names of its states.
+
+A state is named by its key, view and timers, or by its inputs since `start` if it has no key. For
+each name we keep the first history that led there, and replay it to ask the child for a new step.
+
+A simulation uses neither keys nor the cache. It sends every input to the child, in order, because a
+cache hit would leave the child behind, and catching up would take quadratic time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from hashlib import blake2b
+
+from happysim.errors import ExternalError
+from happysim.external.audit import walks
+from happysim.external.child import Child, Exchange, history
+from happysim.external.pipes import Launch
+from happysim.external.protocol import encode
+from happysim.model.external_control import THIS_THREAD
+from happysim.sandbox.watchdog import end_if_late
+
+# A simulated node is replayed at these lengths of its history, to test that it is deterministic.
+_REPLAYED_AT = frozenset(8**power for power in range(1, 12))
+
+
+class Steps:
+    """All that the child of one node has answered. Implements `ExternalControl`."""
+
+    def __init__(self, launch: Launch) -> None:
+        self.launch = launch
+        self.states: dict[str, Exchange] = {}
+        self.has_merged = False
+        self.recorded: dict[str, list[Exchange]] | None = None
+        self._cached: dict[str, dict[bytes, Exchange]] = {}
+        # A failure is remembered so that a replay gets the same text, and waits for no timeout.
+        self._failures: dict[tuple[str, bytes], str] = {}
+        # The command's files may have changed since an earlier scenario started it.
+        self.child.stop()
+
+    @property
+    def child(self) -> Child:
+        """The process that answers in this thread."""
+        return Child.of(self.launch)
+
+    def cached(self, before: Exchange | None, line: bytes) -> Exchange:
+        """Return the exchange for the input `line` in the state after `before`."""
+        if THIS_THREAD.used is not None:
+            THIS_THREAD.used[self] = None
+        state = before.state if before else ""
+        known = self._cached.setdefault(state, {})
+        if line not in known:
+            made = self._ask(before and self.states[state], line)
+            if (key := made.reply.last.get("key")) is not None:
+                last = made.reply.last
+                made.state = _name(encode([key, last.get("view"), [*(last.get("timers") or ())]]))
+            self.has_merged |= self.states.setdefault(made.state, made) is not made
+            known[line] = made
+        return known[line]
+
+    def live(self, before: Exchange | None, line: bytes) -> Exchange:
+        """Return the exchange for the input `line` after exactly the history of `before`."""
+        made = self._ask(before, line)
+        if made.depth in _REPLAYED_AT:
+            self.child.replay(made)
+        return made
+
+    def rejected(self, what: str, exchange: Exchange) -> ExternalError:
+        """Return the error for the reply of `exchange`, which cannot be applied."""
+        place = exchange.before.state if exchange.before else "", exchange.line
+        if place not in self._failures:
+            self._failures[place] = str(self.child.error(what, exchange))
+        return ExternalError(self._failures[place])
+
+    def _ask(self, before: Exchange | None, line: bytes) -> Exchange:
+        place = before.state if before else "", line
+        if place in self._failures:
+            raise ExternalError(self._failures[place])
+        try:
+            made = self.child.ask(before, line)
+        except ExternalError as error:
+            self._failures[place] = str(error)
+            raise
+        made.state = _name(place[0].encode() + line)
+        return made
+
+    def audit(self) -> None:
+        """Test the cached steps and the state keys on a new process. Raises `RunsDiffer`."""
+        child = self.child
+        child.stop()
+        for walk in walks(self._cached, self.has_merged):
+            end_if_late()
+            child.verify(walk)
+
+    @contextmanager
+    def recording(self) -> Iterator[dict[str, list[Exchange]]]:
+        """Collect the exchanges of each handler run, by the text of what it chose."""
+        self.recorded = {}
+        try:
+            yield self.recorded
+        finally:
+            self.recorded = None
+
+    def confirm(self, exchanges: Sequence[Exchange]) -> None:
+        """Repeat the recorded `exchanges` of one run on a new process. Raises `RunsDiffer`."""
+        lives: list[list[Exchange]] = []
+        for each in exchanges:
+            if each.before is None or not lives:
+                lives.append(history(each.before))
+            lives[-1].append(each)
+        child = self.child
+        for walk in lives:
+            child.stop()
+            child.verify(walk)
+
+
+def _name(content: bytes) -> str:
+    return blake2b(content, digest_size=16).hexdigest()

@@ -1,0 +1,72 @@
+"""The interface through which the engine controls external nodes and their child processes."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
+from typing import Any, Protocol
+
+
+class ExternalControl(Protocol):
+    """The cached steps of one external node."""
+
+    # Whether some state was reached by two histories, so that a verdict rests on keys.
+    has_merged: bool
+
+    def audit(self) -> None:
+        """Test the cached steps and the state keys on a new process. Raises `RunsDiffer`."""
+
+    def recording(self) -> AbstractContextManager[dict[str, list[Any]]]:
+        """Collect the exchanges of each handler run, by the text of what it chose."""
+
+    def confirm(self, exchanges: Sequence[Any]) -> None:
+        """Repeat the recorded `exchanges` of one run on a new process. Raises `RunsDiffer`."""
+
+
+class RunningChild(Protocol):
+    """The child process of an external node."""
+
+    def stop(self) -> None:
+        """Kill the process and its descendants."""
+
+    def repeat(self) -> None:
+        """Repeat its inputs since `start` on a new process. Raises `RunsDiffer`."""
+
+
+class _ThisThread(threading.local):
+    def __init__(self) -> None:
+        self.children: dict[Hashable, RunningChild] = {}
+        self.depth = 0
+        # While a check runs: the nodes whose cached steps it has used, as an ordered set.
+        self.used: dict[ExternalControl, None] | None = None
+        # While a scenario function runs: the node classes that its initial states share.
+        self.classes: dict[Hashable, Any] | None = None
+        # Called with each command before `external` accepts it.
+        self.permit: Callable[[tuple[str, ...]], None] | None = None
+
+
+THIS_THREAD = _ThisThread()
+
+
+@contextmanager
+def children_stopped() -> Iterator[None]:
+    """Stop this thread's child processes when the outermost of these contexts ends."""
+    THIS_THREAD.depth += 1
+    try:
+        yield
+    finally:
+        THIS_THREAD.depth -= 1
+        while THIS_THREAD.children and not THIS_THREAD.depth:
+            THIS_THREAD.children.popitem()[1].stop()
+
+
+@contextmanager
+def one_scenario(permit: Callable[[tuple[str, ...]], None] | None = None) -> Iterator[None]:
+    """Let equal external nodes share their steps, as the initial states of a scenario must."""
+    outer = THIS_THREAD.classes, THIS_THREAD.permit
+    THIS_THREAD.classes, THIS_THREAD.permit = {}, permit or THIS_THREAD.permit
+    try:
+        yield
+    finally:
+        THIS_THREAD.classes, THIS_THREAD.permit = outer

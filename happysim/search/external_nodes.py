@@ -1,0 +1,85 @@
+"""What a check does for external nodes: audit their keys, and say which steps led to an error."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+
+from happysim.errors import ExternalError, HappysimError
+from happysim.model.external_control import THIS_THREAD, ExternalControl
+from happysim.model.unexplored import Unexplored
+from happysim.sandbox.watchdog import ended_by_the_watch
+from happysim.spec.report import Report
+from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.stopped import Stop
+from happysim.spec.verdict import Unknown
+
+_KEYS = Unexplored("assuming that the audited state keys are complete")
+_SECONDS_MIN = 5.0
+_AUDIT_INTERRUPTED = Stop("interrupt", after=" during the audit of external nodes").reason
+
+
+def audited(search: Callable[[], Report]) -> Report:
+    """Return the report of `search` once the external nodes that it used have passed their audit.
+
+    A verdict with a schedule was confirmed when it was found. One without rests on every state.
+    """
+    outer, used = THIS_THREAD.used, dict[ExternalControl, None]()
+    THIS_THREAD.used = used
+    try:
+        report = search()
+    finally:
+        THIS_THREAD.used = outer
+    if report.is_simulated:
+        if any(each.broken for each in report.verdicts.values()):
+            # The children were last used to record the violating run.
+            for child in THIS_THREAD.children.values():
+                child.repeat()
+        return report
+    resting = [
+        prop
+        for prop, verdict in report.verdicts.items()
+        if not verdict.unknown and verdict.schedule is None
+    ]
+    if not used or not resting:
+        return report
+    try:
+        with ended_by_the_watch():
+            for control in used:
+                control.audit()
+    except KeyboardInterrupt:
+        unknown = {prop: Unknown(prop, reason=_AUDIT_INTERRUPTED) for prop in resting}
+        verdicts = {**report.verdicts, **unknown}
+        return replace(report, verdicts=verdicts, complete=False, stopped="interrupt")
+    if any(control.has_merged for control in used):
+        return replace(report, held_fixed=(*report.held_fixed, _KEYS))
+    return report
+
+
+@contextmanager
+def errors_traced(
+    scenario: Scenario, bounds: Bounds, search: Callable[[Scenario, Bounds], Report]
+) -> Iterator[None]:
+    """Add the steps that lead to an `ExternalError` to it, by a `search` that notes errors.
+
+    The children's replies and failures are cached, so that search is quicker than the first.
+    """
+    began = time.perf_counter()
+    try:
+        yield
+    except ExternalError as error:
+        if scenario.errors is None and "worlds" in vars(scenario):
+            noting = replace(scenario, errors={})
+            vars(noting)["worlds"] = scenario.worlds
+            noting = noting.with_new_tables()
+            next(iter(noting.worlds.values())).tables.errors = noting.errors
+            # The error at hand matters more than one in this search.
+            with suppress(HappysimError):
+                seconds = time.perf_counter() - began + _SECONDS_MIN
+                for verdict in search(noting, replace(bounds, seconds=seconds)).verdicts.values():
+                    if verdict.broken and verdict.reason == str(error):
+                        steps = "".join(f"\n    {each}" for each in verdict.schedule)
+                        error.args = (f"{error}\n  the steps that led to it:{steps}",)
+        raise

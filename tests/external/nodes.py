@@ -1,0 +1,146 @@
+"""Child processes for the tests: `python nodes.py NAME ARGUMENT...` runs the generator NAME.
+
+Each generator is started at `start`, is sent every later event, and yields its `done` line.
+"""
+
+import json
+import os
+import signal
+import sys
+import time
+
+
+def say(**line):
+    sys.stdout.write(json.dumps(line) + "\n")
+    sys.stdout.flush()
+
+
+def ask(**question):
+    say(**question)
+    event = json.loads(sys.stdin.readline())
+    assert event["do"] == "answer", event
+    return event["value"]
+
+
+def voter(start, order):
+    vote, won = start["disk"], False
+    if start["node"] != "voter":
+        say(dest="voter", body={"type": "ask"})
+    while True:
+        event = yield {"view": {"won": won}, "key": [vote]}
+        won = event["body"]["type"] == "yes"
+        if not won and vote is None:
+            vote = event["src"]
+            lines = [{"disk": vote}, {"dest": vote, "body": {"type": "yes"}}]
+            for line in lines if order == "careful" else reversed(lines):
+                say(**line)
+
+
+def bell(start, limit, key):
+    """Sounds the alarm after `limit` rings."""
+    rings = 0
+    while True:
+        done = {"view": {"alarm": rings == int(limit)}, "timers": {"ring": 1}}
+        yield done | {"key": rings if key == "whole" else 0}
+        rings = min(rings + 1, int(limit))
+
+
+def latch(start):
+    """`arm` sets state that the key omits, which shows only in an answer to `test`'s question."""
+    is_armed = alarm = False
+    while True:
+        event = yield {"view": {"alarm": alarm}, "timers": {"arm": 1, "test": 1}, "key": 0}
+        if event["name"] == "test":
+            alarm = ask(ask="choice", options=[False, True]) and is_armed
+        is_armed = event["name"] == "arm"
+
+
+def shortcut(start):
+    """Only `a` then `c` sounds the alarm, but `b` has the same key as `a`."""
+    first = (yield {"timers": {"a": 1, "b": 1}})["name"]
+    if first == "b":
+        say(dest=start["node"], body="b")
+    yield {"timers": {"c": 1}, "key": 1}
+    while True:
+        yield {"view": {"alarm": first == "a"}, "key": 2}
+
+
+def unsteady(start, source):
+    for _ in range(9):
+        value = os.getpid() if source == "process" else time.time_ns()
+        yield {"view": {"value": value, "alarm": _ == 1}, "timers": {"tick": 1}}
+    yield {}
+
+
+def ticker(start):
+    """`fast` resets `idle`, and must not reset `slow`."""
+    fired, reset = {}, []
+    while True:
+        timers = {"fast": 1, "slow": 2.5, "idle": [1.5, 2]}
+        name = (yield {"view": fired, "timers": timers, "reset": reset})["name"]
+        fired.setdefault(name, []).append(ask(ask="clock"))
+        reset = ["idle"] * (name == "fast")
+
+
+def dice(start):
+    yield {"timers": {"roll": 1}}
+    total = ask(ask="choice", options=[1, 2, 3]) + ask(ask="choice", options=[10, 20])
+    yield {"view": {"total": total}, "failed": "unlucky" if total == 13 else None}
+
+
+def toggle(start):
+    is_done = False
+    while True:
+        timers = {} if is_done else {"idle": 1, "finish": 1}
+        is_done = (yield {"view": {"done": is_done}, "timers": timers, "key": 0})["name"] != "idle"
+
+
+def register(start, kind):
+    value = start["disk"]
+    while True:
+        event = yield {"key": [value]}
+        body = event["body"]
+        if body["type"] == "write":
+            value = body["value"]
+            if kind == "durable":
+                say(disk=value)
+        result = {"value": value} if body["type"] == "read" else {}
+        say(dest=event["src"], body={"in_reply_to": body["msg_id"], **result})
+
+
+def echo(start):
+    while True:
+        event = yield {"key": 0}
+        say(src=start["node"], dest=event["src"], body={"got": event["body"]})
+
+
+def faulty(start, code):
+    """Runs `code` at its second timer."""
+    yield {"timers": {"first": 1}}
+    yield {"timers": {"second": 1}}
+    os.write(2, b"about to misbehave\n")
+    exec(code)
+    yield {}
+
+
+def parent(start, file, then):
+    """Starts a grandchild and a daemon, and appends all three process ids to `file`."""
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)
+    spawned = [
+        os.posix_spawnp("sleep", ["sleep", "600"], os.environ, setsid=each) for each in (0, 1)
+    ]
+    with open(file, "a") as pids:  # noqa: PTH123 - pathlib is slow to import
+        print(os.getpid(), *spawned, file=pids)
+    yield {"timers": {"go": 1}}
+    if then == "hang":
+        time.sleep(600)
+    yield {}
+
+
+if __name__ == "__main__":
+    for line in iter(sys.stdin.readline, ""):
+        event = json.loads(line)
+        if event.get("do") == "start":
+            assert event["version"] == 1
+            node, event = globals()[sys.argv[1]](event, *sys.argv[2:]), None
+        say(done=True, **node.send(event))
