@@ -134,6 +134,7 @@ DISTRIBUTED = {
 OTHERS = {
     "asyncio_race.py": "python asyncio_race.py",
     "custom_protocol": "pytest custom_protocol",
+    "external": "happysim check external/check_voter.py",
     "fastapi_app.py": "happysim try fastapi_app:app",
     "stale_read.edn": "happysim history check stale_read.edn",
 }

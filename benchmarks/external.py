@@ -1,0 +1,46 @@
+"""Measures the check of etcd's Raft as three external nodes. It needs Go.
+
+    python benchmarks/external.py
+
+CPU time is that of the checker plus its child processes, and includes the audit of the state keys.
+The exit code is 1 if a verdict is wrong, or if finding the planted bug takes over 2 s.
+"""
+
+from __future__ import annotations
+
+import os
+import runpy
+import subprocess
+import sys
+from pathlib import Path
+
+from happysim import Property, Verdict, bfs, explore
+
+EXAMPLES = Path(__file__).parents[1] / "examples" / "external"
+BUG_SECONDS_MAX = 2.0
+
+
+def measure(title: str, prop: Property) -> tuple[Verdict, float]:
+    """Check `prop` breadth first, print one line, and return the verdict and the CPU seconds."""
+    before = os.times()
+    report = explore(prop.scenario, prop, by=bfs())
+    spent = [now - then for now, then in zip(os.times(), before, strict=True)]
+    own, children = sum(spent[:2]), sum(spent[2:4])
+    print(
+        f"{title}: {report[prop]}\n  {report.worlds:,} states, {own + children:.2f} CPU s "
+        f"({own:.2f} in the checker, {children:.2f} in its children)"
+    )
+    return report[prop], own + children
+
+
+def main() -> int:
+    subprocess.run(["go", "build", "-buildvcs=false"], cwd=EXAMPLES / "etcd_raft", check=True)
+    example = runpy.run_path(str(EXAMPLES / "check_etcd_raft.py"))
+    bug, seconds = measure("send before persist, one crash", example["votes_twice"])
+    two_terms = example["one_leader_per_term"].over(example["cluster"], terms=2, crashes=0)
+    safe, _ = measure("three servers, two terms", two_terms)
+    return int(not (safe.holds and bug.broken and bug.shortest and seconds <= BUG_SECONDS_MAX))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
