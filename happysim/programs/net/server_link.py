@@ -9,7 +9,8 @@ from __future__ import annotations
 import os
 import re
 import sys
-from functools import lru_cache
+from functools import cache, lru_cache
+from importlib import metadata
 from typing import Any
 
 from happysim.programs import packets
@@ -19,6 +20,7 @@ from happysim.programs.heap.patches import change_variable
 from happysim.programs.net import tls
 from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.packets import End, Packet
+from happysim.sandbox.intercept import surrounded
 
 _SIZE_BYTES = 4
 
@@ -106,10 +108,25 @@ class ServerEndpoint(Endpoint):
         self.network.send(Packet(packets.DATA, self.far, packed(self.handshake, request), line))
 
 
+@cache
+def driver_version(package: str) -> str:
+    """Return the version of `package`, or "". redis-py asks for it when it connects.
+
+    The real call leaves cyclic garbage that holds the frames of its callers. The collector would
+    then decide when a client is finalized, and closes its connections.
+    """
+    try:
+        return surrounded(None, metadata.version, package)
+    except metadata.PackageNotFoundError:
+        return ""
+
+
 def prepare(around: Any) -> None:
     """Give a run that begins the URLs of its servers, and its own copies of `Engine.cached`."""
     for name, machine in reversed([*around.loop.start.servers.items()]):
         kind = machine.kind
+        for package in kind.drivers.intersection(sys.modules):
+            driver_version(package)
         change_variable(around, None, os.environ, kind.variable, kind.url.format(name=name))
         for module, owner, attribute in (re.split("[:.](?=[^:]*$)", each) for each in kind.cached):
             if module in sys.modules:

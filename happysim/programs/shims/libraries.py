@@ -14,6 +14,7 @@ from typing import Any
 from happysim.programs.frames import is_aside
 from happysim.programs.heap import patches
 from happysim.programs.loop import OWN_LOOP
+from happysim.programs.net import server_link
 from happysim.programs.shims import captures, compression, sockets, threads
 from happysim.programs.shims.stand_in import stand_in
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
@@ -70,6 +71,11 @@ def _certificates(around: Around, real: Any) -> str:
     return str(Path(sys.modules["certifi"].__path__[0], "cacert.pem"))
 
 
+def _package_version(around: Around, real: Any, *args: Any, **how: Any) -> Any:
+    is_known = around.loop.start.servers and args == ("redis",)
+    return (is_known and server_link.driver_version("redis")) or real(*args, **how)
+
+
 class _FixedMask:
     """Replaces the generator of WebSocket masks, whose value does not matter to the peer."""
 
@@ -116,6 +122,7 @@ _STAND_INS: dict[str, dict[str, Callable[..., Any]]] = {
     },
     "aiosqlite": {"aiosqlite.core:Connection.__init__": _aiosqlite},
     "certifi": dict.fromkeys(("certifi:where", "certifi.core:where"), _certificates),
+    "redis": {"importlib.metadata:version": _package_version},
     "zlib": compression.STAND_INS,
     "aiohttp": {
         "aiohttp.web_protocol:HttpRequestParser": partial(

@@ -19,7 +19,7 @@ _NEXT_LINE = "next line"
 _GOES_ON = "it goes on"
 _PACKET = re.compile(r"(?:(drop|duplicate) )?(\S+) -> (\S+): (.*)")
 _FAULT = re.compile(r"(crash|restart) (\S+)|(partition|heal)\b.*")
-_PAUSE = re.compile(r"(pause|resume) (\S+)|pause before (\S+?)(?: -> \S+)?: (.*)")
+_PAUSE = re.compile(r"(pause|resume) (\S+)( before .*)?")
 # Of what programs send each other in time.
 _BOOKKEEPING = re.compile(r"(, taken=\d+, end=.*)?, boots=\(\d+, \d+\)\)$")
 
@@ -134,8 +134,7 @@ def _drawn(text: str, names: list[str]) -> tuple[Choice, str]:
         return Choice(Kind(how or "deliver"), target, source), f"{how} {what}".strip()
     if fault := _FAULT.fullmatch(text):
         return Choice(Kind(fault[1] or fault[3]), fault[2] or ""), fault[1] or text
-    if (pause := _PAUSE.fullmatch(text)) and (name := pause[3] or pause[2]) in names:
-        what = f"pause before {pause[4]}" if pause[3] else pause[1]
-        return Choice(Kind.FIRE, name), what
+    if (pause := _PAUSE.fullmatch(text)) and pause[2] in names:
+        return Choice(Kind.FIRE, pause[2]), f"{pause[1]}{pause[3] or ''}"
     name, _, what = text.partition(": ")
     return (Choice(Kind.FIRE, name), what) if name in names else (Choice(Kind.FIRE, names[0]), text)
