@@ -9,6 +9,7 @@ from typing import Any
 
 from happysim.programs.config import US_PER_S
 from happysim.programs.frames import package_of
+from happysim.sandbox.stacks import variables_of
 
 # How a program has read its clock: never; in a way that the earliest possible time satisfies; or
 # so that the time is a choice.
@@ -25,9 +26,18 @@ CLOCK_WORDS = frozenset(
 _NS_PER_US, _NS_PER_S = 1000, 10**9
 
 
+def _is_unused(caller: FrameType) -> bool:
+    """Return whether redis-py ignores this reading, which would only keep equal states apart.
+
+    It times each command for its metrics, and each attempt of a lock that has no time limit.
+    """
+    if caller.f_code.co_qualname == "Lock.acquire":
+        return variables_of(caller).get("blocking_timeout", 0) is None
+    return _records_metrics(caller.f_code)
+
+
 @cache
 def _records_metrics(code: CodeType) -> bool:
-    """redis-py times each command for its metrics, which would keep equal states apart."""
     return any(name.startswith("record_") for name in code.co_names)
 
 
@@ -64,7 +74,7 @@ class Clock:
         asyncio only adds delays to what it reads, so it may get 0 until other code has looked.
         """
         package = package_of(caller)
-        if package == "redis" and self._loop.start.servers and _records_metrics(caller.f_code):
+        if package == "redis" and self._loop.start.servers and _is_unused(caller):
             return 0
         if package in ROUGH_READERS:
             self.looks = max(self.looks, ROUGHLY)

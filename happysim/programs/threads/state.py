@@ -11,7 +11,7 @@ from happysim.programs.threads.locks import Locks, real_items
 from happysim.programs.threads.switching import Threads
 from happysim.programs.threads.thread import ProgramThread
 from happysim.sandbox.cpython import local_values
-from happysim.sandbox.stacks import Unreadable, stack_state
+from happysim.sandbox.stacks import StackState, Unreadable, stack_state
 
 
 def hash_stacks(walk: Walk, threads: Threads) -> None:
@@ -24,13 +24,7 @@ def stack_values(threads: Threads) -> list[Any]:
     """Return the paused threads, each followed by what its stack holds."""
     found: list[Any] = []
     for each in sorted(paused(threads), key=lambda each: each.number):
-        frames = each.strand.frames()
-        if each.traced is not None:  # Leave out the trace function.
-            frames = frames[frames.index(each.traced) :]
-        try:
-            values, hidden = stack_state(frames, each.traced)
-        except Unreadable as error:
-            raise Opaque(str(error)) from None
+        values, hidden = each.strand.stack = each.strand.stack or _read_stack(each)
         found += each, each.context, each.handled, *values
         if hidden:
             # What the builtin holds cannot change until this thread runs again.
@@ -40,6 +34,16 @@ def stack_values(threads: Threads) -> list[Any]:
                 "history"
             )
     return found
+
+
+def _read_stack(thread: ProgramThread) -> StackState:
+    frames = thread.strand.frames()
+    if thread.traced is not None:  # Leave out the trace function.
+        frames = frames[frames.index(thread.traced) :]
+    try:
+        return stack_state(frames, thread.traced)
+    except Unreadable as error:
+        raise Opaque(str(error)) from None
 
 
 def paused(threads: Threads) -> list[ProgramThread]:

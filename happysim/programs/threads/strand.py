@@ -50,6 +50,8 @@ class Strand:
         self._errand: Callable[[], None] | None = None
         self._error: BaseException | None = None
         self._top: FrameType | None = None
+        # What was read from the paused stack. It is dropped before the body goes on.
+        self.stack: Any = None
 
     @property
     def has_started(self) -> bool:
@@ -68,6 +70,8 @@ class Strand:
     def resume(self) -> None:
         """Run until the body pauses or ends. Raises what the body raises, or `Hangs`."""
         self._is_running = True
+        if self._errand is None:
+            self.stack = None
         try:
             if self._ident:
                 _release(self._mine)
@@ -91,7 +95,7 @@ class Strand:
     def close(self) -> None:
         """Unwind the body."""
         is_paused = self._ident and not (self.is_done or self.is_gone)
-        self.is_gone, self._body = True, None
+        self.is_gone, self._body, self.stack = True, None, None
         if is_paused and self._pid == surrounded(None, os.getpid):  # A fork copies no threads.
             self.resume()
 
