@@ -42,6 +42,7 @@ MARK = "every_order"
 DECLARED = "happysim_declared"
 # On an item of ours: the counterexample or the exception with which it has failed, or None.
 FAILURE = pytest.StashKey[Any]()
+_SERVERS = frozenset({"redis", "postgres"})
 # Where counterexamples of failing tests are kept, below the root of the tests.
 _KEPT = ".happysim"
 # Seconds of searches from which on it matters which kernel makes them.
@@ -86,7 +87,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         action="append",
         default=[],
         metavar="NAME=VALUE",
-        help="set an option of the every_order mark for unmarked tests, such as max_worlds=5000",
+        help="set an option of the every_order mark for unmarked tests, such as max_worlds=5000, "
+        "or redis=True for a private Redis server",
     )
     parser.addini(
         "every_order_options",
@@ -249,10 +251,21 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers",
         f"{MARK}(latency=(0, 0.1), ...): check a test for race conditions and deadlocks, over all "
-        "its schedules; the arguments are those of happysim.program and happysim.explore",
+        "its schedules; the arguments are those of happysim.program and happysim.explore, and "
+        "redis=True or postgres=True for a private server",
     )
     if config.getoption("every_order"):
         _loaded("plugin.order_options").of_flag(config)  # Reports a wrong option at once.
+
+
+def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
+    """Lead drivers to the private servers of `--every-order`, before `conftest.py` imports them."""
+    given = early_config.known_args_namespace
+    if getattr(given, "every_order", False):
+        lines = [*early_config.getini("every_order_options"), *given.every_order_option]
+        options = _loaded("plugin.order_options").of_lines(lines)
+        if not _SERVERS.isdisjoint(options):
+            _loaded("plugin.real_servers").redirect(options, early_config)
 
 
 _checked = pytest.StashKey[bool]()
@@ -283,8 +296,20 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
         if not plugins.has_plugin(MARK):
             plugins.register(_loaded("plugin.discarded_runs").DiscardedRuns(_is_checked), MARK)
         _loaded("plugin.async_fixtures").evict_real_values(item)
+        if (mark := item.get_closest_marker(MARK)) and not _SERVERS.isdisjoint(mark.kwargs):
+            _loaded("plugin.real_servers").redirect(mark.kwargs, item)
     elif plugin := sys.modules.get("happysim.front.plugin.async_fixtures"):
         plugin.evict_placeholders(item)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_teardown(item: pytest.Item) -> Generator[None, object, object]:
+    """Let drivers reach real servers again, once the fixtures of a marked test have ended."""
+    try:
+        return (yield)
+    finally:
+        if plugin := sys.modules.get("happysim.front.plugin.real_servers"):
+            plugin.end_redirection(item)
 
 
 @pytest.hookimpl(tryfirst=True)

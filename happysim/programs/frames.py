@@ -18,6 +18,7 @@ from happysim.sandbox.refusal import is_free
 _USER, _LIBRARY = Owner.USER, Owner.LIBRARY
 # So many exceptions of a chain, and of a group, are shown.
 _CAUSES_MAX = 5
+_BELOW_DRIVERS = sys.stdlib_module_names | {"happysim", "anyio"}
 
 
 def package_of(frame: FrameType) -> str:
@@ -86,6 +87,11 @@ def callers() -> Iterator[FrameType]:
 def is_aside() -> bool:
     """True where a call is no part of the run: that of a log line, or of an import."""
     return any(map(is_free, callers()))
+
+
+def driver_calling() -> str:
+    """Return the package that makes this call, not counting those between a driver and a socket."""
+    return next((each for each in map(package_of, callers()) if each not in _BELOW_DRIVERS), "")
 
 
 def own_caller(ownership: Ownership) -> FrameType | None:

@@ -15,12 +15,13 @@ from happysim.programs.errors import StartAgain
 from happysim.programs.program import Program, program
 from happysim.programs.schedulers.served_run import ServedRun
 from happysim.programs.servers.machine import Machine, State
+from happysim.programs.servers.outside import relay_of
 from happysim.programs.servers.redis.engine import Redis
 from happysim.programs.states.instance import TURNS_MAX, Running
 from happysim.programs.states.isolation import Isolation
 from happysim.sandbox.ownership import Ownership
 
-__all__ = ["ENGINES", "redis_server", "server"]
+__all__ = ["ENGINES", "redis_server", "server", "server_after_outside"]
 
 # By the word that options use, as in `happysim try --redis`.
 ENGINES: dict[str, type[Engine]] = {"redis": Redis}
@@ -107,6 +108,13 @@ def server(
     )
     vars(made)["happysim_start"] = replace(start, main=partial(_result, start))
     return made
+
+
+def server_after_outside(kind: type[Engine], setup: Callable[[], Any] | None = None) -> Program:
+    """Declare a server that starts with what drivers have written while they were `redirected`."""
+    relay = relay_of(kind)
+    assert relay is not None
+    return server(kind, kind.title.lower(), setup, before=lambda _, e: relay.state_at(e.now))
 
 
 async def _no_code() -> None:

@@ -12,6 +12,9 @@ from importlib.metadata import PackageNotFoundError, version
 
 from happysim.kernel.memory import available_mib, machine_mib
 from happysim.kernel.switch import VARIABLE, kernel, native
+from happysim.programs.engine import Engine
+from happysim.programs.server import ENGINES
+from happysim.programs.servers.preload import unsupported
 
 # Package -> what it is for. The first ones are always installed with happysim.
 _NEEDED = {
@@ -55,6 +58,7 @@ def examine() -> list[Fact]:
         _memory(),
         *(_package(name, why, False) for name, why in _NEEDED.items()),
         *(_package(name, why, True) for name, why in _OPTIONAL.items()),
+        *map(_server, ENGINES.values()),
     ]
 
 
@@ -120,6 +124,13 @@ def _package(name: str, why: str, optional: bool) -> Fact:
         failure = f"{found}, but it fails to load: {type(error).__name__}: {error}"
         return Fact(name, failure, f"{sys.executable} -m pip install --upgrade {name}", optional)
     return Fact(name, f"{found} ({why})")
+
+
+def _server(kind: type[Engine]) -> Fact:
+    path, why = kind.find(), f"{kind.function}()"
+    if path is None:
+        return Fact(kind.title, f"not installed ({why})", kind.advice, optional=True)
+    return Fact(kind.title, f"{path} ({why})", unsupported(), optional=True)
 
 
 def report() -> tuple[str, bool]:

@@ -9,10 +9,11 @@ import pytest
 
 from happysim.front.pytest_plugin import MARK
 from happysim.programs.program import program
+from happysim.programs.server import ENGINES
 from happysim.search.check import explore
 
 OF_PROGRAM, OF_WORLD = tuple(program.__kwdefaults__ or ()), ("faults", "allows")
-_NAMES = sorted({*OF_PROGRAM, *OF_WORLD, *(explore.__kwdefaults__ or ())})
+_NAMES = sorted({*OF_PROGRAM, *OF_WORLD, *ENGINES, *(explore.__kwdefaults__ or ())})
 # Existing tests rely on what one machine nearly always does: a packet or a job takes much less than
 # their shortest sleep, and timers of one deadline fire in the order in which they were set. The
 # budget is counted in worlds, so results repeat; the time limit is only a backstop.
@@ -29,8 +30,15 @@ def of_mark(mark: pytest.Mark) -> dict[str, Any]:
 
 def of_flag(config: pytest.Config) -> dict[str, Any]:
     """Return the options for tests without the mark. Raises `pytest.UsageError`."""
+    return of_lines(
+        [*config.getini("every_order_options"), *config.getoption("every_order_option")]
+    )
+
+
+def of_lines(lines: list[str]) -> dict[str, Any]:
+    """Return the defaults with the `NAME=VALUE` of `lines`. Raises `pytest.UsageError`."""
     found = dict(_DEFAULTS)
-    for line in [*config.getini("every_order_options"), *config.getoption("every_order_option")]:
+    for line in lines:
         name, _, text = (each.strip() for each in line.partition("="))
         if name not in _NAMES:
             raise pytest.UsageError(_unknown("--every-order", name))

@@ -12,7 +12,7 @@ from unittest import TestCase
 import pytest
 
 from happysim.errors import DeterminismError, HappysimError, NotReproduced
-from happysim.front.plugin import order_options, other_loops
+from happysim.front.plugin import order_options, other_loops, real_servers
 from happysim.front.plugin.async_fixtures import SetUpInEachRun, calls_of
 from happysim.front.plugin.inside_runs import (
     ENDED,
@@ -34,6 +34,7 @@ from happysim.programs.schedulers.nontermination import NeverEnds
 from happysim.programs.schedulers.single_run import run_programs
 from happysim.programs.states.instance import PytestOutcome
 from happysim.sandbox.watchdog import OutOfBudget, Watch
+from happysim.search.uniform import uniform
 from happysim.search.until_raised import until_raised
 from happysim.sim.policy import simulated
 from happysim.spec.report import Report
@@ -42,9 +43,11 @@ from happysim.worlds.world import World
 
 _UNSUPPORTED = (ProgramError, DeterminismError, NotReproduced)
 # Once the budget of worlds is used up: how many random runs follow, and their longest virtual time.
-_RUNS, _UNTIL_S = 30, 86_400
+_RUNS, _UNTIL_S, _STEPS = 30, 86_400, 1000
 # The examples of a Hypothesis test get this part of the flag's budget each.
 _SHARE_OF_EXAMPLE = 10
+# A test, and then its real servers.
+_Programs = tuple[Program, ...]
 
 
 class _Search(NamedTuple):
@@ -184,9 +187,10 @@ def _search(search: _Search, main: Callable[[], Any], ends: ExitStack) -> str:
     world = {name: options.pop(name) for name in order_options.OF_WORLD if name in options}
     # Once, so that every run and the counterexample start at the same time.
     made = program(item.originalname, main, **own)
+    programs = made, *real_servers.servers_of(options)
 
     def scenario() -> World:
-        first = World.of(made, **world)
+        first = World.of(*programs, **world)
         # Its paused runs end while the fixtures of the test still exist.
         assert first.tables.programs is not None
         ends.callback(first.tables.programs.close)
@@ -196,9 +200,9 @@ def _search(search: _Search, main: Callable[[], Any], ends: ExitStack) -> str:
     verdict, report = until_raised(scenario, **options)
     is_simple = not (world or own.get("cancels") or own.get("cuts"))  # Only a world has faults.
     if isinstance(verdict, Broken) and ENDED.runs == ended and is_simple and not search.is_marked:
-        _reject_outside_server(made, options.get("seconds"))
+        _reject_outside_server(programs, options.get("seconds"))
     if isinstance(verdict, Broken) and is_simple:
-        _raise_if_expected(item, made, options.get("seconds"))
+        _raise_if_expected(item, programs, options.get("seconds"))
     _raise_outcome(item, verdict, report)
     if isinstance(verdict, Holds):
         gaps = [each for each in verdict.notes if isinstance(each, Unexplored)]
@@ -210,16 +214,18 @@ def _search(search: _Search, main: Callable[[], Any], ends: ExitStack) -> str:
         _fail(f"{item.name}: {verdict}")
     # A breadth-first search that is cut short may not have reached the end of a long test.
     if not is_simple:
-        runs = simulated(seed=1, runs=_RUNS, until=_UNTIL_S, workers=1)
+        runs: Any = simulated(seed=1, runs=_RUNS, until=_UNTIL_S, workers=1)
+        if programs[1:]:  # A real server cannot be simulated.
+            runs = uniform(seed=1, runs=_RUNS, steps=_STEPS)
         _raise_outcome(item, *until_raised(scenario, by=runs, seconds=options.get("seconds")))
     else:
-        _run_at_random(item, made, options.get("seconds"))
+        _run_at_random(item, programs, options.get("seconds"))
     if ENDED.runs == ended:
         raise ProgramError(f"no run of {item.name} reached its end: {verdict.reason}")
     return verdict.reason
 
 
-def _run_at_random(item: pytest.Function, made: Program, seconds: float | None) -> None:
+def _run_at_random(item: pytest.Function, made: _Programs, seconds: float | None) -> None:
     """Fail the test if a random run raises. These runs are fast, because they hash no states."""
     with Watch(seconds, None) as watch:
         try:
@@ -237,17 +243,18 @@ def _run_at_random(item: pytest.Function, made: Program, seconds: float | None) 
         _fail(f"a random run failed:\n{error_as_text(error)}")
 
 
-def _reject_outside_server(made: Program, seconds: float | None) -> None:
+def _reject_outside_server(made: _Programs, seconds: float | None) -> None:
     """Raise `ProgramError` if every random run fails because it finds no server."""
     with suppress(OutOfBudget), Watch(seconds, None):
         if all(_finds_no_server(_error_of(made, seed)) for seed in range(_RUNS)):
             raise ProgramError(
-                f"{made.name} connects to a server that it does not start, and a run has no real "
-                "network; start the server in a fixture"
+                f"{made[0].name} connects to a server that it does not start, and a run has no "
+                "real network; start the server in a fixture, or set the option redis=True or "
+                "postgres=True"
             )
 
 
-def _raise_if_expected(item: pytest.Function, made: Program, seconds: float | None) -> None:
+def _raise_if_expected(item: pytest.Function, made: _Programs, seconds: float | None) -> None:
     """Raise a random run's exception if `xfail(raises=...)` is set, which looks at its class."""
     if any(mark.kwargs.get("raises") for mark in item.iter_markers("xfail")):
         with suppress(OutOfBudget), Watch(seconds, None):
@@ -263,9 +270,9 @@ def _finds_no_server(error: BaseException | None) -> bool:
     return any(map(_finds_no_server, (*inner, error.__cause__ or error.__context__)))
 
 
-def _error_of(made: Program, seed: int) -> Exception | None:
+def _error_of(made: _Programs, seed: int) -> Exception | None:
     try:
-        run_programs(made, seed=seed, seconds=_UNTIL_S)
+        run_programs(*made, seed=seed, seconds=_UNTIL_S)
     except HappysimError:
         raise
     except Exception as error:

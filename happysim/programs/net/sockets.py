@@ -5,14 +5,13 @@ from __future__ import annotations
 import asyncio
 import errno
 import math
-import sys
 from collections.abc import Callable
 from contextvars import Context
 from itertools import count
 from typing import Any
 
 from happysim.programs import packets
-from happysim.programs.frames import callers, package_of
+from happysim.programs.frames import driver_calling
 from happysim.programs.loop import Loop
 from happysim.programs.net.addresses import HERE, is_loopback
 from happysim.programs.net.connections import Route
@@ -23,7 +22,6 @@ from happysim.programs.packets import ANY_PORT, End, Packet, Port
 _FIRST_FREE_PORT, _PORTS_EACH = 32768, 512
 # Far beyond the descriptors that a process has.
 _FIRST_DESCRIPTOR = 1 << 30
-_BELOW_DRIVERS = sys.stdlib_module_names | {"happysim", "anyio"}
 
 
 class Network:
@@ -101,8 +99,7 @@ class Network:
         servers = self.loop.start.servers
         if not servers:
             return None
-        packages = (package_of(each) for each in callers())
-        caller = next((each for each in packages if each not in _BELOW_DRIVERS), "")
+        caller = driver_calling()
         found = [name for name, each in servers.items() if caller in each.kind.drivers]
         found = found or [name for name, each in servers.items() if each.kind.port == port]
         return host if host in found else next(iter(found), None)

@@ -2,6 +2,7 @@
 
 - `process`, `preload`: a private server process, and its virtual clock.
 - `machine`: its cached transitions. `states`: the same, as a search of programs needs them.
+- `outside`: the same server for drivers outside any program, as in imports and fixtures.
 - `redis/`: the engine for Redis.
 
 The client's side of a connection is in `net/server_link.py`, and the choices are in

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import atexit
 import os
+import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -20,7 +21,7 @@ from happysim.sandbox.intercept import surrounded
 
 
 class Input(NamedTuple):
-    """A `request` on the connection `end`; without one, its closing; or else an `event`."""
+    """A `request` on the connection `end`; without one, its closing; an `event`; or nothing."""
 
     end: End | None = None
     request: bytes = b""
@@ -60,6 +61,8 @@ class _Live:
     greetings: dict[tuple[Handshake, bytes], bytes | None] = field(default_factory=dict)
 
 
+# The thread of a `Relay` uses the servers too.
+LOCK = threading.RLock()
 _LIVE: dict[type[Engine], _Live] = {}
 # What a forked child has inherited. It is kept, so that no finalizer talks to the parent's server.
 _INHERITED: list[_Live] = []
@@ -68,11 +71,13 @@ _INHERITED: list[_Live] = []
 @atexit.register
 def stop_servers() -> None:
     """Stop the servers of this process. They start again when they are needed."""
-    while _LIVE:
-        _LIVE.popitem()[1].engine.stop()
+    with LOCK:
+        while _LIVE:
+            _LIVE.popitem()[1].engine.stop()
 
 
 def _disown() -> None:
+    LOCK._at_fork_reinit()  # type: ignore[attr-defined]
     _INHERITED.extend(_LIVE.values())
     _LIVE.clear()
 
@@ -88,6 +93,11 @@ def missing(kind: type[Engine]) -> str:
 
 @contextmanager
 def _live(kind: type[Engine]) -> Iterator[_Live]:
+    with LOCK:
+        yield from _lend(kind)
+
+
+def _lend(kind: type[Engine]) -> Iterator[_Live]:
     """Lend the running server. After an interruption its state is unknown, so it is stopped."""
     if kind not in _LIVE:
         if why := missing(kind):
@@ -170,6 +180,10 @@ class Machine:
         if move.effect.draws > 1:
             move = self._move(state, given, move.now, draw(move.effect.draws))
         return move
+
+    def moved(self, state: State, now: int) -> State:
+        """Return `state` for a world that starts at the time `now`."""
+        return self._move(state, Input(), now, 0).after
 
     def _move(self, state: State, *how: Any) -> Move:
         if how not in state.moves:
@@ -256,7 +270,8 @@ def _name(identity: bytes, now: int) -> str:
 def _apply(engine: Engine, given: Input, now: int, pick: int) -> Effect:
     if given.event is not None:
         return engine.fire(now, given.event)
-    assert given.end is not None
+    if given.end is None:
+        return Effect()
     if given.request:
         return engine.send(now, given.end, given.handshake, given.request, pick)
     return engine.close(now, given.end)

@@ -71,6 +71,7 @@ class Checker:
     overlaps: int
     preemptions: int
     deadline: float
+    servers: tuple[Program, ...] = ()
     notes: set[str] = field(default_factory=set)
     volatile: Volatile = field(default_factory=Volatile)
     # By scene and sequence: the answers of its random runs, and those of all its runs.
@@ -80,6 +81,11 @@ class Checker:
     @property
     def seconds_left(self) -> float:
         return self.deadline - time.perf_counter()
+
+    @property
+    def is_durable(self) -> bool:
+        """Whether anything survives a crash of the app."""
+        return self.folder is not None or bool(self.servers)
 
     @cached_property
     def _clocks(self) -> RealClocks | None:
@@ -109,11 +115,11 @@ class Checker:
 
     @cached_property
     def _sampler(self) -> Sampler:
-        return Sampler(self._app(), self._clients(()), Faults())
+        return Sampler(self._app(), self._clients(()), Faults(), self.servers)
 
     @cached_property
     def _crash_sampler(self) -> Sampler:
-        return Sampler(self._app(), self._clients(()), _CRASH)
+        return Sampler(self._app(), self._clients(()), _CRASH, self.servers)
 
     def _run(self, main: Any, rounds: Rounds, draw: Draw, records: bool = False) -> Sample:
         if self.seconds_left <= 0:
@@ -217,7 +223,7 @@ class Checker:
 
             def judge(answers: Answers, oracle: Any = oracle) -> str:
                 # Without a disk a crash takes all, as its author knows.
-                if trial.kind is Kind.CRASH and self.folder is None:
+                if trial.kind is Kind.CRASH and not self.is_durable:
                     return ""
                 return trial.mismatch(answers, oracle, self.volatile)
 
@@ -244,7 +250,8 @@ class Checker:
         app = self._app(**{"overlaps": 0, **options})
 
         def trial() -> World:
-            return World.of(app, self._clients((*in_turn(scene), *rounds)), faults=faults)
+            requests = self._clients((*in_turn(scene), *rounds))
+            return World.of(app, requests, *self.servers, faults=faults)
 
         @always(trial)
         def answers_are_explained(world: World) -> bool | str:

@@ -24,13 +24,21 @@ from happysim.front.commands.try_app.scene import Plan, Planner
 from happysim.front.commands.try_app.trials import Kind, Status, Trial, trials_of
 from happysim.front.options import UsageError
 from happysim.front.reporting.results import ResultStatus
+from happysim.programs.engine import Engine
 from happysim.programs.http_clients import APP, Request
 from happysim.programs.program import program
+from happysim.programs.server import ENGINES, server_after_outside
+from happysim.programs.servers.outside import redirected
 
 
 def run(options: argparse.Namespace, console: Console) -> int:
     """Make the trials, and report those that fail; returns the exit code."""
-    checker, routes = _checker(options)
+    kinds = [kind for word, kind in ENGINES.items() if getattr(options, word)]
+    with redirected(kinds, real_clock=bool(options.header)):
+        return _run(options, console, *_checker(options, kinds))
+
+
+def _run(options: Any, console: Console, checker: Checker, routes: list[Route]) -> int:
     printer = _Printer(console, sys.stdout)
     budget = Budget(checker, printer.failure)
     logs_in = not any(each.lower().startswith("authorization:") for each in checker.headers)
@@ -48,7 +56,7 @@ def run(options: argparse.Namespace, console: Console) -> int:
             add_trials(options.document, trials, [])
             raise
     # Without a disk, a crash only shows whether the app starts again. That may be left out.
-    if options.folder is None:
+    if not checker.is_durable:
         trials = [e for e in trials if e.kind is not Kind.CRASH or not e.is_open]
     rejected = [each for each in plans if each.is_rejected]
     for line in _summary(trials, rejected):
@@ -139,7 +147,7 @@ def _notes(options: Any, checker: Checker, trials: Sequence[Trial]) -> Iterator[
         counts = " to ".join(map(str, sorted({min(runs), max(runs)})))
         yield f"a sampled trial passed {counts} random runs, and was not searched exhaustively"
     yield f"requests and jobs took 0 s to 0.1 s; up to {options.overlaps + 1} arrived together"
-    if options.folder is None:
+    if not checker.is_durable:
         yield "durability across crashes was not checked: name the app's files with --folder"
     if checker.seconds_left <= 0:
         yield "the time ran out: raise --seconds, pass --overlaps 0, or name a few --request"
@@ -147,7 +155,7 @@ def _notes(options: Any, checker: Checker, trials: Sequence[Trial]) -> Iterator[
     yield from filter(None, [checker.volatile.note(), *notes])
 
 
-def _checker(options: Any) -> tuple[Checker, list[Route]]:
+def _checker(options: Any, kinds: Sequence[type[Engine]]) -> tuple[Checker, list[Route]]:
     given, before = (
         tuple(parse_request(text) for text in each) for each in (options.request, options.before)
     )
@@ -180,6 +188,7 @@ def _checker(options: Any) -> tuple[Checker, list[Route]]:
         options.overlaps,
         options.preemptions,
         deadline,
+        tuple(map(server_after_outside, kinds)),
     )
     return checker, routes
 

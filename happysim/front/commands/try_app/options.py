@@ -35,6 +35,16 @@ def add_try(commands: Any) -> None:
         metavar="PATH",
         help="the folder or file that the app writes to; needed to check what survives a crash",
     )
+    for word, title, variable in (
+        ("postgres", "PostgreSQL", "DATABASE"),
+        ("redis", "Redis", "REDIS"),
+    ):
+        add(
+            f"--{word}",
+            action="store_true",
+            help=f"run the app with a private {title} server, which its driver reaches whatever "
+            f"its URL says; {variable}_URL is set before the app is imported",
+        )
     add(
         "--slow",
         type=float,

@@ -11,12 +11,13 @@ from typing import Any, NamedTuple, TypeVar
 from happysim.errors import HappysimError
 from happysim.model.choice import Faults
 from happysim.model.raised import Raised
-from happysim.programs.config import US_PER_S, in_one_world
+from happysim.programs.config import US_PER_S, Start, in_one_world
 from happysim.programs.errors import StartAgain
 from happysim.programs.http_clients import APP
 from happysim.programs.packets import RESET, Packet
 from happysim.programs.schedulers.node import Program
 from happysim.programs.schedulers.served_run import ServedRun
+from happysim.programs.servers.machine import Input, Move
 from happysim.programs.shims.disk_image import Disk, File
 from happysim.programs.states.cancellation import cancel_text
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET, TURNS_MAX, Running
@@ -69,13 +70,14 @@ class Sampler:
     app: Program
     clients: Program
     faults: Faults
+    servers: tuple[Program, ...] = ()
     notes: set[str] = field(default_factory=set)
 
     def __post_init__(self) -> None:
-        given = [self.app.happysim_start, self.clients.happysim_start]
+        given = [each.happysim_start for each in (self.app, self.clients, *self.servers)]
         starts = in_one_world(given, faults=self.faults)
         self._start, self._isolation = starts[1], Isolation(starts[0])
-        self.notes = starts[0].remarks.fixed
+        self.notes, self._servers = starts[0].remarks.fixed, starts[2:]
 
     def run(
         self, main: Any, arguments: tuple[Any, ...], draw: Draw, records: bool = False
@@ -84,7 +86,7 @@ class Sampler:
         clients = Isolation(replace(self._start, target=main, main=main, arguments=arguments))
         while True:
             runs = [Running(each, TURNS_MAX) for each in (self._isolation, clients)]
-            run = _Recorded(runs, draw, records)
+            run = _Recorded(runs, draw, records, self._servers)
             try:
                 result, raised = run.to_the_end(_DAY_US)[clients.start.name], None
                 run.check_isolation()
@@ -101,8 +103,10 @@ class Sampler:
 
 
 class _Recorded(ServedRun):
-    def __init__(self, runs: list[Running], draw: Draw, records: bool) -> None:
-        super().__init__(runs, draw.seed)
+    def __init__(
+        self, runs: list[Running], draw: Draw, records: bool, servers: list[Start]
+    ) -> None:
+        super().__init__(runs, draw.seed, servers)
         self.app, self.draw, self.records = runs[0], draw, records
         self.steps: list[tuple[str, tuple[str, ...]]] = []
         self.requests = self.opportunities = self.restarts = 0
@@ -173,7 +177,7 @@ class _Recorded(ServedRun):
             return
         event = "it goes on"
         if kind == PACKET:
-            event = _packet_text(what)
+            event = "it goes on" if what.end.server in self.servers else _packet_text(what)
             self.requests += bool(REQUEST_LINE.match(event))
         elif kind == DUE:
             event = run.loop.pending[what][0].text
@@ -183,6 +187,23 @@ class _Recorded(ServedRun):
                 self._perhaps_crash()
             elif (tasks := run.cancellable()) and self._is_due():
                 self._take(cancel_text(tasks[0]), CANCEL, tasks[0]._happysim_number)
+
+    def _serve(self, name: str, given: Input, line: str = "") -> Move:
+        """Record a request to a server. The app may crash before it gets the reply."""
+        move, machine = super()._serve(name, given, line), self.servers[name].server
+        if self.records and (given.request or given.event):
+            replies = machine.replies_text(move.effect)
+            text = f"{machine.input_text(given)}{replies and f' => {replies}'}"
+            self.steps.append((f"{text}{line and f' ({line})'}", ()))
+        is_served = self.draw.crashes and self.draw.interrupted == self.requests - 1
+        has_changed = given.request and move.after is not move.before
+        if is_served and has_changed and not self.was_interrupted and self._is_due():
+            self._restart("crash", self._disk(), loses=False)
+        return move
+
+    def _disk(self) -> Disk:
+        folder = self.app.surroundings.folder
+        return () if folder is None else surrounded(None, folder.disk)
 
     def _is_due(self) -> bool:
         """Count an opportunity to interrupt the request, and return whether it is the one."""
@@ -210,6 +231,7 @@ class _Recorded(ServedRun):
         for end in old.loop.network.ends:
             self._send(Packet(RESET, end.other))
         self.now -= 1
+        self._enter(old)
         old.close()
         self._enter(None)
         self.app = self.runs[APP] = Running(old.isolation, TURNS_MAX)

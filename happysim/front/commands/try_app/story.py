@@ -44,7 +44,7 @@ def steps_of(verdict: Broken) -> list[Step]:
     world = first_world(verdict.of.scenario, verdict.start)
     run = follow(world, verdict.schedule or (), verdict.of)
     steps = map(program_step, run.schedule, run.worlds, [*run.worlds[1:], None])
-    return [(each.event, each.notes) for each in steps if each and each.drawn.node == APP]
+    return [(each.event, each.notes) for each in steps if each and each.drawn.node != "clients"]
 
 
 def story(scene: Sequence[Request], steps: Sequence[Step], reason: str, focus: int) -> Story:

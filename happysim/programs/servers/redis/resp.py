@@ -12,6 +12,7 @@ from happysim.programs.engine import ServerError
 Command = tuple[bytes, ...]
 _BULK, _AGGREGATE = b"$=!", b"*~>%|"
 _WORD = re.compile(r"[^\s'\"]+")
+_TOKEN = re.compile(r"(?!\d{24})([0-9a-f]{8})[0-9a-f]{16,}")
 _WORD_MAX, _LINE_MAX = 40, 160
 
 
@@ -111,6 +112,7 @@ def encoded(*words: Any) -> bytes:
 def word_text(word: bytes) -> str:
     """Return a key or a value as a short text, in quotes if it needs them."""
     text = word[: 4 * _LINE_MAX].decode(errors="backslashreplace")
+    text = _TOKEN.sub(r"\1...", text)
     if _WORD.fullmatch(text) and text.isprintable():
         return _cut(text, _WORD_MAX)
     return repr(_cut(" ".join(text.split()), _WORD_MAX))

@@ -1,0 +1,46 @@
+"""The options `redis=` and `postgres=` of checked tests: private servers for tests and fixtures."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack
+from typing import Any
+
+import pytest
+
+from happysim.programs.engine import ServerError
+from happysim.programs.program import Program
+from happysim.programs.server import ENGINES, server_after_outside
+from happysim.programs.servers.outside import redirected
+
+_REDIRECTION = pytest.StashKey[ExitStack]()
+
+
+def redirect(options: dict[str, Any], until: pytest.Item | pytest.Config) -> None:
+    """Lead drivers to the servers that `options` name, `until` a test or the session has ended."""
+    stack = ExitStack()
+    kinds = [kind for word, kind in ENGINES.items() if options.get(word)]
+    try:
+        stack.enter_context(redirected(kinds, options.get("real_clocks", True)))
+    except ServerError as error:
+        if isinstance(until, pytest.Config):
+            raise pytest.UsageError(f"--every-order: {error}") from None
+        pytest.fail(str(error), pytrace=False)
+    if isinstance(until, pytest.Config):
+        until.add_cleanup(stack.close)
+    else:
+        until.stash[_REDIRECTION] = stack
+
+
+def end_redirection(item: pytest.Item) -> None:
+    """Undo what `redirect` has done for `item`."""
+    item.stash.get(_REDIRECTION, ExitStack()).close()
+
+
+def servers_of(options: dict[str, Any]) -> list[Program]:
+    """Remove the servers from `options`, and declare them. A function is a server's `setup`."""
+    given = {kind: options.pop(word, None) for word, kind in ENGINES.items()}
+    return [
+        server_after_outside(kind, None if setup is True else setup)
+        for kind, setup in given.items()
+        if setup
+    ]

@@ -1,0 +1,249 @@
+"""Leads drivers to a private server outside any program: in imports, and in a test's fixtures.
+
+A thread serves real sockets there, by the same `Machine` as a search. What they write is the state
+in which later worlds start. Requests run at once, and a timeout that a client waits for expires at
+once.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import selectors
+import socket
+import ssl
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass
+from functools import cache, partial, wraps
+from itertools import count
+from typing import Any
+from weakref import WeakSet
+
+from happysim.programs.engine import Engine, Handshake, ServerError
+from happysim.programs.frames import driver_calling, is_aside
+from happysim.programs.net.addresses import HERE
+from happysim.programs.packets import End
+from happysim.programs.servers.machine import LOCK, Input, Machine, State, missing
+from happysim.programs.servers.process import PrivateServer
+from happysim.programs.shims.libraries import lead_libraries
+from happysim.sandbox.intercept import here, surrounded, watch
+from happysim.sandbox.virtual import WALL_START_NS
+
+_CHUNK_BYTES = 1 << 16
+
+
+@dataclass
+class _Client:
+    sock: socket.socket
+    end: End
+    handshake: Handshake = ()
+    has_asked: bool = False
+    unread: bytes = b""
+
+
+class Relay:
+    """Listens at `path`, in a private `folder`. The socket's name is the one that libpq expects."""
+
+    def __init__(self, kind: type[Engine]) -> None:
+        self.kind, self.has_real_clock = kind, False
+        self._machine = Machine(kind, kind.title, lambda machine, empty: empty)
+        self._state = self._machine.empty(WALL_START_NS // 1000)
+        self._error: ServerError | None = None
+        self._clients: dict[End, _Client] = {}
+        self._files = PrivateServer(kind.title)
+        self.folder = self._files.folder
+        self.path = str(self.folder / f".s.PGSQL.{kind.port}")
+        self._selector = selectors.DefaultSelector()
+        listener = socket.socket(socket.AF_UNIX)
+        listener.bind(self.path)
+        listener.listen()
+        self._selector.register(listener, selectors.EVENT_READ)
+        self._numbers = count()
+        threading.Thread(target=self._serve, name="happysim relay", daemon=True).start()
+
+    def state_at(self, now: int) -> State:
+        """Return the state that its clients have left, without their connections, at `now`."""
+        with LOCK:
+            self._serve_ready()
+            if self._error is not None:
+                error, self._error = self._error, None
+                raise error
+            state = self._state
+            for end in state.survey.sessions:
+                state = self._machine.step(state, Input(end), self._now, _first).after
+            return self._machine.moved(state, now)
+
+    def _now(self) -> int:
+        now = time.time_ns() if self.has_real_clock else WALL_START_NS  # noqa: TID251
+        return now // 1000
+
+    def _serve(self) -> None:
+        while True:
+            self._selector.select()
+            with LOCK:
+                self._serve_ready()
+
+    def _serve_ready(self) -> None:
+        while ready := self._selector.select(0):
+            key: Any = ready[0][0]
+            if key.data is None:
+                end = End("outside", "", 0, next(self._numbers), True)
+                client = self._clients[end] = _Client(key.fileobj.accept()[0], end)
+                self._selector.register(client.sock, selectors.EVENT_READ, client)
+                continue
+            try:
+                self._read(key.data)
+            except ServerError as error:  # Its client sees the connection close.
+                self._error = self._error or error
+                self._close(key.data)
+
+    def _read(self, client: _Client) -> None:
+        data = b""
+        with suppress(OSError):
+            data = client.sock.recv(_CHUNK_BYTES)
+        if not data:
+            self._close(client)
+            return
+        client.unread += data
+        while size := self.kind.split(client.unread, client.handshake):
+            request, client.unread = client.unread[:size], client.unread[size:]
+            reply = None if client.has_asked else self._machine.greet(client.handshake, request)
+            if reply is None:
+                client.has_asked = True
+                self._run(Input(client.end, request, client.handshake))
+            else:
+                client.handshake += (request,)
+                _send(client, reply)
+
+    def _close(self, client: _Client) -> None:
+        del self._clients[client.end]
+        self._selector.unregister(client.sock)
+        client.sock.close()
+        if client.end in self._state.survey.sessions:
+            self._run(Input(client.end))
+
+    def _run(self, given: Input | None) -> None:
+        while given is not None:
+            move = self._machine.step(self._state, given, self._now, _first)
+            self._state = move.after
+            for end, data in move.effect.replies:
+                if end in self._clients:
+                    _send(self._clients[end], data)
+            events = [each for each in self._state.survey.events if not each.is_passive]
+            given = Input(event=min(events, key=lambda each: each.at or 0)) if events else None
+
+
+def _first(outcomes: int) -> int:
+    return 0
+
+
+def _send(client: _Client, data: bytes) -> None:
+    with suppress(OSError):  # It has gone, which the next read shows.
+        client.sock.sendall(data) if data else client.sock.shutdown(socket.SHUT_RDWR)
+
+
+@cache
+def _relay(kind: type[Engine], pid: int) -> Relay:
+    return Relay(kind)
+
+
+# The kinds whose drivers are redirected now, and the sockets that were.
+_ACTIVE: list[type[Engine]] = []
+_REDIRECTED: WeakSet[socket.socket] = WeakSet()
+
+
+def relay_of(kind: type[Engine]) -> Relay | None:
+    """Return the relay for the drivers of `kind`, if they are redirected now."""
+    return surrounded(None, _relay, kind, surrounded(None, os.getpid)) if kind in _ACTIVE else None
+
+
+@contextmanager
+def redirected(kinds: Sequence[type[Engine]], real_clock: bool) -> Iterator[None]:
+    """Lead the drivers of `kinds` to private servers, and set the variables with their URLs.
+
+    Raises `ServerError` if a server is not installed.
+    """
+    with ExitStack() as stack:
+        for kind in kinds:
+            if why := missing(kind):
+                raise ServerError(why)
+            _install()
+            _ACTIVE.append(kind)
+            stack.callback(_ACTIVE.remove, kind)
+            stack.callback(_set_variable, kind.variable, os.environ.get(kind.variable))
+            _set_variable(kind.variable, kind.url.format(name=kind.title.lower()))
+            _relay(kind, os.getpid()).has_real_clock = real_clock
+        yield
+
+
+def _set_variable(name: str, value: str | None) -> None:
+    if value is None:
+        os.environ.pop(name, None)
+    else:
+        os.environ[name] = value
+
+
+# -- Python's sockets ----------------------------------------------------------------------------
+
+
+def _relay_of_caller() -> Relay | None:
+    if not _ACTIVE or (here.surroundings is not None and not is_aside()):
+        return None
+    package = driver_calling()
+    return next((relay_of(each) for each in _ACTIVE if package in each.drivers), None)
+
+
+def _connect(real: Any, sock: socket.socket, address: Any) -> Any:
+    if (relay := _relay_of_caller()) is None:
+        return real(sock, address)
+    with socket.socket(socket.AF_UNIX) as link:
+        socket.SocketType.connect(link, relay.path)
+        link.settimeout(sock.gettimeout())
+        os.dup2(link.fileno(), sock.fileno(), inheritable=False)
+    _REDIRECTED.add(sock)
+    return 0 if real.__name__ == "connect_ex" else None
+
+
+def _set_option(real: Any, sock: socket.socket, level: int, *more: Any) -> None:
+    if level != socket.IPPROTO_TCP or sock not in _REDIRECTED:
+        real(sock, level, *more)
+
+
+def _look_up(real: Any, host: Any, *more: Any, **how: Any) -> Any:
+    return real(host if _relay_of_caller() is None else HERE, *more, **how)
+
+
+def _look_up_in_loop(real: Any, loop: Any, host: Any, *more: Any, **how: Any) -> Any:
+    return _look_up(partial(real, loop), host, *more, **how)
+
+
+def _wrap(real: Any, context: Any, sock: socket.socket, *more: Any, **how: Any) -> Any:
+    return sock if sock in _REDIRECTED else real(context, sock, *more, **how)
+
+
+@cache
+def _install() -> None:
+    """Patch the functions for good, on top of the sandbox's own patches."""
+    watch()
+    lead_libraries()
+    _patch(socket.socket, "connect", _connect)
+    _patch(socket.socket, "connect_ex", _connect)
+    _patch(socket.socket, "setsockopt", _set_option)
+    _patch(socket, "getaddrinfo", _look_up)
+    _patch(asyncio.BaseEventLoop, "getaddrinfo", _look_up_in_loop)
+    _patch(ssl.SSLContext, "wrap_socket", _wrap)
+
+
+def _patch(owner: Any, name: str, instead: Callable[..., Any]) -> None:
+    real = getattr(owner, name)
+
+    @wraps(real)
+    def call(*args: Any, **how: Any) -> Any:
+        if not (_ACTIVE or _REDIRECTED) or (here.surroundings is not None and not is_aside()):
+            return real(*args, **how)
+        return instead(real, *args, **how)
+
+    setattr(owner, name, call)

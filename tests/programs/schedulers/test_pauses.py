@@ -1,0 +1,54 @@
+"""`Faults(pauses=...)` stalls a program past the timers of others, with no real server."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+
+import pytest
+
+from happysim import Faults, ScenarioError, Script, World, always, check, program
+
+
+async def waits_for_greeting() -> None:
+    heard = asyncio.Event()
+    await asyncio.start_server(lambda reader, writer: heard.set(), port=80)
+    await asyncio.wait_for(heard.wait(), 5)
+
+
+async def greets() -> None:
+    await asyncio.sleep(1)
+    await asyncio.open_connection("host", 80)
+
+
+def verdict_on(*programs, **faults):
+    return check(always(lambda: World.of(*programs, faults=Faults(**faults)))(lambda world: True))
+
+
+@pytest.mark.parametrize(
+    ("faults", "holds"),
+    [({}, True), ({"pauses": 1}, False), ({"pauses": 1, "pause_max": 2}, True)],
+)
+def test_a_pause_outlasts_a_timeout_of_another_program(faults, holds: bool) -> None:
+    programs = program("host", waits_for_greeting, overlaps=0), program("guest", greets)
+    assert verdict_on(*programs, **faults).holds == holds
+
+
+def measures() -> None:
+    began = time.monotonic()
+    time.sleep(1)
+    assert time.monotonic() - began < 60
+
+
+def test_a_program_that_reads_its_clock_notices_a_pause() -> None:
+    assert verdict_on(program("a", measures), pauses=1).broken
+    assert verdict_on(program("a", measures), pauses=1, pause_max=30).holds
+
+
+def test_bad_input_is_rejected() -> None:
+    with pytest.raises(ScenarioError, match="whole number"):
+        Faults(pauses=-1)
+    with pytest.raises(ScenarioError, match="seconds above 0"):
+        Faults(pauses=1, pause_max=0)
+    with pytest.raises(ScenarioError, match="untimed"):
+        World.of(program("a", measures), Script("b", lambda: (yield)), faults=Faults(pauses=1))

@@ -1,0 +1,279 @@
+"""A search finds the orders and the faults that break clients of Redis, and passes their fixes."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+import time
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+from happysim import (
+    Faults,
+    ProgramError,
+    ScenarioError,
+    Script,
+    World,
+    check,
+    no_deadlock,
+    program,
+    quiescent,
+    redis_server,
+    show,
+    simulate,
+)
+from tests.support.commands import Command, commands
+from tests.support.redis import connect, needs_redis, redis
+
+pytestmark = needs_redis
+
+
+@pytest.fixture
+def happysim_command():
+    yield from commands()
+
+
+def verdict_on(*programs, holds=lambda world: True, faults=None, **options):
+    def scenario() -> World:
+        return World.of(redis_server("db", **options), *programs, faults=faults)
+
+    return check(quiescent(scenario)(holds))
+
+
+def pair(function, *arguments):
+    return [program(name, function, *arguments) for name in ("ann", "bob")]
+
+
+def is_count(count: int):
+    return lambda world: world["db"].query("GET", "n") == str(count)
+
+
+def adds():
+    store = connect()
+    store.set("n", int(store.get("n") or 0) + 1)
+
+
+def adds_watching():
+    def add(pipe):
+        old = int(pipe.get("n") or 0)
+        pipe.multi()
+        pipe.set("n", old + 1)
+
+    connect().transaction(add, "n")
+
+
+def test_a_lost_update_is_found_and_reads_as_commands_with_their_lines() -> None:
+    verdict = verdict_on(*pair(adds), holds=is_count(2))
+    line = adds.__code__.co_firstlineno + 2
+    assert verdict.broken
+    assert len(verdict.schedule) == 5  # The start, and two commands each: a handshake is no step.
+    assert f"GET n => nil (test_redis_search.py, line {line}" in show(verdict)
+
+
+def test_watch_fixes_it() -> None:
+    assert verdict_on(*pair(adds_watching), holds=is_count(2)).holds
+
+
+async def reads_twice(is_transaction):
+    async with redis.asyncio.Redis(host="anywhere.invalid") as store:
+        first, second = await store.pipeline(is_transaction).get("n").get("n").execute()
+        assert first == second
+
+
+@pytest.mark.parametrize("is_transaction", [False, True])
+def test_a_pipeline_is_atomic_only_as_a_transaction(is_transaction: bool) -> None:
+    verdict = verdict_on(program("ann", reads_twice, is_transaction), program("bob", adds))
+    assert verdict.holds == is_transaction
+
+
+def adds_later():
+    time.sleep(0.01)
+    adds()
+
+
+@pytest.mark.parametrize(("latency", "holds"), [(0, True), ((0, 0.01), False)])
+def test_latency_decides_which_commands_can_overlap(latency, holds: bool) -> None:
+    programs = program("ann", adds), program("bob", adds_later)
+    assert verdict_on(*programs, holds=is_count(2), latency=latency).holds == holds
+
+
+async def logs_in_order():
+    async def add():
+        seen.append(await store.incr("n"))
+
+    async with redis.asyncio.Redis() as store:
+        seen = []
+        await asyncio.gather(add(), add())
+    assert seen == [1, 2]
+
+
+def test_replies_on_two_connections_arrive_in_any_order() -> None:
+    assert verdict_on(program("ann", logs_in_order)).broken
+
+
+def retries(command):
+    store = connect()
+    for _ in range(2):
+        with suppress(redis.ConnectionError):
+            return store.execute_command(*command)
+
+
+@pytest.mark.parametrize(("command", "holds"), [("INCR n", False), ("SET n 1", True)])
+def test_a_retry_after_a_lost_reply_has_to_be_idempotent(command: str, holds: bool) -> None:
+    ann = program("ann", retries, command.split())
+    assert verdict_on(ann, holds=is_count(1), faults=Faults(drops=1)).holds == holds
+
+
+def tries_once():
+    with suppress(redis.ConnectionError):
+        connect().incr("n")
+
+
+@pytest.mark.parametrize("faults", [Faults(drops=1), Faults(crashes=1)])
+def test_a_request_can_be_lost_or_repeated(faults: Faults) -> None:
+    seen = set()
+    holds = lambda world: seen.add(world["db"].query("GET n")) or True  # noqa: E731
+    assert verdict_on(program("ann", tries_once), holds=holds, faults=faults).holds
+    assert seen == ({None, "1"} if faults.drops else {"1", "2"})
+
+
+def waits_for_job():
+    connect(socket_timeout=None).blpop("jobs")
+
+
+def test_a_blocking_command_that_nobody_serves_is_a_deadlock() -> None:
+    def scenario() -> World:
+        return World.of(redis_server("db"), program("ann", waits_for_job))
+
+    assert check(no_deadlock(scenario)).broken
+
+
+def takes():
+    return connect().blpop("jobs", 1) is not None
+
+
+def pushes():
+    time.sleep(0.5)
+    connect().rpush("jobs", "a")
+
+
+def test_either_waiter_can_get_the_job() -> None:
+    seen = set()
+    holds = lambda world: seen.add((world["ann"].result, world["bob"].result)) or True  # noqa: E731
+    assert verdict_on(*pair(takes), program("cat", pushes), holds=holds).holds
+    assert seen == {(True, False), (False, True)}
+
+
+def checks_then_acts():
+    store, began = connect(socket_timeout=0.5), time.monotonic()
+    store.set("lease", 1, ex=30)
+    if time.monotonic() - began < 1:
+        assert store.get("lease")
+
+
+@pytest.mark.parametrize(("pauses", "holds"), [(0, True), (1, False)])
+def test_a_pause_falls_between_a_check_of_the_clock_and_the_request(pauses, holds) -> None:
+    verdict = verdict_on(program("ann", checks_then_acts), faults=Faults(pauses=pauses))
+    assert verdict.holds == holds
+    assert holds or "assert None" in str(verdict)  # And not a timeout of the socket.
+
+
+def outlives_its_lease():
+    store, done = connect(), threading.Event()
+    store.set("lease", 1, px=100)
+    other = threading.Thread(target=lambda: done.wait(0.5) or store.set("n", 1))
+    other.start()
+    store.ping()
+    done.set()
+    other.join()
+
+
+def test_one_thread_can_pause_while_another_goes_on() -> None:
+    ann = program("ann", outlives_its_lease, latency=0)
+    holds = lambda world: world["db"].query("GET", "n") is None  # noqa: E731
+    assert verdict_on(ann, holds=holds).holds
+    assert "pause" in show(verdict_on(ann, holds=holds, faults=Faults(pauses=1)))
+
+
+async def caches():
+    async with redis.asyncio.Redis(db=4) as store:
+        await store.set("n", 1, ex=60)
+
+
+def test_a_property_sees_the_keys_of_a_setup_before_they_expire() -> None:
+    def holds(world: World) -> bool:
+        db = world["db"]
+        db.query("DEL", "n")
+        is_read = db.run(lambda: redis.Redis(db=4).getdel("n")) == b"1"
+        return is_read and db.query("TTL", "n") == 60 and db.query("GET", "n", db=0) is None
+
+    idle = program("ann", waits_for_job, daemon=True)
+    assert verdict_on(idle, holds=holds, setup=caches).holds
+
+
+def writes_to_both():
+    redis.Redis(host="other").set("n", 2)
+    connect().set("n", 1)
+
+
+def test_a_host_name_selects_one_of_two_servers() -> None:
+    holds = lambda world: [world[n].query("GET n") for n in ("db", "other")] == ["1", "2"]  # noqa: E731
+    assert verdict_on(redis_server("other"), program("ann", writes_to_both), holds=holds).holds
+
+
+PROPERTY = """
+import redis
+from happysim import *
+
+store = redis.Redis(host="anywhere.invalid")
+
+def add():
+    if store.set("lock", 1, nx=True, ex=1):
+        store.set("n", int(store.get("n") or 0) + 1)
+        store.delete("lock")
+        return 1
+    return 0
+
+def later():
+    __import__("time").sleep(2)
+    return add()
+
+def scenario():
+    workers = program("ann", add), program("bob", later)
+    return World.of(redis_server("db"), *workers, faults=Faults(pauses=1))
+
+@quiescent(scenario)
+def counted(world):
+    return int(world["db"].query("GET", "n")) == world["ann"].result + world["bob"].result
+"""
+
+
+def test_a_counterexample_is_saved_and_replayed(happysim_command: Command, tmp_path: Path) -> None:
+    (tmp_path / "counting.py").write_text(PROPERTY)
+    code, output = happysim_command(tmp_path, ["check", "counting.py", "--save", "kept"])
+    assert code == 1, output
+    (trace,) = tmp_path.rglob("*.trace")
+    assert "pause ann" in trace.read_text()
+    (tmp_path / "counting.py").write_text(f"\n\n{PROPERTY}")
+    code, output = happysim_command(tmp_path, ["replay", str(trace)])
+    assert code == 1, output
+    assert "counting.py, line 11" in output
+
+
+def test_bad_input_is_rejected_with_a_remedy() -> None:
+    def talks():
+        yield from ()
+
+    ann = program("ann", adds)
+    with pytest.raises(ScenarioError, match=r"cannot be simulated.*uniform"):
+        simulate(lambda: World.of(redis_server("db"), ann), until=1)
+    with pytest.raises(ScenarioError, match="write its clients as programs"):
+        World.of(redis_server("db"), ann, Script("bob", talks))
+    with pytest.raises(ScenarioError, match="cannot crash"):
+        World.of(redis_server("db"), ann, faults=Faults(crashes=1, crashable=("db",)))
+    with pytest.raises(ScenarioError, match="setup of server db raised ZeroDivisionError"):
+        World.of(redis_server("db", setup=lambda: 1 / 0), ann)
+    with pytest.raises(ProgramError, match="unknown command"):
+        World.of(redis_server("db"), ann)["db"].query("NONSENSE")

@@ -1,0 +1,21 @@
+"""What tests of the real Redis server share."""
+
+from __future__ import annotations
+
+import os
+from typing import Any
+
+import pytest
+
+from happysim.programs.servers.machine import missing
+from happysim.programs.servers.preload import unsupported
+from happysim.programs.servers.redis.engine import Redis
+
+redis = pytest.importorskip("redis")
+_WHY = unsupported() or missing(Redis)
+needs_redis = pytest.mark.skipif(bool(_WHY), reason=_WHY)
+
+
+def connect(**options: Any) -> Any:
+    """Return a client of the world's server."""
+    return redis.Redis.from_url(os.environ["REDIS_URL"], **options)
