@@ -15,6 +15,9 @@ from typing import NamedTuple
 import pytest
 
 from happysim import ChainServer, FencedStore, Host, LeaderElection, PaxosNode, RaftNode
+from happysim.programs.servers.machine import missing
+from happysim.programs.servers.preload import unsupported
+from happysim.programs.servers.redis.engine import Redis
 from happysim.protocols.election import BullyStrategy
 from happysim.protocols.multi_leader import LastWriterWins
 from properties.broken.crdt import GossipsOnce
@@ -136,6 +139,7 @@ OTHERS = {
     "custom_protocol": "pytest custom_protocol",
     "external": "happysim check external/check_voter.py",
     "fastapi_app.py": "happysim try fastapi_app:app",
+    "redis_lock.py": "python redis_lock.py",
     "stale_read.edn": "happysim history check stale_read.edn",
 }
 
@@ -226,6 +230,17 @@ def test_the_asyncio_race_is_found_and_the_lock_fixes_it(
     runpy.run_path(str(EXAMPLES / "asyncio_race.py"), run_name="__main__")
     output = capsys.readouterr().out
     assert_in_order(output, ["Broken", "the balance is -60", "With the lock: Holds (exhaustive"])
+
+
+def test_a_stalled_holder_of_a_redis_lock_loses_a_deposit_unless_it_is_fenced(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    pytest.importorskip("redis")
+    if why := unsupported() or missing(Redis):
+        pytest.skip(why)
+    runpy.run_path(str(EXAMPLES / "redis_lock.py"), run_name="__main__")
+    expected = ["Broken", "pause", "lock expires", "balance of 10", "token: Holds (exhaustive"]
+    assert_in_order(capsys.readouterr().out, expected)
 
 
 def test_the_custom_protocol_passes_its_tests_and_its_saved_trace(tmp_path: Path) -> None:

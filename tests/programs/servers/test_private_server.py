@@ -25,8 +25,9 @@ pytestmark = needs_redis
 
 
 @pytest.fixture
-def happysim_command():
-    yield from commands()
+def happysim_command(decoy: str) -> Iterator[Command]:
+    with commands(os.environ | {"COLUMNS": "200"}, 120) as run:
+        yield run
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""A program gets the replies that a plain Redis server gives, on a virtual clock, on every start."""
+"""A program gets the replies that a plain Redis server gives, in virtual time, on every start."""
 
 from __future__ import annotations
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import threading
 import time
 from contextlib import suppress
@@ -32,7 +33,8 @@ pytestmark = needs_redis
 
 @pytest.fixture
 def happysim_command():
-    yield from commands()
+    with commands(os.environ | {"COLUMNS": "200"}, 120) as run:
+        yield run
 
 
 def verdict_on(*programs, holds=lambda world: True, faults=None, **options):
