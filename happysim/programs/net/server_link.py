@@ -6,6 +6,7 @@ becomes one packet, which carries the handshake, and the line of the user's code
 
 from __future__ import annotations
 
+import asyncio
 import os
 import re
 import sys
@@ -15,14 +16,16 @@ from typing import Any
 
 from happysim.programs import packets
 from happysim.programs.engine import Handshake, ServerError
-from happysim.programs.frames import own_caller, place
+from happysim.programs.frames import callers, frames_of, nearest_own, place
 from happysim.programs.heap.patches import change_variable
 from happysim.programs.net import tls
 from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.packets import End, Packet
+from happysim.sandbox.cpython import locals_of
 from happysim.sandbox.intercept import surrounded
 
 _SIZE_BYTES = 4
+_WAIT_FOR = asyncio.wait_for.__code__
 
 
 def packed(handshake: Handshake, request: bytes) -> bytes:
@@ -104,8 +107,19 @@ class ServerEndpoint(Endpoint):
             return
         self.has_asked = self.is_owed = True
         self.subscribes = self.subscribes or machine.kind.subscribes(request)
-        line = place(own_caller(self.network.loop.start.ownership))
+        line = _line(self.network.loop)
         self.network.send(Packet(packets.DATA, self.far, packed(self.handshake, request), line))
+
+
+def _line(loop: Any) -> str:
+    """Return the user's line that sends a request. Before Python 3.12, `wait_for` starts a task."""
+    frames = [*callers()]
+    task = asyncio.current_task(loop) if asyncio._get_running_loop() is loop else None
+    for other in loop.tasks if task is not None and sys.version_info < (3, 12) else ():
+        waiting = frames_of(other) if other is not task else []
+        if waiting and waiting[0].f_code is _WAIT_FOR and locals_of(waiting[0]).get("fut") is task:
+            frames += waiting
+    return place(nearest_own(frames, loop.start.ownership))
 
 
 @cache

@@ -140,7 +140,7 @@ class PausingSystem(System):
         paused = {each.owner for each in moment.timeline.events if _is_resume(each.packet)}
         if paused:
             found = [*self._while_paused(moment, found, paused)]
-        is_busy = any(each.is_busy for each in moment.programs)
+        is_busy = moment.unstarted or any(each.is_busy for each in moment.programs)
         if self._has(moment, "pauses") and not is_busy and found and found[0][0] != ENDS:
             found += self._pauses(moment, found, paused)
         return found
@@ -176,7 +176,9 @@ class PausingSystem(System):
                 kind, end, *_ = event.packet
                 is_of_one = end.server in self._world.servers and kind == packets.DATA
             if is_of_one and local.waits.is_concurrent:
-                option = f"pause before {text}", PausingChange.delay, *arguments, *bounds
+                what = "the reply " * (event.packet is not None and event.owner == name)
+                what += text if self.is_alone else text.partition(": ")[2]
+                option = f"pause {name} before {what}", PausingChange.delay, *arguments, *bounds
                 found[f"{name} {arguments[0]}"] = option
         return [*found.values()]
 

@@ -214,7 +214,7 @@ class ServedSystem(PausingSystem):
         for each in self._servers.values():
             way = each.moves[:1]
             for move in each.moves[1:]:
-                way += [move] * (move.before is way[-1].after)
+                way += [move] * (move.before.name == way[-1].after.name)
             if way:
                 surrounded(None, each.machine.confirm, way)
 

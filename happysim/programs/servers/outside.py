@@ -190,8 +190,8 @@ def _set_variable(name: str, value: str | None) -> None:
 
 
 def _relay_of_caller() -> Relay | None:
-    if not _ACTIVE or (here.surroundings is not None and not is_aside()):
-        return None
+    if LOCK._is_owned():  # type: ignore[attr-defined]
+        return None  # An engine connects to its server, for a driver further up the stack.
     package = driver_calling()
     return next((relay_of(each) for each in _ACTIVE if package in each.drivers), None)
 

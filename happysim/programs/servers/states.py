@@ -76,7 +76,7 @@ class ServerStates(States):
         self.moves: list[Move] = []
 
     def down(self, disk: Disk) -> Local:
-        return self.known.setdefault("down", ServerLocal("down"))
+        return self.known.setdefault("down", ServerLocal("down", ends=_Sessions()))
 
     def step(self, local: Any, happened: tuple[Any, ...], scheduler: Scheduler) -> Step:
         kind, what = happened[:2]

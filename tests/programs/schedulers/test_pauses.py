@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import asyncio
+import socket
 import time
 
 import pytest
@@ -10,15 +10,15 @@ import pytest
 from happysim import Faults, ScenarioError, Script, World, always, check, program
 
 
-async def waits_for_greeting() -> None:
-    heard = asyncio.Event()
-    await asyncio.start_server(lambda reader, writer: heard.set(), port=80)
-    await asyncio.wait_for(heard.wait(), 5)
+def waits_for_greeting() -> None:
+    with socket.create_server(("", 80)) as listener:
+        listener.settimeout(5)
+        listener.accept()[0].close()
 
 
-async def greets() -> None:
-    await asyncio.sleep(1)
-    await asyncio.open_connection("host", 80)
+def greets() -> None:
+    time.sleep(1)
+    socket.create_connection(("host", 80)).close()
 
 
 def verdict_on(*programs, **faults):
@@ -30,7 +30,7 @@ def verdict_on(*programs, **faults):
     [({}, True), ({"pauses": 1}, False), ({"pauses": 1, "pause_max": 2}, True)],
 )
 def test_a_pause_outlasts_a_timeout_of_another_program(faults, holds: bool) -> None:
-    programs = program("host", waits_for_greeting, overlaps=0), program("guest", greets)
+    programs = program("host", waits_for_greeting), program("guest", greets)
     assert verdict_on(*programs, **faults).holds == holds
 
 

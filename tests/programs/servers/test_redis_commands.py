@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from happysim import ProgramError, World, always, check, explore, program, reachable, run_programs
+from happysim import ProgramError, World, always, check, program, run_programs
 from happysim import redis_server as server
 from happysim.programs.servers.machine import stop_servers
 from happysim.programs.servers.redis.engine import Redis
@@ -85,7 +85,7 @@ def test_the_replies_are_those_of_a_plain_server(plain: str, protocol: int) -> N
 
 
 def ages():
-    store = connect()
+    store = connect(socket_timeout=None)
     store.set("key", 1, ex=3600)
     time.sleep(1800)
     found = [store.ttl("key"), store.time()[0] - time.time(), store.xadd("log", {"a": 1})]
@@ -109,7 +109,7 @@ async def relays():
         await listener.subscribe("news")
         await listener.get_message(timeout=1)
         taking = asyncio.create_task(store.blpop("jobs"))
-        await asyncio.sleep(60)
+        await asyncio.sleep(2)
         async with store.lock("lock", timeout=5):
             await store.pipeline().rpush("jobs", "a").publish("news", "b").execute()
         message = await listener.get_message(timeout=1)
@@ -169,10 +169,10 @@ def popping(count=None) -> World:
 
 
 def test_spop_is_a_choice_of_each_member() -> None:
-    goals = [
-        reachable(popping)(lambda w, m=each: w["a"].result == m) for each in (b"a", b"b", b"c")
-    ]
-    assert all(each.holds for each in explore(popping, *goals).verdicts.values())
+    seen = set()
+    verdict = check(always(popping)(lambda world: seen.add(world["a"].result) or True))
+    assert verdict.holds
+    assert seen == {None, b"a", b"b", b"c"}
 
 
 def test_a_draw_that_is_not_enumerated_is_named_in_the_verdict() -> None:

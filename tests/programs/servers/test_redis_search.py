@@ -39,7 +39,7 @@ def happysim_command():
 
 def verdict_on(*programs, holds=lambda world: True, faults=None, **options):
     def scenario() -> World:
-        return World.of(redis_server("db", **options), *programs, faults=faults)
+        return World.of(*programs, redis_server("db", **options), faults=faults)
 
     return check(quiescent(scenario)(holds))
 
@@ -216,8 +216,8 @@ def test_a_property_sees_the_keys_of_a_setup_before_they_expire() -> None:
 
 
 def writes_to_both():
-    redis.Redis(host="other").set("n", 2)
-    connect().set("n", 1)
+    redis.Redis(host="db").set("n", 1)
+    connect().set("n", 2)  # REDIS_URL names the first one.
 
 
 def test_a_host_name_selects_one_of_two_servers() -> None:
