@@ -1,7 +1,8 @@
 """Brings the process of an external node into a state, by `start` and the inputs since.
 
 A child never loads a state. Every replayed reply is compared with the recorded one, so each replay
-also tests that the child is deterministic.
+also tests that the child is deterministic. If the process is in a state with the wanted key,
+as after an ignored message, nothing is replayed.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from itertools import zip_longest
+from typing import TypeAlias
 
 from happysim.errors import ExternalError
 from happysim.external.pipes import Launch, Pipes
@@ -23,23 +25,28 @@ ASKS_MAX = 1000
 _INPUTS_SHOWN = 20
 
 
+# The inputs that a process has consumed since `start`, as a linked list from the last one.
+_Trail: TypeAlias = "tuple[_Trail, bytes] | None"
+
+
 class Exchange:
     """One input and its reply, after the exchange `before`, which is None for `start`.
 
-    `state` names the child's state afterwards.
+    `state` names the child's state afterwards. `trail` has the inputs by which the reply was really
+    obtained, which may pass through other states with the same keys as the history of `before`.
     """
 
-    __slots__ = ("before", "depth", "line", "reply", "state")
+    __slots__ = ("before", "depth", "line", "reply", "state", "trail")
 
-    def __init__(self, before: Exchange | None, line: bytes, reply: Reply, state: str) -> None:
-        self.before, self.line, self.reply, self.state = before, line, reply, state
+    def __init__(self, before: Exchange | None, line: bytes, reply: Reply, trail: _Trail) -> None:
+        self.before, self.line, self.reply, self.trail, self.state = before, line, reply, trail, ""
         self.depth: int = before.depth + 1 if before else 1
 
 
-def history(last: Exchange | None, after: Exchange | None = None) -> list[Exchange]:
-    """Return the exchanges up to `last`: those since `after` if it is among them, otherwise all."""
+def history(last: Exchange | None, after: str | None = None) -> list[Exchange]:
+    """Return the exchanges up to `last`: those since the state `after` if it occurs, or all."""
     found = []
-    while last is not None and last is not after:
+    while last is not None and last.state != after:
         found.append(last)
         last = last.before
     return found[::-1]
@@ -48,7 +55,7 @@ def history(last: Exchange | None, after: Exchange | None = None) -> list[Exchan
 def failure(launch: Launch, what: str, inputs: Sequence[bytes], stderr: str = "") -> ExternalError:
     """Return the error for a node that did `what` in reply to the last of `inputs`."""
     lines = [f"external node {launch.node} {what}", f"  command: {shlex.join(launch.command)}"]
-    lines += _listed("its inputs, up to the one that it was handling", inputs)
+    lines += _listed("its inputs, up to the one that it was handling", inputs) if inputs else []
     if stderr.strip():
         lines += ["  the end of its stderr:", *(f"    {each}" for each in stderr.splitlines())]
     return ExternalError("\n".join(lines))
@@ -60,7 +67,8 @@ class Child:
     def __init__(self, launch: Launch) -> None:
         self.launch = launch
         self._pipes: Pipes | None = None
-        # The exchange whose history the process has consumed, and a question that it has open.
+        self._trail: _Trail = None
+        # The exchange whose state the process is in, and a question that it has open.
         self._at: Exchange | None = None
         self._question: Object | None = None
 
@@ -76,19 +84,18 @@ class Child:
         """Return the exchange for the input `line` after the history of `before`, still unnamed."""
         if self._pipes is None or not self._pipes.is_open:
             self.stop()
-        missing = history(before, self._at)
+        missing = history(before, self._at.state if self._at else None)
         if before is None or (missing and missing[0].before is None):
-            self._finish_step()
+            self._prepare_start()
         self._at = None
-        reply = self._run(missing, line, before)
-        self._at = Exchange(before, line, reply, "")
+        reply = self._run(missing, line)
+        self._at = Exchange(before, line, reply, self._trail)
         return self._at
 
     def verify(self, walk: Sequence[Exchange]) -> None:
         """Send the inputs of `walk`, which begins with `start`, and expect the same replies."""
-        self._finish_step()
-        self._run(walk, b"", None)
-        self._at = None
+        self._prepare_start()
+        self._run(walk, b"")
 
     def replay(self, last: Exchange) -> None:
         """Verify the history of `last`, and stay in its state."""
@@ -107,36 +114,29 @@ class Child:
         if pipes is not None:
             pipes.stop()
 
-    def error(self, what: str, last: Exchange | None) -> ExternalError:
+    def error(self, what: str, last: Exchange) -> ExternalError:
         """Return the error for the reply of `last`, which is well-formed but cannot be applied."""
         pipes = self._pipes
         self.stop()
-        inputs = [each.line for each in history(last)]
-        return failure(self.launch, what, inputs, pipes.stderr if pipes else "")
+        return failure(self.launch, what, _inputs(last.trail), pipes.stderr if pipes else "")
 
-    def _run(self, known: Sequence[Exchange], line: bytes, at: Exchange | None) -> Reply:
-        """Send the inputs of `known`, then `line` (if any) after `at`. Return the last reply."""
-        count = 0
-        try:
-            with self._running() as pipes:
-                pipes.send(b"".join([*(each.line for each in known), line]))
-                for each in known:
-                    pipes.begin_reply()
-                    reply = each.reply
-                    if not pipes.skip(reply.raw):
-                        reply = _read(pipes)
-                        if reply.lines != each.reply.lines:
-                            raise self._difference(_whole(known[: count + 1]), reply)
-                    count += 1
-                if line:
-                    pipes.begin_reply()
+    def _run(self, known: Sequence[Exchange], line: bytes) -> Reply:
+        """Send the inputs of `known`, and then `line` if it is not empty. Return the last reply."""
+        with self._running() as pipes:
+            pipes.send(b"".join([*(each.line for each in known), line]))
+            for each in known:
+                self._trail, reply = (self._trail, each.line), each.reply
+                pipes.begin_reply()
+                if not pipes.skip(reply.raw):
                     reply = _read(pipes)
-                if pipes.unread.strip():
-                    raise Misbehaved(f"printed {shown(pipes.unread)!r} after the end of its reply")
-        except _Failed as failed:
-            sent = _whole(known[: count + 1]) if known else history(at)
-            inputs = [each.line for each in sent] + [line] * bool(line and count == len(known))
-            raise failure(self.launch, failed.args[0], inputs, failed.args[1]) from None
+                    if reply.lines != each.reply.lines:
+                        raise self._difference(each, reply)
+            if line:
+                self._trail = self._trail, line
+                pipes.begin_reply()
+                reply = _read(pipes)
+            if pipes.unread.strip():
+                raise Misbehaved(f"printed {shown(pipes.unread)!r} after the end of its reply")
         self._question = reply.last if "ask" in reply.last else None
         return reply
 
@@ -151,8 +151,14 @@ class Child:
         except BaseException as error:
             self.stop()
             if isinstance(error, Misbehaved):
-                raise _Failed(str(error), pipes.stderr if pipes else "") from None
+                stderr = pipes.stderr if pipes else ""
+                raise failure(self.launch, str(error), _inputs(self._trail), stderr) from None
             raise
+
+    def _prepare_start(self) -> None:
+        self._at = None
+        self._finish_step()
+        self._trail = None
 
     def _finish_step(self) -> None:
         """Answer open questions, so that a child never gets `start` in the middle of a step."""
@@ -162,15 +168,15 @@ class Child:
             if self._question["ask"] != "choice" or not (self._pipes and self._pipes.is_open):
                 break
             try:
-                self._run((), answer(self._question["options"][0]), None)
+                self._run((), answer(self._question["options"][0]))
             except ExternalError:
                 break  # It is reported if a search takes this step.
         self.stop()
 
-    def _difference(self, walk: Sequence[Exchange], reply: Reply) -> RunsDiffer:
-        """Return the error for `reply`, which is not that of the last exchange of `walk`."""
-        first, second = ([each.line for each in way] for way in (history(walk[-1]), walk))
-        pairs = zip_longest(walk[-1].reply.lines, reply.lines, fillvalue=b"nothing")
+    def _difference(self, expected: Exchange, reply: Reply) -> RunsDiffer:
+        """Return the error for the latest `reply`, which is not that of `expected`."""
+        first, second = _inputs(expected.trail), _inputs(self._trail)
+        pairs = zip_longest(expected.reply.lines, reply.lines, fillvalue=b"nothing")
         was, now = next((shown(one), shown(other)) for one, other in pairs if one != other)
         if first == second:
             lines = [
@@ -194,10 +200,6 @@ class Child:
         return RunsDiffer("\n".join(lines))
 
 
-class _Failed(Exception):
-    """What a process did wrong, and its stderr."""
-
-
 def answer(value: object) -> bytes:
     """Return the input that answers a question with `value`."""
     return encode({"do": "answer", "value": value})
@@ -215,8 +217,12 @@ def _read(pipes: Pipes) -> Reply:
     raise Misbehaved(f'flooded stdout: {_LINES_MAX:,} lines without {{"done": true}}')
 
 
-def _whole(walk: Sequence[Exchange]) -> list[Exchange]:
-    return [*history(walk[0].before), *walk]
+def _inputs(trail: _Trail) -> list[bytes]:
+    found = []
+    while trail is not None:
+        trail, line = trail
+        found.append(line)
+    return found[::-1]
 
 
 def _listed(title: str, inputs: Sequence[bytes]) -> list[str]:

@@ -35,6 +35,7 @@ from happysim import (
     uniform,
 )
 from happysim.external import audit
+from happysim.external.pipes import Pipes
 from properties.sizes import sized
 from tests.external.support import alone, election, is_quiet, node, one_wins
 
@@ -179,3 +180,12 @@ def test_the_initial_states_of_a_scenario_share_a_node() -> None:
 def test_symmetry_is_rejected() -> None:
     with pytest.raises(ScenarioError, match="cannot be swapped inside an external node"):
         World.of(node("a", "dice"), node("b", "dice"), symmetric=("a", "b"))
+
+
+def test_a_child_is_not_replayed_into_a_state_that_it_is_in(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    world, sent, send = alone(("toggle",)), list[bytes](), Pipes.send
+    monkeypatch.setattr(Pipes, "send", lambda pipes, data: sent.append(data) or send(pipes, data))
+    world.after("fire n idle", "fire n finish")
+    assert b"start" not in b"".join(sent)
