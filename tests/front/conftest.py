@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import signal
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -30,6 +32,14 @@ def _no_hurry(monkeypatch: pytest.MonkeyPatch) -> None:
     for module in check_command, shared_searches:
         monkeypatch.setattr(module, "_PATIENCE", 600.0)
     monkeypatch.setattr(check_command, "_LONG", 600.0)
+
+
+@pytest.fixture(autouse=True)
+def _ctrl_c_restored() -> Iterator[None]:
+    """After `continue`, pdb keeps its own handler of Ctrl-C."""
+    handler = signal.getsignal(signal.SIGINT)
+    yield
+    signal.signal(signal.SIGINT, handler)
 
 
 @pytest.fixture

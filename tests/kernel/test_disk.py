@@ -152,7 +152,7 @@ def test_a_full_disk_ends_the_search_with_what_is_known(tmp_path: Path) -> None:
     )
     first, second = done.stdout.splitlines() or ["", done.stderr]
     assert first.startswith("Unknown (the disk is full after "), first
-    assert first.endswith(" worlds: File too large (os error 27))"), first
+    assert first.endswith(" states: File too large (os error 27))"), first
     assert second == "disk full True"
 
 

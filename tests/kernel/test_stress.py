@@ -78,7 +78,7 @@ def test_ctrl_c_tells_what_is_known(tmp_path: Path, name: str, how: str) -> None
     assert told.splitlines() == [
         "interrupt True True",
         "act d1 turn, act d1 turn",
-        "interrupted after N worlds; "
+        "interrupted after N states; "
         "if the state space is infinite, bound it with @bounded(within=...) or max_depth",
     ], errors
     assert process.returncode == 0

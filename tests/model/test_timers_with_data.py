@@ -115,7 +115,7 @@ def test_bounds_on_a_timer_hold_whatever_its_data() -> None:
 
 def test_a_timer_is_known_by_its_name_and_not_by_its_data() -> None:
     assert stale_name("fire s lease Job(number=9)", two_jobs()) == ""
-    assert "no timer hold Job(number=1)" in stale_name("fire s hold Job(number=1)", two_jobs())
+    assert "the timer hold Job(number=1)" in stale_name("fire s hold Job(number=1)", two_jobs())
 
 
 class Canceller(Node):

@@ -199,4 +199,4 @@ def test_without_a_limit_what_runs_for_long_is_named_and_goes_on(
         world = World.of(Stubborn("n1"))
         assert check(thorough.over(lambda: world), max_depth=1).holds
     assert "property thorough (test_limits.py" in caplog.text
-    assert "Ctrl-C stops" in caplog.text
+    assert "press Ctrl-C to stop" in caplog.text

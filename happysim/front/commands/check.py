@@ -198,7 +198,8 @@ class _Check:
     grown: set[int] = field(default_factory=set)
     codes: set[int] = field(default_factory=set)
     reports: list[Report] = field(default_factory=list)
-    began: float = field(default_factory=time.perf_counter)
+    # Looked up at each call, because a debugger's prompt replaces the function.
+    began: float = field(default_factory=lambda: time.perf_counter())  # noqa: PLW0108
 
     def result(self, prop: Property, report: Report) -> PropertyResult:
         """What a report means for a property with its marks. They excuse no interrupted search."""

@@ -46,8 +46,8 @@ def test_a_run_parts_from_another_by_its_choice_or_its_end(lock: Project, trace:
     lock.write("other.trace", f"{cut}end\n")
     said = lock.run("diff", str(trace), "other.trace")
     assert said.out.partition("\n\n")[2] == (
-        "Step 1 is the same.\n"
-        "Step 2 is:\n"
+        "The first 2 steps are the same.\n"
+        "Step 3 is:\n"
         f"  in {trace}\n"
         "    fire lock lease\n"
         "      lock.holder: 'c1' -> None\n"

@@ -72,7 +72,7 @@ def test_a_mark_does_to_a_property_what_it_does_to_a_test(
         ("skip('later')", 0, "skipped (later)"),
         ("xfail", 0, "expected to fail, but: Holds"),
         ("xfail(strict=True)", 1, "2 failed as expected, 1 passed unexpectedly"),
-        ("xfail(False, reason='elsewhere')", 1, "2 broken"),
+        ("xfail(False, reason='elsewhere')", 1, "2 failed"),
         ("parametrize('name', ['a', pytest.param('b', marks=pytest.mark.skip)])", 1, "3 skipped"),
         ("skipif('config.option.x')", 2, "small: the condition of skipif raised NameError"),
     ],

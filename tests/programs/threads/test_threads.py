@@ -282,7 +282,7 @@ async def signal_from_a_thread(is_safe):
 
 def test_a_thread_wakes_the_loop_only_by_call_soon_threadsafe() -> None:
     assert_holds(verdict_on(program("main", signal_from_a_thread, True)))
-    text = show(verdict_on(program("main", signal_from_a_thread, False)))
+    text = " ".join(show(verdict_on(program("main", signal_from_a_thread, False))).split())
     assert "awaits Event.wait()" in text
     assert "use loop.call_soon_threadsafe()" in text
 

@@ -177,8 +177,8 @@ def test_copies_wait_for_a_release_as_what_they_are_copies_of_would() -> None:
         (lambda: Partition(["n1"], ["n1"]), "two sides"),
         (lambda: Simulation(ticking(), faults=[at(1, Partition(["n1"], ["n9"]))]), "no 'n9'"),
         (lambda: Simulation(ticking(), faults=[at(1, Clog("n1", "x"))]), "no 'x'"),
-        (lambda: at(-1, Clog()), "no time"),
-        (lambda: at(float("nan"), Clog()), "no time"),
+        (lambda: at(-1, Clog()), "not a valid time"),
+        (lambda: at(float("nan"), Clog()), "not a valid time"),
     ],
 )
 def test_what_makes_no_fault_is_refused_before_the_run(make: Any, says: str) -> None:
