@@ -92,7 +92,12 @@ MEANS = {
     ),
     "is reached": (three, {}, ResultStatus.PASSED, "Holds (reached in 3 steps)"),
     "is broken": (below_two, {}, ResultStatus.FAILED, "Broken (in 2 steps, shortest): n is 2"),
-    "is never reached": (nine, {}, ResultStatus.FAILED, "Broken (none of the 4 states satisfies it)"),
+    "is never reached": (
+        nine,
+        {},
+        ResultStatus.FAILED,
+        "Broken (none of the 4 states satisfies it)",
+    ),
     "ran out": (below_four, {"max_worlds": 2}, ResultStatus.UNDECIDED,
                 "Unknown (the state budget ran out after 2 states)"),
     "not reached so far": (nine, {"max_depth": 2}, ResultStatus.UNDECIDED,
