@@ -59,7 +59,7 @@ from happysim.programs.errors import ProgramError, Stuck
 from happysim.programs.net.mail import Received, receive
 from happysim.programs.program import program, recorded
 from happysim.programs.schedulers.single_run import run_programs
-from happysim.programs.server import redis_server
+from happysim.programs.server import postgres_server, redis_server
 from happysim.protocols.chain import ChainMaster, ChainServer
 from happysim.protocols.client import ClientNode, ClusterClient
 from happysim.protocols.cluster import cluster_of
@@ -398,6 +398,7 @@ __all__ = [
     "percentiles",
     "portfolio",
     "post",
+    "postgres_server",
     "program",
     "prove",
     "quiescent",

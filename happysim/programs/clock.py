@@ -17,6 +17,7 @@ NEVER, ROUGHLY, EXACTLY = range(3)
 # These read a clock for their timeouts and statistics, at nearly every step.
 ROUGH_READERS = frozenset(
     {"aiohttp", "anyio", "httpcore", "httpx", "redis", "sqlalchemy", "uvicorn"}
+    | {"asyncpg", "psycopg", "psycopg_pool"}
 )
 # Code with none of these names reads no clock.
 CLOCK_WORDS = frozenset(

@@ -16,15 +16,17 @@ from happysim.programs.program import Program, program
 from happysim.programs.schedulers.served_run import ServedRun
 from happysim.programs.servers.machine import Machine, State
 from happysim.programs.servers.outside import relay_of
+from happysim.programs.servers.postgres.engine import Postgres
+from happysim.programs.servers.postgres.script import run_script
 from happysim.programs.servers.redis.engine import Redis
 from happysim.programs.states.instance import TURNS_MAX, Running
 from happysim.programs.states.isolation import Isolation
 from happysim.sandbox.ownership import Ownership
 
-__all__ = ["ENGINES", "redis_server", "server", "server_after_outside"]
+__all__ = ["ENGINES", "postgres_server", "redis_server", "server", "server_after_outside"]
 
 # By the word that options use, as in `happysim try --redis`.
-ENGINES: dict[str, type[Engine]] = {"redis": Redis}
+ENGINES: dict[str, type[Engine]] = {"postgres": Postgres, "redis": Redis}
 _DAY_US = 86_400 * US_PER_S
 # The name of the program that runs a setup, or a function of a property.
 _HELPER = "setup~"
@@ -67,6 +69,55 @@ def redis_server(
             this platform.
     """
     return server(Redis, name, setup, latency)
+
+
+def postgres_server(
+    name: str,
+    *,
+    setup: str | Callable[[], Any] | None = None,
+    latency: float | tuple[float, float] = LATENCY,
+) -> Program:
+    """Run a real PostgreSQL server, version 15 or later, as a process in a `World`.
+
+    happysim starts a private server on a Unix socket in a temporary folder, and removes both when
+    it exits. It never connects to an existing server: psycopg, psycopg2, asyncpg and SQLAlchemy
+    reach this one whatever their URL says, and programs see `DATABASE_URL`. If a world has
+    several, a host name selects one. Each has one database. A user name that is not one of its
+    roles stands for the superuser, and passwords and TLS options are ignored.
+
+    A search explores the order of requests, and which waiter gets a released lock. A request is
+    atomic except where it waits, even if it has several statements or calls a function. `Faults`
+    adds lost requests and replies (`drops`), clients that crash, and clients that stall
+    (`pauses`). `now()`, `pg_sleep`, deadlock detection and timeouts follow virtual time. UUIDs are
+    unique and repeatable. So is `random()`, but the verdict is then at best `Unknown`. The server
+    itself never fails.
+
+    Large objects, `pg_stat_*`, `xmin`, `pg_terminate_backend`, foreign servers, `CREATE DATABASE`,
+    and `currval` outside the transaction of its `nextval` are rejected by name.
+
+    A property reads the committed data as `world[name]`. Neither method changes it:
+
+    - `query(sql, *parameters)`: the rows of one statement, as a list of tuples. `$1`, `$2` and so
+      on stand for the parameters.
+    - `run(function, *arguments)`: the result of a function that uses a driver.
+
+    A world with a server can hold only programs and servers, and cannot be simulated.
+
+    Args:
+        name: Its name in the world, which is also its host name.
+        setup: SQL that creates the schema and the initial rows, or a function or coroutine function
+            that does so through a driver. A function runs once, as a program, so its changes to
+            Python objects are discarded.
+        latency: The time that a request takes to arrive, in seconds: a number or a range.
+
+    Raises:
+        ProtocolError: If an argument is invalid.
+        ProgramError: From `World.of`, if the server is not installed or has no virtual clock on
+            this platform.
+    """
+    if isinstance(setup, str):
+        return server(Postgres, name, None, latency, partial(run_script, setup))
+    return server(Postgres, name, setup, latency)
 
 
 def server(

@@ -14,7 +14,7 @@ import threading
 import types
 from builtins import id
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, contextmanager, suppress
 from functools import lru_cache
 from typing import Any
 
@@ -197,6 +197,18 @@ def _without_init(kind: type) -> Iterator[None]:
         yield
     finally:
         type.__setattr__(owner, "__init__", real)
+
+
+@contextmanager
+def mutable(kind: type) -> Iterator[None]:
+    """Let `setattr` change the class `kind`, even if it is written in C."""
+    flags = ctypes.c_ulong.from_address(id(kind) + _FLAGS_OFFSET)
+    immutable = kind.__flags__ & _IMMUTABLE_TYPE if flags.value == kind.__flags__ else 0
+    flags.value &= ~immutable
+    try:
+        yield
+    finally:
+        flags.value |= immutable
 
 
 class ClassPatches:

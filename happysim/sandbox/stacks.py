@@ -50,8 +50,8 @@ _STATELESS = frozenset(
     {"next", "len", "getattr", "setattr", "generator.send", "generator.throw", "generator.close"}
     | {"coroutine.send", "coroutine.throw"}
 )
-# Its builtins only collect the rows of a result, which is hashed with its statement and data.
-_COLLECTS_ROWS = "sqlalchemy."
+# The builtins that these call keep only what follows from a statement and its data, which are hashed.
+_COLLECTS_ROWS = ("sqlalchemy.", "happysim.programs.shims.postgres.")
 _object_at = _ctypes.PyObj_FromPtr
 _RUN_IN_CONTEXT = contextvars.Context.run.__qualname__
 

@@ -71,6 +71,12 @@ class ServerEndpoint(Endpoint):
         self.is_owed = False
         super().hear(kind, data if self.decoder is None else tls.encoded(data))
 
+    def close(self) -> None:
+        """The server hears of it even if it has closed first, because the number is used again."""
+        if self.is_peer_gone and not self.holders:
+            self.is_peer_gone = False
+        super().close()
+
     def _transmit(self, kind: str, data: bytes = b"") -> None:
         if kind in (packets.CLOSE, packets.RESET):
             super()._transmit(packets.CLOSE)

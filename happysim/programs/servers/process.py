@@ -109,6 +109,13 @@ class PrivateServer:
             arguments = [stop_signal, "env", preload, *command]
             self._shell(_SUPERVISES, arguments, stdout=log, **self._options())
 
+    def halt(self) -> None:
+        """Stop the server, if it was started, and keep the folder."""
+        if len(self._shells) > 1:
+            _PIPES.discard(pipe := self._pipes.pop())
+            os.close(pipe)
+            self._shells.pop().wait()
+
     @property
     def is_running(self) -> bool:
         return len(self._shells) > 1 and self._shells[-1].poll() is None

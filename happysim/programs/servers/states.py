@@ -7,6 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
+from happysim.model.unexplored import Sampled
 from happysim.programs import packets
 from happysim.programs.config import Start
 from happysim.programs.engine import Event
@@ -90,7 +91,9 @@ class ServerStates(States):
         move = self.last = self.machine.step(
             local.state, given, lambda: self.origin + scheduler.clock(True), scheduler.sample
         )
-        self.start.remarks.fixed.update(move.effect.notes)
+        for note in move.effect.notes:
+            remarks = self.start.remarks
+            (remarks.gaps if isinstance(note, Sampled) else remarks.fixed).add(note)
         if self.taken is not None:
             self.moves.append(move)
         return self._step(local, move.after, replies_of(move), given.event)

@@ -6,6 +6,8 @@ Such code bypasses the `socket` module. There are two guards:
   This covers any driver, and connections that were opened before the program started.
 - The entry points in `_DRIVERS` are rejected. This covers other systems, and drivers that leave
   their I/O to threads of their own or load a library only when they connect.
+
+If the world has a `postgres_server`, libpq's calls are emulated instead; see `postgres/`.
 """
 
 from __future__ import annotations
@@ -22,19 +24,25 @@ from functools import cache, partial, update_wrapper
 from typing import Any
 
 from happysim.programs.errors import ProgramError, StartAgain
+from happysim.programs.shims.postgres import asyncpg, libpq, psycopg, psycopg2
+from happysim.programs.shims.postgres.link import server_of
+from happysim.programs.shims.postgres.versions import KNOWN, check_version
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
+from happysim.sandbox.cpython import mutable
 from happysim.sandbox.elf_imports import Library, imports_of, loaded_libraries, writable_slot
 from happysim.sandbox.intercept import REPLACED, here, surrounded
 
 _INSTEAD = (
     "compiled code would reach a real server, so nothing was sent. Use SQLite, a fake, or a driver "
-    "that uses Python's sockets (asyncpg, pg8000, PyMySQL) with a program() as its server"
+    "that uses Python's sockets (asyncpg, pg8000, PyMySQL) with a program() as its server. For "
+    "PostgreSQL, add a postgres_server() to the world, and connect inside the program"
 )
 _CALLS = ("UnaryUnary", "UnaryStream", "StreamUnary", "StreamStream")
 # By module: its functions, and its classes, whose constructor and public methods are rejected.
 _DRIVERS = {
     "psycopg": "Connection.connect AsyncConnection.connect",
     "psycopg2": "_connect",
+    "asyncpg": "",
     "MySQLdb.connections": "Connection",
     "mariadb.connections": "Connection",
     "_mysql_connector": "MySQL",
@@ -50,6 +58,7 @@ _DRIVERS = {
     "grpc.aio._server": "Server",
     "zmq.sugar.socket": "Socket.connect Socket.bind Socket.send Socket.recv",
 }
+_SHIMS = {"psycopg": psycopg.install, "psycopg2": psycopg2.install, "asyncpg": asyncpg.install}
 # Their threads must not wait for the GIL in an interceptor: its holder may be waiting for them.
 _THREADED = ("zmq", "grpc", "rdkafka")
 # Python's own sockets are rejected by `sandbox/intercept.py`.
@@ -58,7 +67,6 @@ _OF_PYTHON = ("libpython", "_socket.", "libc.", "libc-", "ld-", "libresolv", "li
 _LOOKUPS = {"getaddrinfo": (4, socket.EAI_FAIL), "gethostbyname": (1, 0)}
 _SENDS = {"send": 4, "sendto": 6, "sendmsg": 3, "sendmmsg": 4, "write": 3, "writev": 3}
 _FUNCTIONS = {"connect": (3, -1), **_LOOKUPS, **{name: (n, -1) for name, n in _SENDS.items()}}
-_IMMUTABLE_TYPE, _FLAGS_OFFSET = 1 << 8, 21 * ctypes.sizeof(ctypes.c_void_p)
 _LEFT_ALONE = ("close", "stop")
 _CTYPES: Any = ctypes
 _IMPORTS: Any = importlib._bootstrap
@@ -80,6 +88,12 @@ def _guarded_loop() -> Any:
     return around.loop if is_guarded else None
 
 
+def _served_loop() -> Any:
+    """Return the loop of the program that this thread runs, if its world has PostgreSQL."""
+    around: Any = here.surroundings
+    return around.loop if type(around) is Around and server_of(around.loop) else None
+
+
 def _reject(loop: Any, call: str) -> None:
     if isinstance(loop.refused, StartAgain):  # The next run would not repeat an import.
         loop.refused = None
@@ -90,23 +104,37 @@ def _reject(loop: Any, call: str) -> None:
 
 
 @cache
+def _prototype(count: int) -> Any:
+    return ctypes.CFUNCTYPE(ctypes.c_ssize_t, *[ctypes.c_size_t] * count, use_errno=True)
+
+
+@cache
+def _in_libc(name: str, count: int) -> Any:
+    """A paused call is hashed with its closure, so that must not hold the C function."""
+    return _prototype(count)((name, ctypes.CDLL(None)))
+
+
+@cache
 def _interceptor(name: str, library: str) -> Any:
     """Return the C function that `library` calls instead of `name`."""
-    count, failure = _FUNCTIONS[name]
-    kind = ctypes.CFUNCTYPE(ctypes.c_ssize_t, *[ctypes.c_size_t] * count, use_errno=True)
-    real = kind((name, ctypes.CDLL(None)))
+    count, failure = _FUNCTIONS.get(name) or (libpq.CALLS[name], -1)
+    is_emulated = library.startswith("libpq") and name in libpq.CALLS
+    _in_libc(name, count)
 
     def call(*args: int) -> int:
-        if (loop := _guarded_loop()) is None:
-            return int(real(*args))
+        if is_emulated and (loop := _served_loop()) and libpq.is_emulated(name, args):
+            made, args = libpq.Call(loop, name, args), ()
+            return made.run()
+        if name not in _FUNCTIONS or (loop := _guarded_loop()) is None:
+            return int(_in_libc(name, count)(*args))
         if name in _SENDS and not surrounded(None, _cut_off, ctypes.c_int(args[0]).value):
-            return int(real(*args))
+            return int(_in_libc(name, count)(*args))
         with suppress(ProgramError):  # It cannot pass through C. The step ends with it.
             _reject(loop, f"{name}() in {library}")
         ctypes.set_errno(errno.EACCES)
         return failure
 
-    return kind(call)
+    return _prototype(count)(call)
 
 
 def _cut_off(descriptor: int) -> bool:
@@ -134,8 +162,12 @@ def _cut_off(descriptor: int) -> bool:
 
 
 def _guarded(real: Any, title: str) -> Any:
+    package = title.partition(".")[0]
+
     def call(*args: Any, **how: Any) -> Any:
-        if (loop := _guarded_loop()) is not None:
+        if package in KNOWN and (loop := _served_loop()) is not None:
+            check_version(loop, package)
+        elif (loop := _guarded_loop()) is not None:
             _reject(loop, f"{title}()")
         return real(*args, **how)
 
@@ -165,13 +197,8 @@ def _reject_method(kind: type, name: str) -> None:
     title = f"{kind.__module__.partition('.')[0]}.{kind.__name__}.{name}"
     made = _guarded(getattr(method, "__func__", method), title.removesuffix(".__init__"))
     # Unlike a write to its namespace, `setattr` also redirects the constructor of a class in C.
-    flags = ctypes.c_ulong.from_address(id(kind) + _FLAGS_OFFSET)
-    immutable = kind.__flags__ & _IMMUTABLE_TYPE if flags.value == kind.__flags__ else 0
-    flags.value &= ~immutable
-    try:
+    with mutable(kind):
         setattr(kind, name, classmethod(made) if is_of_class else made)
-    finally:
-        flags.value |= immutable
 
 
 # -- both ----------------------------------------------------------------------------------------
@@ -224,6 +251,8 @@ class _Guard:
             module = sys.modules[name]
             spec = getattr(module, "__dict__", {}).get("__spec__")
             if spec is not None and not getattr(spec, "_initializing", False):
+                if name in _SHIMS:
+                    _SHIMS[name]()
                 for path in self._waiting.pop(name).split():
                     _reject_entry(module, path)
         for library in loaded_libraries():
@@ -234,9 +263,8 @@ class _Guard:
     def _intercept(self, library: Library) -> None:
         file = library.path.rpartition("/")[2]
         is_threaded = any(each in library.path.rpartition("-packages")[2] for each in _THREADED)
-        found = (
-            [] if is_threaded or file.startswith(_OF_PYTHON) else imports_of(library, _FUNCTIONS)
-        )
+        names = {*_FUNCTIONS, *(libpq.CALLS if file.startswith("libpq") else ())}
+        found = [] if is_threaded or file.startswith(_OF_PYTHON) else imports_of(library, names)
         # A library that can only write is writing to files.
         for name, address in () if {"write", "writev"}.issuperset(dict(found)) else found:
             slot = writable_slot(library, address)

@@ -59,6 +59,12 @@ def _forget_database(reference: Callable[[], Any]) -> None:
         connection._connection = None
 
 
+def _no_jitter(around: Around, real: Any, *args: Any) -> Any:
+    """A random lifetime for each connection would be a sampled draw, which rules out `Holds`."""
+    around.loop.note("psycopg_pool's lifetimes and retry delays had no random jitter")
+    return args[-3]
+
+
 def _in_python(path: str, around: Around, real: Any, *args: Any, **how: Any) -> Any:
     """Use aiohttp's class at `path` instead of its compiled one, which cannot be hashed."""
     module, _, name = path.partition(":")
@@ -121,6 +127,7 @@ _STAND_INS: dict[str, dict[str, Callable[..., Any]]] = {
         "anyio._backends._asyncio:CancelScope.__hash__": lambda around, real, scope: 0,
     },
     "aiosqlite": {"aiosqlite.core:Connection.__init__": _aiosqlite},
+    "psycopg_pool": {"psycopg_pool.base:BasePool._jitter": _no_jitter},
     "certifi": dict.fromkeys(("certifi:where", "certifi.core:where"), _certificates),
     "redis": {"importlib.metadata:version": _package_version},
     "zlib": compression.STAND_INS,

@@ -57,6 +57,15 @@ def _call_once(function: Any, /, *args: Any, **how: Any) -> Any:
     return function(*args, **how)
 
 
+def _hstore_types(around: Around, real: Any, dialect: Any, connection: Any) -> Any:
+    """SQLAlchemy caches this query in its dialect, which all runs share. Cache it in the run."""
+    network = around.loop.network
+    if network.setting("hstore") is None:
+        network.keep("hstore", [real(dialect, connection)])
+        vars(dialect).pop("_hstore_oids", None)
+    return network.setting("hstore")[0]
+
+
 # By module and attribute path: the shim.
 _SHIMS: dict[tuple[str, str], Callable[..., Any]] = {
     ("asyncio", "as_completed"): _as_completed,
@@ -65,6 +74,7 @@ _SHIMS: dict[tuple[str, str], Callable[..., Any]] = {
     ("bcrypt", "checkpw"): _memoized,
     ("hashlib", "pbkdf2_hmac"): _memoized,
     ("hashlib", "scrypt"): _memoized,
+    ("sqlalchemy.dialects.postgresql.psycopg2", "PGDialect_psycopg2._hstore_oids"): _hstore_types,
     ("sqlalchemy.sql.compiler", "perf_counter"): _no_time,
     ("sqlalchemy.engine.default", "perf_counter"): _no_time,
     ("sqlalchemy.orm.loading", "_new_runid"): _serial,

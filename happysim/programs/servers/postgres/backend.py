@@ -1,0 +1,190 @@
+"""`Backend`: one PostgreSQL server process, and our connection to it.
+
+One backend runs at a time. A backend that waits is held by SIGSTOP, because otherwise the operating
+system would choose among those that one COMMIT wakes, and real timers would interrupt it.
+"""
+
+from __future__ import annotations
+
+import enum
+import os
+import select
+import signal
+import socket
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+from happysim.programs.engine import ServerError
+from happysim.programs.net import postgres_wire as wire
+from happysim.programs.servers.process import PATIENCE_SECONDS
+
+# Seconds between two looks at a backend that has not answered: the first, and the longest.
+_POLL_FIRST, _POLL_MAX = 0.0004, 0.02
+_CHUNK_BYTES = 1 << 18
+
+
+class Rest(enum.Enum):
+    """Why a backend does not go on."""
+
+    READING = enum.auto()
+    LOCKED = enum.auto()
+    SLEEPING = enum.auto()
+    ENDED = enum.auto()
+
+
+class QueryError(ServerError):
+    """PostgreSQL has rejected one of our own statements, or that of a property."""
+
+
+class Backend:
+    """`wait_of` says why the process with some id waits, or None if it does not."""
+
+    def __init__(
+        self, link: socket.socket, startup: bytes, wait_of: Callable[[int], Rest | None]
+    ) -> None:
+        link.setblocking(False)
+        self._link, self._wait_of, self._poll = link, wait_of, select.poll()
+        self._poll.register(link, select.POLLIN)
+        self._unsent, self._partial = memoryview(startup), bytearray()
+        self._heard: list[wire.Message] = []
+        # How many `READY` messages complete the request, or None if it ends without one.
+        self._owed: int | None = 1
+        self.pid, self.status, self.is_held = 0, wire.IDLE, False
+        # Whether all that was sent has been answered by `READY`.
+        self.is_synced = True
+        # The custom settings that it has ever had: PostgreSQL cannot remove one.
+        self.custom_settings: frozenset[str] = frozenset()
+        self.rest = Rest.READING
+        self.greeting = self._run()
+        self.pid = int.from_bytes(dict(self.greeting).get(wire.KEY, b"")[:4])
+
+    def send(self, request: bytes, kinds: bytes) -> list[wire.Message]:
+        """Run `request`, whose messages have `kinds`, and return what it says until it rests."""
+        ends = kinds[-1:] in (wire.QUERY, wire.SYNC)
+        self._owed = kinds.count(wire.QUERY) + kinds.count(wire.SYNC) if ends else None
+        self._unsent, self.is_synced = memoryview(bytes(self._unsent) + request), False
+        return self.resume()
+
+    def resume(self, interrupts: bool = False) -> list[wire.Message]:
+        """Let it notice locks and timeouts, or a cancel request, and run until it rests."""
+        if interrupts:
+            os.kill(self.pid, signal.SIGINT)
+        if self.is_held:
+            self.is_held = False
+            os.kill(self.pid, signal.SIGALRM)
+            os.kill(self.pid, signal.SIGCONT)
+        found = self._run()
+        if self.rest in (Rest.LOCKED, Rest.SLEEPING):
+            self.hold()
+        return found
+
+    def hold(self) -> None:
+        """Stop the process until `resume`."""
+        if not self.is_held and self.rest is not Rest.ENDED:
+            self.is_held = True
+            os.kill(self.pid, signal.SIGSTOP)
+
+    def _run(self) -> list[wire.Message]:
+        if self.rest is not Rest.ENDED:
+            self.rest = self._until_rest()
+        if self.rest is Rest.ENDED:
+            self._link.close()
+        found, self._heard = self._heard, []
+        return found
+
+    def _until_rest(self) -> Rest:
+        pause, waited = _POLL_FIRST, 0.0
+        while waited < PATIENCE_SECONDS:
+            if self._unsent:
+                with suppress(BlockingIOError, ConnectionError):  # The next read sees the end.
+                    self._unsent = self._unsent[self._link.send(self._unsent) :]
+            if self._is_readable(pause):
+                if not self._read():
+                    return Rest.ENDED
+                if self._owed == 0:
+                    self._owed = None
+                    return Rest.READING
+                continue
+            # A signal or a write of ours has marked it as running before the call returned.
+            rest = self._wait_of(self.pid) if self.pid and self._is_asleep() else None
+            is_fed = rest is not Rest.READING or not self._unsent
+            if rest and is_fed and self._is_asleep() and not self._is_readable(0):
+                return rest
+            pause, waited = min(2 * pause, _POLL_MAX), waited + pause
+        raise ServerError(f"PostgreSQL has run one statement for {PATIENCE_SECONDS} s")
+
+    def _is_readable(self, seconds: float) -> bool:
+        # `poll` rounds up to a millisecond, and `select` takes only small descriptors.
+        if self._link.fileno() < 1024:
+            return bool(select.select([self._link], [], [], seconds)[0])
+        return bool(self._poll.poll(seconds * 1000))
+
+    def _is_asleep(self) -> bool:
+        with suppress(FileNotFoundError, ProcessLookupError):
+            return Path(f"/proc/{self.pid}/stat").read_bytes().rpartition(b") ")[2][:1] == b"S"
+        return False
+
+    def _read(self) -> bool:
+        try:
+            data = self._link.recv(_CHUNK_BYTES)
+        except ConnectionError:
+            return False
+        self._partial += data
+        found = list(wire.messages(self._partial))
+        del self._partial[: wire.length(found)]
+        self._heard += found
+        for kind, body in found:
+            if kind == wire.READY:
+                self.status, self._owed = body, self._owed and self._owed - 1
+                self.is_synced = not self._owed
+        return bool(data)
+
+    # -- our own statements ----------------------------------------------------------------------
+
+    def ask(self, sql: bytes, *values: bytes | None) -> list[wire.Row]:
+        """Return the rows of `sql`, which must not wait. Raises `QueryError`."""
+        if not values:
+            return rows_of(self.send(wire.query(sql), wire.QUERY))
+        return self.call(b"", *values, first=wire.message(wire.PARSE, wire.Parse(b"", sql).body()))
+
+    def call(self, name: bytes, *values: bytes | None, first: bytes = b"") -> list[wire.Row]:
+        """Return the rows of the prepared statement `name`. Raises `QueryError`."""
+        request = first + wire.execution(name, values) + wire.message(wire.SYNC)
+        return rows_of(self.send(request, wire.SYNC))
+
+    def abort(self) -> list[wire.Message]:
+        """Roll back as a disconnection would, and forget the session's state. It must not wait."""
+        request = wire.query(_FORGET)
+        if self.status != wire.IDLE or not self.is_synced:
+            request = wire.query(b"rollback") + request
+        kinds = wire.QUERY * len(list(wire.messages(request)))
+        if not self.is_synced:
+            # Without an error first, the Sync would commit. CopyFail is ignored outside COPY.
+            failure = (wire.COPY_FAIL, b"\0"), (wire.EXECUTE, b"happysim\0\0\0\0\0")
+            self.send(wire.joined([*failure, (wire.SYNC, b"")]), wire.FLUSH)
+        return self.send(request, kinds)
+
+    def close(self) -> None:
+        """Disconnect. A backend that waits goes on waiting."""
+        if self.is_held:
+            self.is_held = False
+            with suppress(ProcessLookupError):
+                os.kill(self.pid, signal.SIGCONT)
+        self._link.close()
+        self.rest = Rest.ENDED
+
+
+# DISCARD ALL, except that query plans are kept.
+_FORGET = (
+    b"close all; set session authorization default; reset all; deallocate all; unlisten *;"
+    b"select pg_catalog.pg_advisory_unlock_all(); discard temp; discard sequences"
+)
+
+
+def rows_of(found: list[wire.Message]) -> list[wire.Row]:
+    """Return the rows among some messages. Raises `QueryError` if there is an error."""
+    for kind, body in found:
+        if kind == wire.ERROR:
+            raise QueryError(f"PostgreSQL: {wire.fields_of(body)[b'M'].decode(errors='replace')}")
+    return [wire.row_of(body) for kind, body in found if kind == wire.ROW]

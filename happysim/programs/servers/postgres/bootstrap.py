@@ -1,0 +1,130 @@
+"""The SQL that makes a new cluster deterministic, and lets it report what a statement has done.
+
+Built-in functions are renamed, and replaced by functions that send a notice with one of the
+SQLSTATEs below. Such notices never reach a program. Random values come from the session's own
+generator, which is seeded when the session begins.
+"""
+
+from __future__ import annotations
+
+# DDL that defines a type, whose OID clients see; other DDL; and DDL on temporary objects.
+NEW_TYPE, DDL, TEMPORARY = b"HS001", b"HS002", b"HS003"
+# A unique value was drawn; `random()` was called; a sleep begins, for so many microseconds.
+UNIQUE, RANDOM, SLEEP = b"HS004", b"HS005", b"HS006"
+CODES = frozenset({NEW_TYPE, DDL, TEMPORARY, UNIQUE, RANDOM, SLEEP})
+
+# In single-user mode, a statement ends at a semicolon and an empty line.
+SCRIPT = f"""
+set allow_system_table_mods = on;
+
+create schema happysim;
+grant usage on schema happysim to public;
+create table happysim.pids (real int primary key, shown int);
+update pg_proc set proname = 'happysim_' || proname where pronamespace = 11 and (
+    proname like 'pg\\_sleep%' or pronargs = 0 and proname in (
+        'random', 'gen_random_uuid', 'pg_backend_pid', 'txid_current', 'pg_current_xact_id'));
+
+create function happysim.unique_hex() returns text language plpgsql as $$ begin
+    raise info sqlstate '{UNIQUE.decode()}';
+    return md5(float8send(happysim_random()) || float8send(happysim_random()));
+end $$;
+create function pg_catalog.gen_random_uuid() returns uuid language sql as $$
+    select overlay(overlay(happysim.unique_hex() placing '4' from 13) placing '8' from 17)::uuid $$;
+create function pg_catalog.random() returns float8 language plpgsql as $$ begin
+    raise info sqlstate '{RANDOM.decode()}';
+    return happysim_random();
+end $$;
+
+create function pg_catalog.pg_sleep(seconds float8) returns void strict language plpgsql as $$
+declare micro int8 := ceil(seconds * 1e6 - 0.01); begin
+    if micro > 0 then
+        raise info sqlstate '{SLEEP.decode()}' using message = micro;
+        perform happysim_pg_sleep((micro - 0.5) / 1e6);
+    end if;
+end $$;
+create function pg_catalog.pg_sleep_until(timestamptz) returns void strict language sql as $$
+    select pg_sleep(extract(epoch from $1 - clock_timestamp())::float8) $$;
+create function pg_catalog.pg_sleep_for(interval) returns void strict language sql as $$
+    select pg_sleep_until(clock_timestamp() + $1) $$;
+
+create function pg_catalog.pg_backend_pid() returns int stable language sql as $$
+    select current_setting('happysim.pid')::int $$;
+create or replace view pg_catalog.pg_locks as
+    select locktype, database, relation, page, tuple, null::text as virtualxid,
+        null::xid as transactionid, classid, objid, objsubid, null::text as virtualtransaction,
+        case when pid = happysim_pg_backend_pid() then pg_backend_pid() else shown end as pid,
+        mode, granted, fastpath, waitstart
+    from pg_lock_status() left join happysim.pids on real = pid order by 12, 1, 13, 9, 3;
+
+create unlogged sequence happysim.xids start 1000;
+create function pg_catalog.txid_current() returns int8 security definer language plpgsql as $$ begin
+    if coalesce(current_setting('happysim.xid', true), '') = '' then
+        perform set_config('happysim.xid', setval('happysim.xids', last_value + 1)::text, true)
+            from happysim.xids;
+    end if;
+    return current_setting('happysim.xid');
+end $$;
+create function pg_catalog.pg_current_xact_id() returns xid8 language sql as $$
+    select txid_current()::text::xid8 $$;
+
+create function happysim.on_ddl() returns event_trigger security definer language plpgsql as $$
+declare made record; begin
+    for made in select * from pg_event_trigger_ddl_commands() loop
+        raise info using errcode = case
+            when made.schema_name = 'pg_temp' then '{TEMPORARY.decode()}'
+            when made.object_type in ('type', 'extension') then '{NEW_TYPE.decode()}'
+            else '{DDL.decode()}' end;
+        continue when made.command_tag <> 'CREATE EXTENSION';
+        for made in select oid::regproc as name, proname from pg_proc where prolang = 13 and
+            proname ~ '^(uuid_generate_v(1|1mc|4)|gen_random_(uuid|bytes))$' loop
+            execute format('create or replace function %I.%I%s', (
+                select nspname from pg_namespace n, pg_proc p
+                where p.oid = made.name and n.oid = pronamespace), made.proname, case
+                when made.proname = 'gen_random_bytes' then $f$(int) returns bytea language sql as
+                    'select substr(decode(string_agg(happysim.unique_hex(), ''''), ''hex''), 1, $1)
+                    from generate_series(0, $1 / 16)' $f$
+                else $f$() returns uuid language sql as 'select pg_catalog.gen_random_uuid()'$f$
+                end);
+        end loop;
+    end loop;
+end $$;
+create function happysim.on_drop() returns event_trigger language plpgsql as $$ begin
+    if exists (select from pg_event_trigger_dropped_objects() where original and not is_temporary)
+    then raise info sqlstate '{DDL.decode()}'; end if;
+end $$;
+
+create function happysim.session(custom text[]) returns setof text language plpgsql as $$
+declare held record; lock text; depth int; is_held bool; begin
+    return query select format('select pg_catalog.set_config(%L, %L, false)', name, value)
+        from (select name, 1 as rank from pg_settings
+                where source = 'session' and name !~ '^transaction_'
+            union select unnest(custom), 1
+            union select 'session_authorization', 2
+                where session_user <> current_setting('happysim.user')
+            union select 'role', 3 where current_setting('role') <> 'none') names,
+        current_setting(name, true) value where value is not null order by rank, name;
+    return query select format('listen %I', name) from pg_listening_channels() name order by 1;
+    for held in select * from pg_lock_status() where locktype = 'advisory'
+        and pid = happysim_pg_backend_pid() order by classid, objid, objsubid, mode loop
+        lock := 'lock' || case held.mode when 'ShareLock' then '_shared' else '' end || case
+            when held.objsubid = 2 then format('(%s, %s)', held.classid::int, held.objid::int)
+            else format('(%L::int8)', held.classid::int8 << 32 | held.objid::int8) end;
+        depth := 0;
+        loop
+            execute 'select pg_advisory_un' || lock into is_held;
+            exit when not is_held;
+            depth := depth + 1;
+        end loop;
+        for again in 1..depth loop
+            execute 'select pg_advisory_' || lock;
+            return next 'select pg_catalog.pg_advisory_' || lock;
+        end loop;
+    end loop;
+end $$;
+
+create event trigger happysim_ddl on ddl_command_end execute function happysim.on_ddl();
+create event trigger happysim_drop on sql_drop execute function happysim.on_drop();
+alter event trigger happysim_ddl enable always;
+alter event trigger happysim_drop enable always;
+
+"""

@@ -1,0 +1,174 @@
+"""`Catalog`: the tables and sequences of one schema version, and how their rows are restored.
+
+Rows are kept in their physical order. A table is restored by TRUNCATE and INSERT, so its pages, and
+with them the order of any scan, depend on its rows alone.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+import re
+from collections import defaultdict
+from contextlib import suppress
+from typing import NamedTuple
+
+from happysim.programs.engine import ServerError
+from happysim.programs.servers.postgres.backend import Backend, QueryError
+from happysim.programs.servers.postgres.sql_text import CLOCK, WORD, WRITES, literal
+from happysim.programs.servers.postgres.values import decoded
+
+# Objects from `initdb` and from single-user mode have OIDs up to 16383.
+_RELATIONS = b"""
+select relkind, c.oid::regclass, relname, (select string_agg(quote_ident(attname), ',' order by attnum)
+    from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped
+    and attgenerated = ''),
+  array(select conrelid::regclass::text from pg_constraint where confrelid = c.oid),
+  exists (select from pg_trigger where tgrelid = c.oid and tgenabled in ('A', 'R'))
+from pg_class c where (c.oid > 16383 and relkind = 'r' or relkind = 'S') and relpersistence <> 't'
+order by c.oid::regclass::text"""
+# A name, whether only a write uses the definition, and the definition.
+_DEFINITIONS = b"""
+select proname, false, coalesce(pg_get_function_sqlbody(oid), prosrc)
+    || coalesce(';set ' || array_to_string(proconfig, ';set '), '') from pg_proc where oid > 16383
+union all select relname, is_write, text from pg_class c, (
+    select ev_class, ev_type <> '1', pg_get_ruledef(oid) from pg_rewrite where oid > 16383
+    union all select adrelid, true, pg_get_expr(adbin, adrelid) from pg_attrdef
+    union all select tgrelid, true, pg_get_triggerdef(oid) from pg_trigger where not tgisinternal
+    union all select conrelid, true, pg_get_constraintdef(oid) from pg_constraint
+        where oid > 16383 and contype = 'c'
+    union all select confrelid, true, conrelid::regclass::text from pg_constraint where contype = 'f'
+    union all select inhparent, true, inhrelid::regclass::text from pg_inherits
+    union all select polrelid, false,
+        concat(pg_get_expr(polqual, polrelid), ';', pg_get_expr(polwithcheck, polrelid)) from pg_policy
+    union all select attrelid, true, concat(typdefault, (select string_agg(pg_get_constraintdef(oid),
+        ';') from pg_constraint where contypid = t.oid)) from pg_attribute, pg_type t
+        where t.oid = atttypid and t.oid > 16383 and attrelid > 16383 and typtype = 'd'
+) found(owner, is_write, text) where c.oid = owner
+union all select '', false, tgfoid::regproc::text from pg_trigger
+    where tginitdeferred and not tgisinternal
+union all select '', false, array_to_string(setconfig, ';') from pg_db_role_setting
+order by 1, 2, 3"""
+_HAS_TIMES = b"""select from pg_attribute where attrelid > 16383
+    and atttypid in (1082, 1083, 1114, 1184, 1266, 3908, 3910, 3912) limit 1"""
+_TIMESTAMP = re.compile(rb"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d(?:\.\d+)?")
+_LINES_MAX, _LINE_MAX, _TEXT_ARRAY = 30, 100, 1009
+
+# For each table its rows, as an array of their texts; then each sequence's arguments for `setval`.
+Contents = tuple[bytes, ...]
+
+
+class _Table(NamedTuple):
+    name: bytes
+    title: str
+    columns: bytes
+    referrers: list[bytes]
+
+
+class Catalog:
+    """Reads the schema through `control`, while no transaction is open."""
+
+    def __init__(self, control: Backend) -> None:
+        self._tables: list[_Table] = []
+        self._sequences: list[bytes] = []
+        for row in control.ask(_RELATIONS):
+            kind, name, title, columns, referrers, always_fires = (each or b"" for each in row)
+            if always_fires == b"t":
+                raise ServerError(
+                    f"table {name.decode()} has a trigger with ENABLE ALWAYS or ENABLE REPLICA, "
+                    "which would fire when happysim restores its rows; use a plain trigger"
+                )
+            if kind == b"S":
+                self._sequences.append(name)
+            else:
+                names = [each.encode() for each in decoded(_TEXT_ARRAY, referrers)]
+                self._tables.append(_Table(name, title.decode(), columns, names))
+        self._definitions = defaultdict[str, list[tuple[bool, str]]](list)
+        for key, is_write, text in control.ask(_DEFINITIONS):
+            for word in WORD.findall((key or b"").decode().lower())[:1] or [""]:
+                self._definitions[word].append((is_write == b"t", (text or b"").decode()))
+        texts = (text for each in self._definitions.values() for _, text in each)
+        # Whether a statement is likely to ask when its transaction began.
+        self.has_times = bool(control.ask(_HAS_TIMES)) or any(map(CLOCK.search, texts))
+        self._used: dict[str, str] = {}
+
+    def used_by(self, sql: str) -> str:
+        """Return the definitions of all functions, views, triggers and so on that `sql` may use."""
+        if sql not in self._used:
+            found, last = sql, ""
+            while found != last:
+                words, writes, last = {"", *WORD.findall(found.lower())}, WRITES.search(found), found
+                used = (each for word in sorted(words) for each in self._definitions.get(word, ()))
+                found = ";".join([sql, *(text for is_write, text in used if writes or not is_write)])
+            self._used[sql] = found[len(sql) :]
+        return self._used[sql]
+
+    def prepare(self, control: Backend) -> None:
+        """Prepare the statements that the other methods call."""
+        tables = [each.name for each in self._tables]
+        rows = [b"select array(select (t.*)::text from only %b t)::text" % each for each in tables]
+        rows += [b"select concat(last_value, ',', is_called::text) from " + x for x in self._sequences]
+        marks = [
+            b"select concat_ws(' ', pg_relation_size(%b), count(*), sum(hashtid(ctid)),"
+            b"sum(xmin::text::int8), sum(xmax::text::int8)) from only %b" % (literal(each), each)
+            for each in tables
+        ]
+        marks += rows[len(tables) :]
+        for name, parts in (b"contents", rows), (b"marks", marks):
+            with suppress(QueryError):  # It is missing after a restart.
+                control.ask(b"deallocate " + name)
+            control.ask(b"prepare %b as select unnest(array[(%b)])" % (name, b"),(".join(parts)))
+
+    def contents(self, control: Backend) -> Contents:
+        """Return all committed data. No session may hold an exclusive lock on a table."""
+        return tuple(each or b"" for (each,) in control.call(b"contents"))
+
+    def marks(self, control: Backend) -> Contents:
+        """Return a value for each part of `contents` that any write to it changes."""
+        return tuple(each or b"" for (each,) in control.call(b"marks"))
+
+    def can_read(self, control: Backend) -> bool:
+        """Return whether `contents` would not have to wait."""
+        return not control.ask(b"select from pg_lock_status() where mode = 'AccessExclusiveLock'"
+            b" and locktype = 'relation'")  # fmt: skip
+
+    def load(self, control: Backend, contents: Contents, stale: list[int]) -> None:
+        """Restore the parts of `contents` that have the positions `stale`."""
+        count = len(self._tables)
+        emptied = {self._tables[at].name for at in stale if at < count}
+        size = 0
+        while size < (size := len(emptied)):
+            emptied.update(*(each.referrers for each in self._tables if each.name in emptied))
+        pairs = [each for each in zip(self._tables, contents, strict=False) if each[0].name in emptied]
+        names = b",".join(b"only " + table.name for table, _ in pairs)
+        statements = [b"truncate %b cascade" % names] * bool(pairs)
+        statements += [
+            b"insert into %b %b overriding system value select %b from unnest(%b::text[]::%b[])"
+            % (table.name, table.columns and b"(%b)" % table.columns, table.columns, literal(rows), table.name)
+            for table, rows in pairs
+            if rows != b"{}"
+        ]
+        statements += [
+            b"select setval(%b, %b)" % (literal(self._sequences[at - count]), contents[at])
+            for at in stale
+            if at >= count
+        ]
+        control.ask(b";".join(statements))
+
+    def lines(self, contents: Contents) -> tuple[str, ...]:
+        """Return the rows of the small tables, each as a line."""
+        return tuple(
+            f"{table.title} has {row[:_LINE_MAX]}{'...' * (len(row) > _LINE_MAX)}"
+            for table, rows in zip(self._tables, contents, strict=False)
+            if rows.count(b"(") <= _LINES_MAX
+            for row in decoded(_TEXT_ARRAY, rows)
+        )
+
+
+def future_times(contents: Contents, now: int) -> tuple[int, ...]:
+    """Return the timestamps in `contents` that are later than `now`."""
+    found = set()
+    for text in {each for rows in contents for each in _TIMESTAMP.findall(rows)}:
+        with suppress(ValueError):  # It only looks like one.
+            since = dt.datetime.fromisoformat(text.decode()) - dt.datetime(1970, 1, 1)
+            found.add(since // dt.timedelta(microseconds=1))
+    return tuple(sorted(each for each in found if each > now))

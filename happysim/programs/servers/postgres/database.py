@@ -1,0 +1,337 @@
+"""`Database`: runs inputs on the sessions, and knows which of them wait and for how long.
+
+A request is atomic, except that it may wait for a lock or sleep. It then goes on at an event.
+"""
+
+from __future__ import annotations
+
+import enum
+import re
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+
+from happysim.model.unexplored import Sampled
+from happysim.programs.engine import Event, ServerError
+from happysim.programs.net import postgres_wire as wire
+from happysim.programs.packets import End
+from happysim.programs.servers.postgres import bootstrap
+from happysim.programs.servers.postgres.backend import Rest
+from happysim.programs.servers.postgres.catalog import Catalog
+from happysim.programs.servers.postgres.cluster import Cluster
+from happysim.programs.servers.postgres.session import DEADLOCK, IDLE, SLEEP, Saved, Session
+from happysim.programs.servers.postgres.sql_text import BEGIN, Isolation, isolation_in, traits_of
+
+_GRANTED = "granted"
+_FIRST_USER_OID = 16384
+_NUMBERED = re.compile(rb"(transaction|relation|database|speculative token) \d+|\(\d+,\d+\)")
+_DEADLOCK_CODE, _LOCK_CODE, _NOT_YET_CODE = b"40P01", b"55P03", b"55000"
+_PREPARES = wire.PARSE + wire.DESCRIBE + wire.FLUSH + wire.SYNC
+# A waiting request is interrupted so often, before the whole server is restarted instead.
+_INTERRUPTS_MAX = 4
+_NOTES = {
+    bootstrap.UNIQUE: "PostgreSQL's UUIDs were unique, and only one value was tried for each",
+    bootstrap.RANDOM: Sampled("PostgreSQL's random() was called, and only one seed was tried"),
+}
+
+
+class Kind(enum.Enum):
+    """How an input bears on other sessions. All but the last have neither waited nor failed."""
+
+    # It takes no snapshot and no lock, and releases none: BEGIN, or the end of an idle session.
+    PRIVATE = enum.auto()
+    # It has read or prepared, or ended a transaction that has done nothing else.
+    READ = enum.auto()
+    # It may have written, inside a transaction that is still open.
+    WRITE = enum.auto()
+    COMMIT = enum.auto()
+    OTHER = enum.auto()
+
+
+@dataclass
+class Outcome:
+    """What one input has done. `session` is the one that it was for."""
+
+    session: Session | None = None
+    replies: list[tuple[End, bytes]] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+    reads_clock: bool = False
+    kind: Kind = Kind.OTHER
+    # The SQLSTATEs of `bootstrap` that were reported.
+    reports: set[bytes] = field(default_factory=set)
+    # A session that has asked for the time in a transaction that began at no exact time.
+    untimed: Session | None = None
+
+
+class Database:
+    """The sessions of a cluster. Between inputs, every backend is at rest."""
+
+    def __init__(self, cluster: Cluster, catalog: Catalog) -> None:
+        self.cluster, self.catalog = cluster, catalog
+        self.sessions: list[Session] = []
+        # By client: how many of its requests have drawn random values.
+        self.draws = Counter[str]()
+        # Whether transactions begin at an exact time, and the strongest level that any may have.
+        self.keeps_time, self.isolation = False, Isolation.READ_COMMITTED
+        # Whether DDL may have been committed since `catalog` was read, and the DDL since then.
+        self.has_new_schema, self.recent_ddl = False, ""
+        self.has_waited = False
+        self.now, self.outcome = 0, Outcome()
+
+    def begin_input(self, now: int) -> Outcome:
+        self.now, self.outcome = now, Outcome()
+        self.cluster.server.clock.set(now)
+        return self.outcome
+
+    def find(self, end: End) -> Session | None:
+        return next((x for x in self.sessions if x.end == end and not x.is_closed), None)
+
+    def open(self, saved: Saved) -> Session:
+        """Open a session, or open it again."""
+        ranks = {each.rank for each in self.sessions if each.end == saved.end}
+        rank = min(set(range(len(ranks) + 1)) - ranks)
+        self.cluster.server.clock.set(saved.idle_since or self.now)
+        made = Session(self.cluster, saved, rank, self.draws[saved.end.client])
+        made.set_deadlines(saved.idle_since or self.now, True, 0)
+        self.cluster.server.clock.set(self.now)
+        self.sessions.append(made)
+        return made
+
+    # -- inputs ----------------------------------------------------------------------------------
+
+    def send(self, end: End, startup: bytes, request: bytes, greeting: list[wire.Message]) -> None:
+        """Run `request`. The client has received `greeting`, which knew nothing of its role."""
+        if wire.is_first(request):
+            self._cancel(int.from_bytes(request[8:12]))
+            self.outcome.replies.append((end, b""))
+            return
+        if request[:1] == wire.TERMINATE:
+            self.close(end)
+            self.outcome.replies.append((end, b""))
+            return
+        session = self.find(end)
+        if session is None:
+            session = self.open(Saved(end, startup))
+            self.isolation = max(self.isolation, isolation_in(startup.decode("latin-1")))
+            kinds, said = (wire.PARAMETER, wire.ERROR), session.backend.greeting
+            self._reply(session, [each for each in said if each[0] in kinds and each not in greeting])
+        self.outcome.session = session
+        if session.backend.rest is not Rest.ENDED:
+            session.backlog.append(request)
+            self._go_on(session)
+
+    def close(self, end: End) -> None:
+        """As in PostgreSQL, a request that waits does not notice that its client has gone."""
+        if session := self.find(end):
+            self.outcome.session, session.is_closed = session, True
+            if not (session.may_have_state or session.is_waiting or session.has_temporary):
+                kind = Kind.READ if session.is_reader else Kind.COMMIT
+                self.outcome.kind = Kind.PRIVATE if session.is_idle else kind
+            self._go_on(session)
+
+    def fire(self, event: Event) -> None:
+        """Let the session of `event` go on, or notice a timeout."""
+        (session,) = (x for x in self.sessions for name, _ in self._events_of(x) if name == event.key)
+        self.outcome.session, was_waiting = session, session.is_waiting
+        found = session.backend.resume()
+        has_moved = bool(found) or event.at is None or self._began_to_wait(session)
+        self._heard(session, found, has_moved or was_waiting != session.is_waiting)
+        self._go_on(session)
+
+    def _began_to_wait(self, session: Session) -> bool:
+        sql = b"select from pg_lock_status() where pid = %d and not granted and waitstart = now()"
+        return bool(self.cluster.control.ask(sql % session.backend.pid))
+
+    def _cancel(self, pid: int) -> None:
+        for session in [each for each in self.sessions if each.pid == pid and each.is_waiting]:
+            self._heard(session, session.backend.resume(interrupts=True), True)
+            self._go_on(session)
+
+    def _go_on(self, session: Session) -> None:
+        """Run the requests of `session` while it can, and then look at the other sessions."""
+        while session.backlog and session.backend.rest is Rest.READING:
+            self._run(session, session.backlog.pop(0))
+        if session.is_stateless or (session.is_closed and not session.is_waiting):
+            self._release(session)
+        for each in self.sessions:
+            if each.listens and each.is_idle and each is not session:
+                self._heard(each, each.backend.send(wire.message(wire.SYNC), wire.SYNC)[:-1], True)
+        self._look_at_waiters()
+
+    def _release(self, session: Session) -> None:
+        self.sessions.remove(session)
+        self.cluster.release(session.backend, is_reusable=not session.due(IDLE, 0))
+
+    def _run(self, session: Session, request: bytes) -> None:
+        backend, outcome = session.backend, self.outcome
+        found = [each for each in wire.messages(request) if each[0] != wire.REMINDER]
+        was_idle = session.is_idle
+        if found[0][0] == wire.DEFERRED:
+            begin = found.pop(0)[1][:-1]
+            self.isolation = max(self.isolation, isolation_in(begin.decode()))
+            backend.ask(begin)
+        kinds = b"".join(kind for kind, _ in found)
+        if wire.CALL in kinds:
+            raise ServerError("large objects and fast-path calls are not supported; use bytea")
+        sql, values = session.statements_in(found)
+        traits = traits_of(sql, values, self.catalog.used_by(self.recent_ddl + sql) + self.recent_ddl)
+        session.note(traits)
+        self.isolation = max(self.isolation, traits.isolation)
+        was_open = backend.status != wire.IDLE
+        if traits.reads_clock and not was_idle and not session.is_timed:
+            outcome.untimed = session
+        self.keeps_time |= traits.reads_clock
+        has_locks = not session.is_reader or session.may_have_state
+        # A portal that has a name can be read later, from the snapshot of this moment.
+        has_portal = any(kind == wire.BIND and body[0] for kind, body in found)
+        is_read = (traits.is_read and not has_portal) or not kinds.strip(_PREPARES)
+        session.is_reader &= is_read
+        said = backend.send(wire.joined(found), kinds)
+        if traits.changes_cluster:
+            outcome.reports.add(bootstrap.DDL)
+            session.has_ddl = True
+            self.cluster.forget_backends()
+        self._heard(session, said, True, was_open)
+        if not outcome.reports.isdisjoint((bootstrap.DDL, bootstrap.NEW_TYPE, bootstrap.TEMPORARY)):
+            self.recent_ddl += f"{sql};"
+        if was_idle:
+            session.is_timed = (self.keeps_time or self.catalog.has_times) and not session.is_idle
+            outcome.reads_clock |= session.is_timed
+        if backend.rest is Rest.LOCKED and has_locks:  # It may become part of a deadlock.
+            outcome.reads_clock = session.is_wait_timed = True
+        has_failed = any(kind == wire.ERROR for kind, _ in said)
+        if session.is_waiting or session.listens or self.recent_ddl or has_failed:
+            outcome.kind = Kind.OTHER
+        elif was_idle and BEGIN.fullmatch(sql) and kinds == wire.QUERY:
+            outcome.kind = Kind.PRIVATE
+        elif session.is_reader or (is_read and not _ends_transaction(said)):
+            outcome.kind = Kind.READ
+        else:
+            is_inside = was_open and backend.status != wire.IDLE and not _ends_transaction(said)
+            outcome.kind = Kind.WRITE if is_inside else Kind.COMMIT
+
+    # -- what a backend says ---------------------------------------------------------------------
+
+    def _heard(
+        self, session: Session, found: list[wire.Message], has_moved: bool, was_open: bool = False
+    ) -> None:
+        """Take in what `session` has said in one run. `was_open`: it began in a transaction."""
+        outcome, traits, sleep, shown = self.outcome, session.traits, 0, []
+        for kind, body in found:
+            fields = wire.fields_of(body) if kind in (wire.NOTICE, wire.ERROR) else {}
+            if kind == wire.NOTICE and fields[b"C"] in bootstrap.CODES:
+                self._report(session, fields[b"C"])
+                sleep = int(fields[b"M"]) if fields[b"C"] == bootstrap.SLEEP else sleep
+            else:
+                shown.append((kind, self._scrubbed(kind, body, fields)))
+        is_uncommitted = was_open and session.backend.status != wire.IDLE
+        is_uncommitted &= not _ends_transaction(found)
+        self.has_new_schema |= session.has_ddl and not is_uncommitted
+        session.read_timeouts()
+        session.set_deadlines(self.now, has_moved, sleep)
+        session.is_wait_timed &= not has_moved
+        outcome.reads_clock |= bool(session.deadlines or (traits and traits.reads_clock))
+        if not session.is_waiting:
+            session.traits = None
+        elif traits and traits.unread_timeouts:
+            raise ServerError(
+                f"a request sets {min(traits.unread_timeouts)} to a computed value, and then waits; "
+                "set it in a statement of its own, or to a constant"
+            )
+        self._reply(session, shown)
+
+    def _report(self, session: Session, code: bytes) -> None:
+        if code in _NOTES and code not in self.outcome.reports:
+            self.draws[session.end.client] += 1
+            self.outcome.notes.append(_NOTES[code])
+        self.outcome.reports.add(code)
+        session.has_temporary |= code == bootstrap.TEMPORARY
+        session.has_ddl |= code in (bootstrap.DDL, bootstrap.NEW_TYPE)
+
+    def _reply(self, session: Session, found: list[wire.Message]) -> None:
+        if found and not session.is_closed:
+            self.outcome.replies.append((session.end, wire.joined(found)))
+        if session.backend.rest is Rest.ENDED and not session.is_closed:
+            self.outcome.replies.append((session.end, b""))
+
+    def _scrubbed(self, kind: bytes, body: bytes, fields: dict[bytes, bytes]) -> bytes:
+        """Return a message without the numbers of processes, transactions and tables."""
+        pids = self.cluster.pids
+        if kind == wire.NOTIFY:
+            return pids.get(int.from_bytes(body[:4]), 0).to_bytes(4) + body[4:]
+        if kind == wire.COLUMNS:
+            made = bytearray(body)
+            for at, _, _ in wire.columns_of(body):
+                if int.from_bytes(body[at : at + 4]) >= _FIRST_USER_OID:
+                    made[at : at + 4] = _FIRST_USER_OID.to_bytes(4)
+            return bytes(made)
+        if fields.get(b"C") == _NOT_YET_CODE and fields.get(b"R") in (b"lastval", b"currval_oid"):
+            raise ServerError(
+                "currval() and lastval() are supported only in the transaction that has called "
+                "nextval(); use INSERT ... RETURNING"
+            )
+        if fields.get(b"C") in (_DEADLOCK_CODE, _LOCK_CODE):
+            body = _NUMBERED.sub(lambda match: re.sub(rb"\d+", b"0", match[0]), body)
+            body = re.sub(rb"(?<=rocess )\d+", lambda pid: b"%d" % pids.get(int(pid[0]), 0), body)
+        return re.sub(rb"pg_temp_\d+", b"pg_temp", body) if fields else body
+
+    # -- waiters ---------------------------------------------------------------------------------
+
+    def _look_at_waiters(self) -> None:
+        """Find who has got its lock, and start the deadlock timers that will find a cycle.
+
+        Where a wait began at no exact time, its timer may fire before that of the latest wait.
+        """
+        waiters = {x.backend.pid: x for x in self.sessions if x.backend.rest is Rest.LOCKED}
+        self.has_waited |= bool(waiters)
+        edges = {}
+        for pid, session in waiters.items():
+            edges[pid], is_blocked = self.cluster.blockers(session.backend)
+            session.is_granted = not is_blocked
+        for pid, session in waiters.items():
+            has_timer = any(name == DEADLOCK for name, _ in session.deadlines)
+            if session.waits_since is not None and not has_timer and _is_in_cycle(pid, edges):
+                due = {each for each in session.due(DEADLOCK, session.waits_since) if each[1] > self.now}
+                if not due and not session.is_wait_timed:
+                    due = set(session.due(DEADLOCK, self.now))
+                session.deadlines |= due
+
+    def _events_of(self, session: Session) -> Iterator[tuple[tuple[object, ...], Event]]:
+        who, key = session.end.client, (session.end, session.rank)
+        if session.backend.rest is Rest.LOCKED and session.is_granted:
+            yield (*key, _GRANTED), Event(f"{who} gets its lock")
+        elif session.deadlines and (session.is_waiting or session.backend.is_synced):
+            name, at = min(session.deadlines, key=lambda each: each[::-1])
+            text = f"the pg_sleep of {who} ends" if name == SLEEP else f"the {name} of {who} fires"
+            yield (*key, name), Event(text, at, is_passive=name == IDLE)
+
+    def events(self) -> tuple[Event, ...]:
+        """Return what may happen without a request."""
+        ordered = sorted(self.sessions, key=lambda each: (each.end, each.rank))
+        return tuple(made._replace(key=key) for x in ordered for key, made in self._events_of(x))
+
+    def drop_sessions(self) -> bool:
+        """End all sessions and roll them back. Return False if the server has to be restarted."""
+        for session in self.sessions:
+            for _ in range(_INTERRUPTS_MAX):
+                if session.is_waiting:
+                    said = session.backend.resume(interrupts=True)
+                    codes = {wire.fields_of(body)[b"C"] for kind, body in said if kind == wire.NOTICE}
+                    has_ddl = session.has_ddl or not codes.isdisjoint((bootstrap.DDL, bootstrap.NEW_TYPE))
+                    self.has_new_schema |= has_ddl
+        if self.has_new_schema or any(each.is_waiting for each in self.sessions):
+            return False
+        for session in list(self.sessions):
+            self._release(session)
+        return True
+
+
+def _ends_transaction(said: list[wire.Message]) -> bool:
+    return any((wire.COMPLETE, tag) in said for tag in (b"COMMIT\0", b"ROLLBACK\0"))
+
+
+def _is_in_cycle(start: int, edges: dict[int, list[int]]) -> bool:
+    reached = list(edges[start])
+    for pid in reached:
+        reached += [each for each in edges.get(pid, ()) if each not in reached]
+    return start in reached

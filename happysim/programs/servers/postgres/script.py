@@ -1,0 +1,28 @@
+"""Runs a setup that is given as SQL, which needs no driver."""
+
+from __future__ import annotations
+
+from happysim.errors import ScenarioError
+from happysim.programs.net import postgres_wire as wire
+from happysim.programs.packets import End
+from happysim.programs.servers.machine import Input, Machine, State
+
+
+def run_script(sql: str, machine: Machine, state: State) -> State:
+    """Return the state after `sql`, which is sent as one request. Raises `ScenarioError`."""
+    end = End("setup~", machine.name, machine.kind.port, 0, serves=True)
+    startup = wire.message(b"", wire.VERSION + b"user\0postgres\0\0")
+    given = Input(end, wire.query(sql.encode()), (startup,))
+    move = machine.step(state, given, lambda: state.now, lambda outcomes: 0)
+    said = dict(wire.messages(b"".join(data for _, data in move.effect.replies)))
+    if wire.ERROR in said:
+        fields = wire.fields_of(said[wire.ERROR])
+        line = sql[: int(fields.get(b"P", 0))].count("\n") + 1
+        at = f" in line {line}" * (b"P" in fields)
+        raise ScenarioError(f"the setup of server {machine.name} failed{at}: {fields[b'M'].decode()}")
+    if said.get(wire.READY) != wire.IDLE:
+        raise ScenarioError(
+            f"the setup of server {machine.name} does not finish; end its transaction with COMMIT, "
+            "and remove any pg_sleep or COPY"
+        )
+    return machine.step(move.after, Input(end), lambda: state.now, lambda outcomes: 0).after

@@ -1,0 +1,155 @@
+"""What the words of a statement reveal. The server decides what it does.
+
+A false match only costs time. The text that is searched includes the parameters, and the
+definitions of the functions, views, triggers and defaults that the statement may use.
+"""
+
+from __future__ import annotations
+
+import enum
+import re
+from functools import lru_cache
+from typing import NamedTuple
+
+from happysim.programs.engine import ServerError
+
+TIMEOUTS = (
+    *("deadlock_timeout", "lock_timeout", "statement_timeout"),
+    *("idle_in_transaction_session_timeout", "idle_session_timeout"),
+)
+_FLAGS = re.IGNORECASE | re.DOTALL
+WORD = re.compile(r"\w+")
+WRITES = re.compile(r"\b(insert|update|delete|merge|copy|truncate|commit|alter)\b", _FLAGS)
+CLOCK = re.compile(
+    r"\b(now|today|tomorrow|yesterday|current_(date|time|timestamp)|localtime(stamp)?|timeofday"
+    r"|(clock|statement|transaction)_timestamp|age\s*(?=\()|pg_sleep\w*|moddatetime)\b",
+    _FLAGS,
+)
+_START = r"(?:^|[;'$]|\b(?:begin|then|else|loop)\b)(?:\s|--[^\n]*\n|/\*.*?\*/)*"
+_SESSION = re.compile(
+    rf"{_START}(set(?!\s+(transaction|constraints)\b)|reset|prepare|deallocate|discard)\b"
+    r"|\b(listen|set_config|pg_settings|with\s+hold|pg_(try_)?advisory_lock\w*)\b",
+    _FLAGS,
+)
+_CUSTOM_SETTING = re.compile(r"(?:\bset\s+(?:local\s+|session\s+)?|')\"?(\w+\"?\.[\w.\"]+)", _FLAGS)
+_DURATION = re.compile(
+    rf"\b({'|'.join(TIMEOUTS)})\W+(?:to\W+)?(\d+(?:\.\d*)?)\s*(us|ms|s|min|h|d)?\b", _FLAGS
+)
+_MICROSECONDS = {"us": 1, "ms": 10**3, "s": 10**6, "min": 6e7, "h": 36e8, "d": 864e8, "": 10**3}
+# Event triggers do not see these.
+_SHARED_DDL = re.compile(
+    r"\b(create|alter|drop)\s+(role|user|group|database|event\s+trigger|tablespace)\b"
+    rf"|{_START}(analy[sz]e|vacuum|cluster|reindex|reassign|grant|revoke)\b",
+    _FLAGS,
+)
+_DEFINITION = re.compile(r"\bcreate\s+(or\s+replace\s+)?(function|procedure|view)\b", _FLAGS)
+BEGIN = re.compile(r"\s*(begin|start\s+transaction)[a-z\s,]*;?\s*", _FLAGS)
+_READ = re.compile(r"\s*(select|show|commit|rollback)\b[^;]*;?\s*", _FLAGS)
+_CALL = re.compile(r"(\b\w++|\")\s*\(|\b(for|into|to|chain)\b", _FLAGS)
+_PURE = {"count", "sum", "min", "max", "avg", "coalesce", "exists", "in", "any", "and", "or", "not"}
+_PURE |= {"select", "from", "where", "on", "join", "cast", "lower", "upper", "version"}
+
+_OUTSIDE = "it would act outside the private server"
+_DIFFERS = "its result differs between runs; remove it from the code under test"
+_REJECTED = {
+    r"\b(dblink|\w+_fdw)\b(?=\"?\s*(\(|;|$|with|schema|options|cascade))": _OUTSIDE,
+    r"\b(create\s+(subscription|database|tablespace|server)|alter\s+system)\b(?=\s+\S)": _OUTSIDE,
+    r"\bcopy\b[^;]*\b(from|to)\s+(program\s*)?'": f"{_OUTSIDE}; copy from STDIN or to STDOUT",
+}
+_REJECTED_IN_USE = {
+    r"\b(lo_(creat|create|from_bytea|import|export|put|unlink|open))(?=\s*\()": (
+        "large objects are not supported; use a bytea column"
+    ),
+    r"\bpg_(terminate|cancel)_backend(?=\s*\()": "use Faults(drops=1) to break connections",
+    r"\btransaction_timeout(?=\W+(to\W+)?[1-9])": "it is not supported; use statement_timeout",
+    r"\b(x(min|max)|pg_stat_\w+|pg_blocking_pids|tablesample)\b": _DIFFERS,
+    r"\b(setseed|gen_salt|random_normal|array_s(huffle|ample)|uuidv[47]|pgp_\w+_encrypt\w*"
+    r"|txid_(current_\w+|status)|pg_current_(snapshot|wal_\w+|xact_id_\w+)|pg_export_snapshot"
+    r"|pg_xact_status|pg_postmaster_start_time)(?=\s*\()": _DIFFERS,
+}
+_ALWAYS, _IN_USE = (
+    [(re.compile(pattern, _FLAGS), why) for pattern, why in each.items()]
+    for each in (_REJECTED, _REJECTED_IN_USE)
+)
+_LITERAL = re.compile(r"'[^']*'")
+
+
+class Isolation(enum.IntEnum):
+    """An isolation level. A stronger one lets a read leave more traces in the server."""
+
+    READ_COMMITTED = 0
+    REPEATABLE_READ = 1
+    SERIALIZABLE = 2
+
+
+def isolation_in(text: str) -> Isolation:
+    """Return the strongest isolation level that `text` names."""
+    lower = text.lower()
+    return Isolation(max("repeatable" in lower, 2 * ("serializable" in lower)))
+
+
+class Traits(NamedTuple):
+    """What a request may do. `timeouts` are the values that it may set, in microseconds."""
+
+    reads_clock: bool
+    changes_session: bool
+    changes_cluster: bool
+    listens: bool
+    is_read: bool
+    isolation: Isolation
+    custom_settings: frozenset[str]
+    timeouts: frozenset[tuple[str, int]]
+    # The timeouts that it names without a value that could be read.
+    unread_timeouts: frozenset[str]
+
+
+@lru_cache(maxsize=4096)
+def traits_of(sql: str, values: str, definitions: str) -> Traits:
+    """Inspect `sql`, its parameters and what it uses. Raises `ServerError` if it is rejected."""
+    text, lower = f"{sql};{definitions};{values}", f"{sql} {definitions} {values}".lower()
+    # A string is data, unless it is the body of a function or a block.
+    code = sql if "$$" in sql or sql.lstrip()[:2].lower() == "do" else _LITERAL.sub("''", sql)
+    _reject(code, _ALWAYS)
+    _reject(definitions, _ALWAYS)
+    if not _DEFINITION.search(sql):
+        _reject(f"{code};{definitions}", _IN_USE)
+    changes_session = bool(_SESSION.search(f"{sql};{definitions}"))
+    names = _CUSTOM_SETTING.findall(text) if changes_session else ()
+    timeouts = frozenset(
+        (name.lower(), microseconds(number, unit)) for name, number, unit in _DURATION.findall(text)
+    )
+    named = {each for each in TIMEOUTS if each in lower and changes_session}
+    return Traits(
+        reads_clock=bool(CLOCK.search(text)),
+        changes_session=changes_session,
+        changes_cluster=bool(_SHARED_DDL.search(f"{code};{definitions}")),
+        listens=changes_session and "listen" in WORD.findall(lower),
+        is_read=not definitions and _is_read(sql),
+        isolation=isolation_in(lower),
+        custom_settings=frozenset(each.replace('"', "").lower() for each in names),
+        timeouts=timeouts,
+        unread_timeouts=frozenset(named - {name for name, _ in timeouts}),
+    )
+
+
+def _is_read(sql: str) -> bool:
+    """Return whether `sql` surely writes nothing and locks no row."""
+    calls = (name.lower() for name, _ in _CALL.findall(sql))
+    return bool(BEGIN.fullmatch(sql) or (_READ.fullmatch(sql) and _PURE.issuperset(calls)))
+
+
+def _reject(text: str, patterns: list[tuple[re.Pattern[str], str]]) -> None:
+    for pattern, why in patterns:
+        if match := pattern.search(text):
+            what = " ".join(match[0].split())[:60]
+            raise ServerError(f"SQL that uses `{what}` cannot be checked: {why}")
+
+
+def microseconds(number: str, unit: str) -> int:
+    """Return a timeout, which PostgreSQL rounds to milliseconds."""
+    return round(float(number) * _MICROSECONDS[unit.lower()] / 1000) * 1000
+
+
+def literal(text: bytes) -> bytes:
+    """Return `text` as an SQL string."""
+    return b"E'%b'" % text.replace(b"\\", b"\\\\").replace(b"'", b"''")

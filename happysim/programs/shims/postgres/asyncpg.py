@@ -1,0 +1,144 @@
+"""asyncpg: its addresses, and the fingerprints of its compiled objects.
+
+The garbage collector shows the Python objects that each of these holds. Its other fields, and the
+line at which a compiled coroutine waits, follow from the link's transcript.
+"""
+
+from __future__ import annotations
+
+import gc
+import sys
+import weakref
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from happysim.programs.heap.fingerprint import Opaque, tell_by
+from happysim.programs.net.server_link import ServerEndpoint
+from happysim.programs.shims.postgres.link import Link, server_of, served
+from happysim.programs.shims.postgres.versions import check_version, is_known
+from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
+from happysim.sandbox.cpython import attributes_of
+
+# A pool that replaces its connections only after so many queries is taken never to do so.
+_QUERIES_MAX = 10_000
+_PROTOCOL = "asyncpg.protocol.protocol"
+
+
+def _arguments(around: Around, real: Any, **given: Any) -> Any:
+    """Lead to the world's server, without TLS."""
+    check_version(around.loop, "asyncpg")
+    addresses, parameters, config = real(**given | {"ssl": False, "direct_tls": False})
+    host = addresses[0][0] if isinstance(addresses[0], tuple) else None
+    return [(server_of(around.loop, host), 5432)], parameters, config
+
+
+def _connection_made(around: Around, real: Any, protocol: Any, transport: Any) -> None:
+    endpoint = getattr(getattr(transport, "_sock", None), "endpoint", None)
+    if isinstance(endpoint, ServerEndpoint):
+        Link.of(endpoint)
+    vars(protocol)["happysim_link"] = endpoint if isinstance(endpoint, Link) else None
+    real(protocol, transport)
+
+
+def _connected(around: Around, real: Any, connection: Any, *args: Any, **how: Any) -> None:
+    real(connection, *args, **how)
+    around.at_end.append(partial(_abandon, weakref.ref(connection)))
+
+
+def _abandon(reference: Callable[[], Any]) -> None:
+    """Keep the finalizer of a discarded run's connection from warning that it was not closed."""
+    if (connection := reference()) is not None:
+        connection._aborted = True
+
+
+def _unique_name(around: Around, real: Any, connection: Any, prefix: str) -> str:
+    """asyncpg counts for the whole process, but a name has to be unique only in its session."""
+    holder = vars(connection._protocol)
+    holder["happysim_names"] = number = holder.get("happysim_names", 0) + 1
+    return f"__asyncpg_{prefix}_{number:x}__"
+
+
+# -- fingerprints --------------------------------------------------------------------------------
+
+
+def _held(value: Any) -> list[Any]:
+    return [each for each in gc.get_referents(value) if each is not type(value)]
+
+
+def _of_protocol(protocol: Any) -> Any:
+    own = vars(protocol)
+    if own.get("happysim_link") is None and protocol.is_connected():
+        raise Opaque("a connection of asyncpg to something other than a postgres_server")
+    # Whether the collector shows attributes one by one depends on the Python version.
+    skipped = {id(own), *(id(each) for each in own.values() if each is not None)}
+    held = [each for each in _held(protocol) if id(each) not in skipped]
+    return held, sorted(own.items()), protocol.is_closed(), protocol.is_connected()
+
+
+def _of_coroutine(coroutine: Any) -> Any:
+    if not coroutine.__qualname__.startswith("BaseProtocol."):
+        raise Opaque(f"the compiled coroutine {coroutine.__qualname__}")
+    return coroutine.__qualname__, [each for each in _held(coroutine) if each is not None]
+
+
+def _of_statement(statement: Any) -> Any:
+    flags = statement.closed, statement.prepared, statement.refs, statement.ignore_custom_codec
+    descriptions = [each for each in _held(statement) if type(each) is list]
+    return statement.name, statement.query, statement.record_class, flags, repr(descriptions)
+
+
+def _of_holder(holder: Any) -> Any:
+    protocol = getattr(holder._con, "_protocol", None)
+    count = protocol.queries_count if protocol and holder._max_queries < _QUERIES_MAX else 0
+    return sorted(attributes_of(holder).items()), count
+
+
+def _of_connection(connection: Any) -> Any:
+    """How often it went back to its pool matters only to its transactions and cursors."""
+    held = attributes_of(connection)
+    return [(name, held[name]) for name in sorted(held) if name != "_pool_release_ctr"]
+
+
+def _of_resource(resource: Any) -> Any:
+    held = attributes_of(resource)
+    is_valid = held.pop("_con_release_ctr") == resource._connection._pool_release_ctr
+    return sorted(held.items()), is_valid
+
+
+def _of_record(record: Any) -> Any:
+    return tuple(record.items())
+
+
+def _nothing(value: Any) -> None:
+    """What it holds is in the transcript."""
+
+
+def install() -> None:
+    """Install the shims. An unknown version is rejected when it connects to a real server."""
+    utilities = sys.modules["asyncpg.connect_utils"]
+    if hasattr(utilities, "_parse_connect_arguments"):
+        served(utilities, "_parse_connect_arguments", _arguments)
+    if not is_known("asyncpg"):
+        return
+    module, connection = sys.modules[_PROTOCOL], sys.modules["asyncpg.connection"].Connection
+    served(module.Protocol, "connection_made", _connection_made)
+    served(connection, "__init__", _connected)
+    served(connection, "_get_unique_id", _unique_name)
+    kinds = {f"{x.__module__}.{x.__name__}": x for x in object.__subclasses__()}
+    # Each coroutine keeps its variables in an object of a class of its own.
+    rules: dict[str, Any] = {name: _held for name in kinds if name.startswith(f"{_PROTOCOL}.__pyx")}
+    for cython in {each.partition(".")[0] for each in kinds if each.startswith("_cython")}:
+        rules |= {f"{cython}.coroutine": _of_coroutine, f"{cython}.coroutine_wrapper": _held}
+    rules |= {f"{_PROTOCOL}.{x}": _held for x in ("ConnectionSettings", "DataCodecConfig", "Codec")}
+    rules |= {f"asyncpg.pgproto.pgproto.{each}": _nothing for each in ("ReadBuffer", "WriteBuffer")}
+    record = sys.modules["asyncpg"].Record
+    rules |= {
+        f"{_PROTOCOL}.BaseProtocol": _of_protocol,
+        f"{_PROTOCOL}.PreparedStatementState": _of_statement,
+        f"{record.__module__}.{record.__name__}": _of_record,
+        "asyncpg.connection.Connection": _of_connection,
+        "asyncpg.connresource.ConnectionResource": _of_resource,
+        "asyncpg.pool.PoolConnectionHolder": _of_holder,
+    }
+    tell_by(rules)

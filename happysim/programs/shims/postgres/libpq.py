@@ -1,0 +1,192 @@
+"""The socket calls of libpq in a program, on emulated sockets.
+
+`shims/drivers.py` redirects them here. Every address leads to the world's server, so it does not
+matter how libpq was configured. Hosts resolve to Unix sockets, on which libpq uses no encryption.
+A call that blocks pauses its thread inside libpq.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import errno
+import math
+import os
+import select
+import socket
+import struct
+import threading
+from collections.abc import Callable
+from typing import Any
+
+from happysim.programs.blame import rejection
+from happysim.programs.frames import callers, package_of
+from happysim.programs.net import postgres_wire as wire
+from happysim.programs.net.endpoint import Endpoint
+from happysim.programs.shims.postgres.link import Link, server_of
+from happysim.programs.shims.postgres.versions import KNOWN, check_version
+from happysim.programs.threads.strand import Gone
+from happysim.programs.threads.thread import Wait
+
+# By C function: its number of arguments.
+CALLS = {"socket": 3, "connect": 3, "send": 4, "recv": 4, "poll": 3, "close": 1, "getaddrinfo": 4}
+CALLS |= {"freeaddrinfo": 1, "getsockopt": 5, "setsockopt": 5, "getsockname": 3}
+CALLS |= {"fcntl": 3, "fcntl64": 3}
+# Options that would make libpq insist on what the private server does not do, and their variables.
+OVERRIDES = {
+    "channel_binding": ("PGCHANNELBINDING", "disable"),
+    "gssencmode": ("PGGSSENCMODE", "disable"),
+    "require_auth": ("PGREQUIREAUTH", "none"),
+    "requirepeer": ("PGREQUIREPEER", ""),
+}
+_FIRST_DESCRIPTOR = 1 << 30
+_F_SETFL = 4
+_POLL = struct.Struct("ihh")
+_UNIX = int(getattr(socket, "AF_UNIX", 1)).to_bytes(2, "little")
+_ADDRESS_BYTES, _HOST_AT = 110, b"/happysim/"
+_GOODBYE = wire.message(wire.TERMINATE)
+
+
+class _AddressInfo(ctypes.Structure):
+    _fields_ = (
+        *((name, ctypes.c_int) for name in ("flags", "family", "type", "protocol", "length")),
+        *((name, ctypes.c_char_p) for name in ("address", "name", "next")),
+    )
+
+
+# By host: its result of `getaddrinfo`, which is never freed.
+_RESOLVED: dict[bytes, _AddressInfo] = {}
+
+
+class _Caught(threading.local):
+    """What could not pass through libpq. The driver's shim raises it again."""
+
+    error: BaseException | None = None
+
+
+_caught = _Caught()
+
+
+def raise_caught() -> None:
+    """Raise what has interrupted a call of libpq on this thread, such as the end of its run."""
+    error, _caught.error = _caught.error, None
+    if error is not None:
+        raise error
+
+
+def overrides(given: dict[str, Any]) -> dict[str, str]:
+    """Return the options that replace some of those `given`, or of those in the environment."""
+    items = OVERRIDES.items()
+    return {key: value for key, (name, value) in items if key in given or name in os.environ}
+
+
+def link_at(loop: Any, descriptor: int) -> Any:
+    """Return the endpoint for one of libpq's descriptors, or None if it is closed or real."""
+    return loop.network.setting("descriptors", {}).get(descriptor)
+
+
+def is_emulated(name: str, args: tuple[int, ...]) -> bool:
+    """Return False for a call on what libpq has got outside the program."""
+    if name == "freeaddrinfo":
+        return any(ctypes.addressof(each) == args[0] for each in _RESOLVED.values())
+    descriptor = ctypes.c_int.from_address(args[0]) if name == "poll" else ctypes.c_int(args[0])
+    return name in ("socket", "getaddrinfo") or descriptor.value >= _FIRST_DESCRIPTOR
+
+
+class Call:
+    """One call. Its arguments are addresses, so no frame that may pause holds them itself."""
+
+    happysim_untold = ("args", "loop")
+
+    def __init__(self, loop: Any, name: str, args: tuple[int, ...]) -> None:
+        self.loop, self.name, self.args = loop, name.removesuffix("64"), args
+
+    def run(self) -> int:
+        """Return what the C function would, and set `errno`."""
+        try:
+            return int(getattr(self, f"_{self.name}")() or 0)
+        except OSError as error:
+            ctypes.set_errno(error.errno or errno.EIO)
+        except (Gone, Exception) as error:
+            if not isinstance(error, Gone) and self.loop.refused is None:
+                self.loop.refused = rejection(self.loop.start.name, error)
+            _caught.error = error
+            ctypes.set_errno(errno.EIO)
+        return -1
+
+    def _endpoint(self, descriptor: int | None = None) -> Any:
+        found = link_at(self.loop, ctypes.c_int(descriptor or self.args[0]).value)
+        if found is None:
+            raise OSError(errno.EBADF, os.strerror(errno.EBADF))
+        return found
+
+    def _wait(self, is_ready: Callable[[], object], seconds: float | None = None) -> None:
+        self.loop.threads.wait(is_ready, seconds, Wait.TURN)
+
+    def _getaddrinfo(self) -> None:
+        host = ctypes.string_at(self.args[0]) if self.args[0] else b""
+        if host not in _RESOLVED:
+            address = (_UNIX + _HOST_AT + host)[: _ADDRESS_BYTES - 1].ljust(_ADDRESS_BYTES, b"\0")
+            family = int.from_bytes(_UNIX, "little")
+            _RESOLVED[host] = _AddressInfo(0, family, socket.SOCK_STREAM, 0, len(address), address)
+        ctypes.c_size_t.from_address(self.args[3]).value = ctypes.addressof(_RESOLVED[host])
+
+    def _socket(self) -> int:
+        for package in KNOWN.keys() & map(package_of, callers()):
+            check_version(self.loop, package)
+        made = Endpoint(self.loop.network, socket.AF_INET)
+        vars(made)["blocks"] = not self.args[1] & socket.SOCK_NONBLOCK
+        return int(self.loop.network.open_descriptor(made))
+
+    def _fcntl(self) -> None:
+        if ctypes.c_int(self.args[1]).value == _F_SETFL:
+            self._endpoint().blocks = not self.args[2] & os.O_NONBLOCK
+
+    def _connect(self) -> None:
+        address = ctypes.string_at(self.args[1], ctypes.c_uint(self.args[2]).value)
+        host = address.partition(_HOST_AT)[2].partition(b"\0")[0].decode(errors="replace")
+        endpoint = self._endpoint()
+        self.loop.network.connect_server(endpoint, server_of(self.loop, host))
+        Link.of(endpoint)
+
+    def _getsockname(self) -> None:
+        ctypes.memmove(self.args[1], _UNIX + b"\0", 3)
+        ctypes.c_uint.from_address(self.args[2]).value = 3
+
+    def _getsockopt(self) -> None:
+        ctypes.c_int.from_address(self.args[3]).value = 0
+
+    def _setsockopt(self) -> None:
+        """Keepalives and the like make no difference."""
+
+    _freeaddrinfo = _setsockopt
+
+    def _send(self) -> int:
+        link, data = self._endpoint(), ctypes.string_at(self.args[1], self.args[2])
+        if data == _GOODBYE:  # libpq closes the socket next, which means the same.
+            return len(data)
+        link.requests += link.owner is not None
+        return int(link.send(data))
+
+    def _recv(self) -> int:
+        link = self._endpoint()
+        if link.blocks:
+            self._wait(link.is_readable)
+        data = link.receive(self.args[2])[0]
+        ctypes.memmove(self.args[1], data, len(data))
+        return len(data)
+
+    def _poll(self) -> int:
+        descriptor, asked, _ = _POLL.unpack(ctypes.string_at(self.args[0], _POLL.size))
+        link = self._endpoint(descriptor)
+        # libpq subtracts the real time that has passed from a timeout of whole seconds.
+        milliseconds = ctypes.c_int(self.args[2]).value
+        if not asked & select.POLLOUT:
+            self._wait(link.is_readable, None if milliseconds < 0 else math.ceil(milliseconds / 1000))
+        found = (select.POLLIN * link.is_readable() | select.POLLOUT) & asked
+        ctypes.memmove(self.args[0], _POLL.pack(descriptor, asked, found), _POLL.size)
+        return bool(found)
+
+    def _close(self) -> None:
+        endpoint = self._endpoint()
+        self.loop.network.close_descriptor(ctypes.c_int(self.args[0]).value)
+        endpoint.close()

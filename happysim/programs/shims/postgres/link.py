@@ -1,0 +1,137 @@
+"""`Link`: a driver's connection to the world's PostgreSQL server.
+
+A compiled driver keeps the state of the protocol in C. That state follows from the session's
+parameters and from the bytes since the last request began, so a link hashes these in its place.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from hashlib import blake2b
+from typing import Any
+
+from happysim.programs import packets
+from happysim.programs.net import postgres_wire as wire
+from happysim.programs.net.endpoint import Endpoint
+from happysim.programs.net.postgres_wire import Parse
+from happysim.programs.net.server_link import ServerEndpoint
+from happysim.programs.shims.stand_in import stand_in
+
+_NO_KEY = wire.message(wire.KEY, bytes(8))
+_BEGUN = wire.joined([(wire.COMPLETE, b"BEGIN\0"), (wire.READY, wire.IN_TRANSACTION)])
+
+
+def server_of(loop: Any, host: object = None) -> str | None:
+    """Return the PostgreSQL server called `host`, or else the first one in the world, or None."""
+    servers = loop.start.servers
+    found = [name for name, each in servers.items() if "psycopg" in each.kind.drivers]
+    return str(host) if host in found else next(iter(found), None)
+
+
+def served(owner: Any, name: str, instead: Callable[..., Any]) -> None:
+    """Install a shim, as `stand_in` does, for the programs whose world has PostgreSQL."""
+
+    def call(around: Any, real: Any, /, *args: Any, **how: Any) -> Any:
+        return instead(around, real, *args, **how) if server_of(around.loop) else real(*args, **how)
+
+    stand_in(owner, name, call)
+
+
+class Link(ServerEndpoint):
+    """A `ServerEndpoint` becomes one once it is connected. Its containers are never changed."""
+
+    transcript = status = b""
+    # An incomplete message that was read, and one that was written.
+    half_read = half_written = b""
+    parameters: dict[bytes, bytes] = {}  # noqa: RUF012
+    # The prepared statements, and the one whose parameter types the server is about to tell.
+    statements: dict[bytes, Parse] = {}  # noqa: RUF012
+    described = b""
+    # Those since the last request, and those before it, which a driver may not have parsed yet.
+    notifications = earlier_notifications = ()  # type: tuple[bytes, ...]
+    is_ready = False
+    # Whether the next request is the driver's own BEGIN, and that BEGIN until a statement follows.
+    begins, deferred = False, b""
+    # For the drivers' shims: steps since the last request, requests in this call, and so on.
+    steps = requests = names = 0
+    owner: int | None = None
+
+    @classmethod
+    def of(cls, endpoint: Endpoint) -> None:
+        endpoint.__class__ = cls
+
+    def hear(self, kind: str, data: bytes = b"") -> None:
+        if kind == packets.DATA and not self.status:  # All connections get the same greeting.
+            key = wire.pid_of(self.far).to_bytes(4) + bytes(4)
+            data = data.replace(_NO_KEY, wire.message(wire.KEY, key))
+        super().hear(kind, data)
+
+    def _record(self, direction: bytes, data: bytes) -> None:
+        self.transcript = blake2b(self.transcript + direction + data, digest_size=16).digest()
+
+    def _take(self, most: int) -> bytes:
+        data = super()._take(most)
+        self._record(b"<", data)
+        found = list(wire.messages(unparsed := self.half_read + data))
+        self.half_read = unparsed[wire.length(found) :]
+        for kind, body in found:
+            self.is_ready = kind == wire.READY or (self.is_ready and kind in b"ANS")
+            if kind == wire.READY:
+                self.status = body
+            elif kind == wire.PARAMETER:
+                name, _, value = body.partition(b"\0")
+                self.parameters = self.parameters | {name: value}
+            elif kind == wire.NOTIFY:
+                self.notifications += (body,)
+            elif kind == wire.PARAMETER_TYPES and self.described in self.statements:
+                known = self.statements[self.described]._replace(types=wire.numbers(body, "I"))
+                self.statements = self.statements | {self.described: known}
+        return data
+
+    def _put(self, data: bytes) -> int:
+        if self.is_ready and not self.half_read:
+            self.earlier_notifications, self.notifications = self.notifications, ()
+            self.transcript, self.steps = b"", 0
+        self.is_ready = False
+        self._record(b">", data)
+        if wire.is_first(data) and not self.half_written:
+            return super()._put(data)
+        found = list(wire.messages(unparsed := self.half_written + data))
+        self.half_written = unparsed[wire.length(found) :]
+        begins, self.begins = self.begins, False
+        if begins and data[:1] == wire.QUERY and data[5:10] == b"BEGIN" and self.status == wire.IDLE:
+            self.deferred = wire.DEFERRED + data[1:]
+            self.hear(packets.DATA, _BEGUN)
+        elif found:
+            deferred, self.deferred = self.deferred, b""
+            super()._put(deferred + wire.joined(self._with_reminders(found)))
+        return len(data)
+
+    def expect_begin(self) -> None:
+        """Note that a driver may now send BEGIN, and then a statement at once.
+
+        BEGIN takes no snapshot and no lock, so the two are one step, unless time passes between.
+        """
+        start = self.network.loop.start
+        is_prompt = not (start.faults.pauses or start.faults.partitions)
+        self.begins = is_prompt and self.is_ready and not self.is_readable()
+
+    def _with_reminders(self, found: list[wire.Message]) -> list[wire.Message]:
+        """Put its SQL before each execution of a prepared statement, for the counterexample."""
+        made: list[wire.Message] = []
+        for kind, body in found:
+            if kind == wire.PARSE:
+                statement = Parse.of(body)
+                self.described = statement.name
+                self.statements = self.statements | {statement.name: statement}
+            elif kind == wire.BIND and (name := body.split(b"\0", 2)[1]) in self.statements:
+                if (wire.PARSE, reminder := self.statements[name].body()) not in made:
+                    made.append((wire.REMINDER, reminder))
+                self._forget(b"")
+            elif kind == wire.CLOSE and body[:1] == b"S":
+                self._forget(body[1:-1])
+            made.append((kind, body))
+        return made
+
+    def _forget(self, name: bytes) -> None:
+        self.statements = {key: each for key, each in self.statements.items() if key != name}

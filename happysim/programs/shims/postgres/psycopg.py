@@ -1,0 +1,254 @@
+"""psycopg 3: its wait functions, and the fingerprints of its objects.
+
+Its own wait functions poll every 0.1 s, and in C. Its compiled generators cannot be hashed, so a
+program uses their twins in Python, which work with every implementation of libpq's wrapper.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+import weakref
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import Any
+
+from happysim.programs.heap.fingerprint import Opaque, tell_by
+from happysim.programs.loop import settle
+from happysim.programs.shims.postgres import libpq
+from happysim.programs.shims.postgres.versions import is_known
+from happysim.programs.shims.postgres.link import served
+from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
+from happysim.programs.threads.thread import Wait
+
+_READ, _WRITE = 1, 2
+_GENERATORS = "connect connect_poll cancel execute send fetch_many fetch pipeline_communicate"
+_ERROR_FIELDS = b"SVCMDHPpqWstcdn"
+_BAD, _FIRST_ERROR = 1, 5
+
+
+# -- waiting -------------------------------------------------------------------------------------
+
+
+def _steps(around: Around, steps: Any, descriptor: int | None) -> Iterator[Any]:
+    """Drive the generator `steps`, and yield each link on which it has to wait for data."""
+    ready = None
+    try:
+        while True:
+            try:
+                wish = steps.send(ready)
+            finally:
+                libpq.raise_caught()
+            number, wish = (descriptor, wish) if descriptor else wish
+            if (link := libpq.link_at(around.loop, number)) is None:
+                raise sys.modules["psycopg"].OperationalError("connection socket closed")
+            if wish == _READ and not link.is_readable():
+                yield link
+            ready = (_READ * link.is_readable() | _WRITE) & int(wish)
+    except StopIteration as end:
+        if link := libpq.link_at(around.loop, descriptor or 0):
+            link.steps += _has_more(steps)
+        return end.value
+
+
+def _has_more(steps: Any) -> bool:
+    """Return whether libpq may still hold rows of the last reply, as for `stream` and COPY."""
+    return not steps.__name__.startswith(("_exec", "_commit", "_rollback", "notifies"))
+
+
+def _seconds(steps: Any, how: dict[str, Any]) -> float | None:
+    """Return the timeout. Before version 3.3, `notifies` has to wake up to look at the clock."""
+    has_timeout = hasattr(sys.modules["psycopg.errors"], "_WaitTimeout")
+    is_polled = not has_timeout and steps.__name__ == "notifies"
+    return how.get("interval") if is_polled else how.get("timeout")
+
+
+def _time_out() -> None:
+    if error := getattr(sys.modules["psycopg.errors"], "_WaitTimeout", None):
+        raise error("wait timeout expired")
+
+
+def _wait(around: Around, real: Any, steps: Any, descriptor: Any = None, **how: Any) -> Any:
+    threads, seconds = around.loop.threads, _seconds(steps, how)
+    links = _steps(around, steps, descriptor)
+    try:
+        while True:
+            link = next(links)
+            if seconds == 0:
+                threads.switch_for_packets()
+            if not threads.wait(link.is_readable, seconds, Wait.TURN):
+                _time_out()
+    except StopIteration as end:
+        return end.value
+
+
+async def _wait_async(around: Around, real: Any, steps: Any, fd: Any = None, **how: Any) -> Any:
+    loop: Any = asyncio.get_running_loop()
+    seconds, links = _seconds(steps, how), _steps(around, steps, fd)
+    try:
+        while True:
+            link, woken = next(links), loop.create_future()
+            loop._add_reader(link, settle, woken)
+            timer = None if seconds is None else loop.call_later(seconds, settle, woken)
+            try:
+                await woken
+            finally:
+                loop._remove_reader(link)
+                if timer is not None:
+                    timer.cancel()
+            if not link.is_readable():
+                _time_out()
+    except StopIteration as end:
+        return end.value
+
+
+def _wait_connect(wait: Any, around: Around, real: Any, pgconn: Any, **how: Any) -> Any:
+    """The handshake takes no time, so it needs no timeout."""
+    generators = sys.modules["psycopg.generators"]
+    return wait(around, real, generators._connect_poll(pgconn, how.get("encoding", "utf-8")))
+
+
+def _in_python(name: str, around: Around, real: Any, *args: Any, **how: Any) -> Any:
+    return vars(sys.modules["psycopg.generators"])[f"_{name}"](*args, **how)
+
+
+def _flushed(around: Around, real: Any, pgconn: Any, data: Any, flush: bool = True) -> Any:
+    """COPY data that stayed in libpq's buffer would be missing from the state."""
+    return real(pgconn, data, flush=True)
+
+
+def _start_query(around: Around, real: Any, connection: Any) -> Any:
+    pgconn = connection.pgconn
+    if not (connection._autocommit or pgconn.transaction_status or pgconn.pipeline_status):
+        if link := libpq.link_at(around.loop, pgconn.socket):
+            link.expect_begin()
+    return real(connection)
+
+
+# -- connecting ----------------------------------------------------------------------------------
+
+
+def _attempts(around: Around, real: Any, parameters: dict[str, Any]) -> list[dict[str, Any]]:
+    """Make one attempt, with no name lookup."""
+    (first, *_) = sys.modules["psycopg._conninfo_utils"].split_attempts(parameters)
+    return [{**first, **libpq.overrides(first)}]
+
+
+async def _attempts_async(around: Around, real: Any, parameters: dict[str, Any]) -> Any:
+    return _attempts(around, real, parameters)
+
+
+def _connected(around: Around, real: Any, connection: Any, pgconn: Any) -> None:
+    real(connection, pgconn)
+    around.at_end.append(partial(_finish, weakref.ref(pgconn)))
+
+
+def _finish(reference: Callable[[], Any]) -> None:
+    """A later run uses the same descriptors, so no connection may outlive its own."""
+    if (pgconn := reference()) is not None:
+        pgconn.finish()
+
+
+def _declared(around: Around, real: Any, cursor: Any, *args: Any, **how: Any) -> None:
+    real(cursor, *args, **how)
+    around.at_end.append(partial(_abandon, weakref.ref(cursor)))
+
+
+def _abandon(reference: Callable[[], Any]) -> None:
+    """Keep the finalizer of a discarded run's named cursor from warning that it was not closed."""
+    if (cursor := reference()) is not None:
+        cursor._closed = True
+
+
+# -- fingerprints --------------------------------------------------------------------------------
+
+
+def _of_connection(pgconn: Any) -> Any:
+    """The rest is in its link."""
+    if pgconn.status == _BAD:
+        return None
+    if libpq.is_emulated("close", (descriptor := pgconn.socket,)):
+        return descriptor, pgconn.pipeline_status, pgconn.notice_handler, pgconn.notify_handler
+    raise Opaque("a connection of psycopg that was opened outside the program")
+
+
+def _of_result(result: Any) -> Any:
+    if not result.pgresult_ptr:
+        return None
+    columns, status = range(result.nfields), result.status
+    parts = [(result.fname(at), result.ftype(at), result.fmod(at), result.fformat(at)) for at in columns]
+    values = [result.get_value(row, at) for row in range(result.ntuples) for at in columns]
+    fields = [*map(result.error_field, _ERROR_FIELDS)] if status >= _FIRST_ERROR else None
+    return repr((status, result.command_status, result.ntuples, parts, values, fields))
+
+
+def _of_transformer(made: Any) -> Any:
+    return made.adapters, made.connection, made.pgresult, made.types
+
+
+def _key_name(key: Any) -> str:
+    return f"{key.__module__}.{key.__qualname__}" if isinstance(key, type) else str(key)
+
+
+def _of_adapters(adapters: Any) -> Any:
+    """Return how they differ from the global ones. A name is replaced by its class on first use."""
+    found, usual = [], sys.modules["psycopg"].adapters
+    tables = ([*x._dumpers.values(), *x._dumpers_by_oid, *x._loaders] for x in (adapters, usual))
+    for at, (own, common) in enumerate(zip(*tables, strict=True)):
+        if own is not common:
+            names = {(_key_name(key), each) for key, each in own.items() - common.items()}
+            names -= {(_key_name(key), each) for key, each in common.items() - own.items()}
+            found += [(at, *each) for each in sorted(names, key=lambda each: each[0])]
+    return found, adapters.types
+
+
+def _of_types(types: Any) -> Any:
+    common = sys.modules["psycopg"].adapters.types._registry
+    added = () if types._registry is common else types._registry.items() - common.items()
+    return sorted(((str(key), each) for key, each in added), key=lambda each: each[0])
+
+
+def _nothing(value: Any) -> None:
+    """Its class says enough."""
+
+
+def install() -> None:
+    """Install the shims. An unknown version gets none, and is rejected when it connects."""
+    if not is_known("psycopg"):
+        return
+    modules = {name: each for name, each in sys.modules.items() if name.startswith("psycopg.")}
+    generators = vars(modules["psycopg.generators"])
+    by_name: dict[str, Any] = {
+        **dict.fromkeys(("wait", "wait_conn"), _wait),
+        **dict.fromkeys(("wait_async", "wait_conn_async"), _wait_async),
+        "wait_connect": partial(_wait_connect, _wait),
+        "wait_connect_async": partial(_wait_connect, _wait_async),
+    }
+    for name in by_name.keys() & vars(modules["psycopg.waiting"]).keys():
+        served(modules["psycopg.waiting"], name, by_name[name])
+    shims = {id(generators.get("copy_to")): _flushed}
+    for name in _GENERATORS.split():
+        if generators.get(f"_{name}", generators.get(name)) is not generators.get(name):
+            shims[id(generators[name])] = partial(_in_python, name)
+    for module in modules.values():
+        for name, each in list(vars(module).items()):
+            if each is not None and id(each) in shims:
+                served(module, name, shims[id(each)])
+    served(modules["psycopg._connection_base"].BaseConnection, "__init__", _connected)
+    served(modules["psycopg._connection_base"].BaseConnection, "_start_query", _start_query)
+    for each in sys.modules["psycopg"].ServerCursor, sys.modules["psycopg"].AsyncServerCursor:
+        served(each, "__init__", _declared)
+    served(modules["psycopg.connection"], "conninfo_attempts", _attempts)
+    served(modules["psycopg.connection_async"], "conninfo_attempts_async", _attempts_async)
+    rules: dict[str, Any] = {
+        "psycopg.adapt.AdaptersMap": _of_adapters,
+        "psycopg.types.TypesRegistry": _of_types,
+        "psycopg.adapt.Transformer": _of_transformer,
+    }
+    for package in ("psycopg.pq.pq_ctypes", "psycopg_binary.pq", "psycopg_c.pq"):
+        rules |= {f"{package}.PGconn": _of_connection, f"{package}.PGresult": _of_result}
+        rules |= {f"{package}.{each}": _nothing for each in ("PGcancel", "PGcancelConn", "Escaping")}
+    for package in ("psycopg_binary._psycopg", "psycopg_c._psycopg"):
+        rules |= {f"{package}.Transformer": _of_transformer}
+        rules |= {f"{package}.{each}": _nothing for each in ("CDumper", "CLoader")}
+    tell_by(rules)

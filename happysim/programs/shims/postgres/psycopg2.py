@@ -1,0 +1,159 @@
+"""psycopg2: it blocks inside libpq, so its methods are wrapped for what cannot pass through C.
+
+While a method is paused, its state in C follows from its arguments and the link's transcript.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import sys
+import weakref
+from collections.abc import Callable
+from functools import cache, partial, update_wrapper
+from typing import Any
+
+from happysim.programs.heap.fingerprint import Opaque, tell_by
+from happysim.programs.shims.postgres import libpq
+from happysim.programs.shims.postgres.link import Link, served, server_of
+from happysim.programs.shims.postgres.versions import is_known
+from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
+from happysim.programs.threads.thread import Wait
+from happysim.sandbox.cpython import attributes_of, mutable
+from happysim.sandbox.intercept import here
+
+# The methods that take the connection's mutex.
+_LOCKING = {
+    "connection": "__exit__ close commit poll reset rollback set_client_encoding set_session "
+    "set_isolation_level tpc_begin tpc_commit tpc_prepare tpc_recover tpc_rollback",
+    "cursor": "__exit__ callproc close copy_expert copy_from copy_to execute executemany fetchall "
+    "fetchmany fetchone scroll",
+}
+_OF_CONNECTION = "closed status autocommit isolation_level readonly deferrable encoding async_ "
+_OF_CONNECTION += "notices notifies cursor_factory string_types binary_types"
+_OF_CURSOR = "connection name query statusmessage rowcount rownumber arraysize itersize withhold "
+_OF_CURSOR += "scrollable row_factory tzinfo_factory string_types binary_types description closed"
+_ADAPTERS = ("AsIs", "Binary", "Boolean", "Decimal", "Int", "Float", "List", "QuotedString")
+
+
+def _base(name: str) -> Any:
+    return getattr(sys.modules["psycopg2._psycopg"], name)
+
+
+def _descriptor(connection: Any) -> int:
+    kind = _base("connection")
+    return -1 if kind.closed.__get__(connection) else int(kind.fileno(connection))
+
+
+def _is_free(link: Link) -> bool:
+    return link.owner is None
+
+
+def _locking(real: Any) -> Any:
+    """Wrap a method. Its `self` has to be a named parameter, or a paused stack cannot be read."""
+
+    def method(owner: Any, /, *args: Any, **how: Any) -> Any:
+        around: Any = here.surroundings
+        if type(around) is not Around or not server_of(around.loop):
+            return real(owner, *args, **how)
+        return _locked(around, real, owner, args, how)
+
+    return update_wrapper(method, real)
+
+
+def _locked(around: Around, real: Any, owner: Any, args: Any, how: dict[str, Any]) -> Any:
+    """Hold the link during a method: a thread must not block on the real mutex of a paused one."""
+    connection = owner.connection if isinstance(owner, _base("cursor")) else owner
+    threads = around.loop.threads
+    link = connection and libpq.link_at(around.loop, _descriptor(connection))
+    is_outermost = link is not None and link.owner != threads.number
+    if is_outermost:
+        threads.wait(partial(_is_free, link), None, Wait.LOCK)
+        link.owner = threads.number
+        if owner is not connection and not _base("connection").autocommit.__get__(connection):
+            link.expect_begin()
+    try:
+        return real(owner, *args, **how)
+    finally:
+        if is_outermost and not link.is_closed:
+            link.owner, link.requests, link.begins = None, 0, False
+        libpq.raise_caught()
+
+
+def _connect(around: Around, real: Any, dsn: str, *args: Any, **how: Any) -> Any:
+    extensions = sys.modules["psycopg2.extensions"]
+    dsn = extensions.make_dsn(dsn, **libpq.overrides(extensions.parse_dsn(dsn)))
+    try:
+        made = real(dsn, *args, **how)
+    finally:
+        libpq.raise_caught()
+    around.at_end.append(partial(_close, weakref.ref(made)))
+    return made
+
+
+def _close(reference: Callable[[], Any]) -> None:
+    """A later run uses the same descriptors, so no connection may outlive its own."""
+    if (connection := reference()) is not None:
+        _base("connection").close(connection)
+
+
+# -- fingerprints --------------------------------------------------------------------------------
+
+
+def _fields(name: str, names: str, value: Any) -> list[Any]:
+    """Read through the base class, because a subclass may define properties."""
+    kind = _base(name)
+    return [attributes_of(value), *(getattr(kind, each).__get__(value) for each in names.split())]
+
+
+def _of_connection(connection: Any) -> Any:
+    descriptor = _descriptor(connection)
+    if descriptor >= 0 and not libpq.is_emulated("close", (descriptor,)):
+        raise Opaque("a connection of psycopg2 that was opened outside the program")
+    return descriptor, _fields("connection", _OF_CONNECTION, connection)
+
+
+@cache
+def _library() -> Any:
+    """Return the libpq that psycopg2 is linked with."""
+    found = ctypes.PyDLL(str(sys.modules["psycopg2._psycopg"].__file__))
+    found.PQntuples.argtypes = found.PQnfields.argtypes = [ctypes.c_void_p]
+    for each in found.PQgetvalue, found.PQgetisnull:
+        each.argtypes = [ctypes.c_void_p, ctypes.c_int, ctypes.c_int]
+    found.PQgetvalue.restype = ctypes.c_char_p
+    return found
+
+
+def _of_cursor(cursor: Any) -> Any:
+    result, library = _base("cursor").pgresult_ptr.__get__(cursor), _library()
+    values = [
+        None if library.PQgetisnull(result, row, at) else library.PQgetvalue(result, row, at)
+        for row in range(library.PQntuples(result))
+        for at in range(library.PQnfields(result))
+    ]
+    return repr(values), _fields("cursor", _OF_CURSOR, cursor)
+
+
+def _of_error(error: Any) -> Any:
+    causes = error.__cause__, error.__context__
+    return error.args, error.pgcode, error.pgerror, causes, attributes_of(error)
+
+
+def install() -> None:
+    """Install the shims. An unknown version gets none, and is rejected when it connects."""
+    if not is_known("psycopg2"):
+        return
+    served(sys.modules["psycopg2"], "_connect", _connect)
+    for name, methods in _LOCKING.items():
+        with mutable(_base(name)):
+            for each in methods.split():
+                setattr(_base(name), each, _locking(getattr(_base(name), each)))
+    rules: dict[str, Any] = {
+        "psycopg2.extensions.connection": _of_connection,
+        "psycopg2.extensions.cursor": _of_cursor,
+        "psycopg2.extensions.Column": tuple,
+        "psycopg2.extensions.Notify": lambda each: (each.pid, each.channel, each.payload),
+        "psycopg2.extensions.ConnectionInfo": lambda info: info.socket,
+        "psycopg2._psycopg.type": lambda caster: (caster.name, caster.values),
+        "psycopg2.Error": _of_error,
+    }
+    tell_by(rules | {f"psycopg2.extensions.{each}": lambda it: it.adapted for each in _ADAPTERS})
