@@ -116,6 +116,11 @@ class Engine(ABC):
         return False
 
     @classmethod
+    def farewell(cls, error: str) -> bytes:
+        """Return what tells a client of `error` before its connection is closed, if anything."""
+        return b""
+
+    @classmethod
     @abstractmethod
     def describe(cls, request: bytes) -> str:
         """Return `request` as one line, for traces."""

@@ -14,7 +14,7 @@ import threading
 import types
 from builtins import id
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from functools import lru_cache
 from typing import Any
 

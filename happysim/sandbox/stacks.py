@@ -50,7 +50,7 @@ _STATELESS = frozenset(
     {"next", "len", "getattr", "setattr", "generator.send", "generator.throw", "generator.close"}
     | {"coroutine.send", "coroutine.throw"}
 )
-# The builtins that these call keep only what follows from a statement and its data, which are hashed.
+# The state of the builtins that these call follows from a statement and its data, which are hashed.
 _COLLECTS_ROWS = ("sqlalchemy.", "happysim.programs.shims.postgres.")
 _object_at = _ctypes.PyObj_FromPtr
 _RUN_IN_CONTEXT = contextvars.Context.run.__qualname__

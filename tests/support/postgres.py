@@ -21,6 +21,7 @@ WALLETS = """
 create table wallet (id int primary key, coins int);
 insert into wallet values (1, 0), (2, 0);
 create table log (id serial, who text);
+create sequence spare;
 """
 NAMES = ("ann", "bob", "cy")
 
@@ -44,7 +45,9 @@ def explored(*workers: Any, read: Callable[[World], Any], **options: Any) -> tup
     return check(ends, by=bfs(), max_worlds=int(__import__("os").environ.get("MW", 3000))), found
 
 
-def outcomes(*workers: Any, sql: str = "", allows_history: bool = False, **options: Any) -> set[Any]:
+def outcomes(
+    *workers: Any, sql: str = "", allows_history: bool = False, **options: Any
+) -> set[Any]:
     """Return the final results of the workers, followed by the rows of `sql`, over all runs."""
 
     def read(world: World) -> tuple[Any, ...]:

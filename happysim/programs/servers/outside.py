@@ -12,6 +12,7 @@ import os
 import selectors
 import socket
 import ssl
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -28,6 +29,7 @@ from happysim.programs.net.addresses import HERE
 from happysim.programs.packets import End
 from happysim.programs.servers.machine import LOCK, Input, Machine, State, missing
 from happysim.programs.servers.process import PrivateServer
+from happysim.programs.shims.drivers import GUARD
 from happysim.programs.shims.libraries import lead_libraries
 from happysim.sandbox.intercept import here, surrounded, watch
 from happysim.sandbox.virtual import WALL_START_NS
@@ -90,6 +92,8 @@ class Relay:
         while ready := self._selector.select(0):
             key: Any = ready[0][0]
             if key.data is None:
+                if "psycopg" in self.kind.drivers and "sqlalchemy.pool.impl" in sys.modules:
+                    _empty_pools()
                 end = End("outside", "", 0, next(self._numbers), True)
                 client = self._clients[end] = _Client(key.fileobj.accept()[0], end)
                 self._selector.register(client.sock, selectors.EVENT_READ, client)
@@ -98,6 +102,7 @@ class Relay:
                 self._read(key.data)
             except ServerError as error:  # Its client sees the connection close.
                 self._error = self._error or error
+                _send(key.data, self.kind.farewell(str(error)))
                 self._close(key.data)
 
     def _read(self, client: _Client) -> None:
@@ -175,7 +180,10 @@ def redirected(kinds: Sequence[type[Engine]], real_clock: bool) -> Iterator[None
             stack.callback(_ACTIVE.remove, kind)
             stack.callback(_set_variable, kind.variable, os.environ.get(kind.variable))
             _set_variable(kind.variable, kind.url.format(name=kind.title.lower()))
-            _relay(kind, os.getpid()).has_real_clock = real_clock
+            relay = _relay(kind, os.getpid())
+            relay.has_real_clock = real_clock
+            if "psycopg" in kind.drivers:
+                stack.enter_context(GUARD.relaying(relay.path))
         yield
 
 
@@ -235,6 +243,18 @@ def _install() -> None:
     _patch(socket, "getaddrinfo", _look_up)
     _patch(asyncio.BaseEventLoop, "getaddrinfo", _look_up_in_loop)
     _patch(ssl.SSLContext, "wrap_socket", _wrap)
+
+
+@cache
+def _empty_pools() -> None:
+    """Keep real connections out of SQLAlchemy's pools, because no program could use one."""
+
+    def give_back(real: Any, pool: Any, record: Any) -> None:
+        if getattr(pool._dialect, "name", "") == "postgresql":
+            record.close()
+        real(pool, record)
+
+    _patch(sys.modules["sqlalchemy.pool.impl"].QueuePool, "_do_return_conn", give_back)
 
 
 def _patch(owner: Any, name: str, instead: Callable[..., Any]) -> None:

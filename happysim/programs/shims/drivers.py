@@ -18,8 +18,8 @@ import importlib
 import socket
 import sys
 import threading
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from functools import cache, partial, update_wrapper
 from typing import Any
 
@@ -125,6 +125,8 @@ def _interceptor(name: str, library: str) -> Any:
         if is_emulated and (loop := _served_loop()) and libpq.is_emulated(name, args):
             made, args = libpq.Call(loop, name, args), ()
             return made.run()
+        if is_emulated and (found := libpq.redirect(name, args, _in_libc(name, count))) is not None:
+            return found
         if name not in _FUNCTIONS or (loop := _guarded_loop()) is None:
             return int(_in_libc(name, count)(*args))
         if name in _SENDS and not surrounded(None, _cut_off, ctypes.c_int(args[0]).value):
@@ -211,6 +213,8 @@ class _Guard:
         self._seen: set[Library] = set()
         # Each slot, with the addresses of the real function and of its interceptor.
         self._slots: list[tuple[Any, int, int]] = []
+        # Those of them that stay intercepted while libpq is led to a relay.
+        self._of_libpq: list[tuple[Any, int, int]] = []
         self._waiting = dict(_DRIVERS)
         self._modules = self._depth = 0
         self._loaders: Any = None
@@ -233,6 +237,35 @@ class _Guard:
             _IMPORTS._find_and_load, _CTYPES._dlopen = self._loaders
             for slot, real, _ in self._slots:
                 slot.value = real
+            if libpq.RELAYS:
+                self._set_libpq()
+
+    def _set_libpq(self) -> None:
+        for slot, real, interceptor in self._of_libpq:
+            slot.value = interceptor if libpq.RELAYS or self._depth else real
+
+    @contextmanager
+    def relaying(self, path: str) -> Iterator[None]:
+        """Lead libpq outside programs to the Unix socket `path`, even if it is loaded later."""
+
+        def load(name: str, *args: Any) -> Any:
+            loaded = real(name, *args)
+            if libpq.RELAYS and ("pg" in name or "pq" in name):
+                surrounded(None, self._scan)
+                self._set_libpq()
+            return loaded
+
+        real, _IMPORTS._find_and_load = _IMPORTS._find_and_load, load
+        libpq.RELAYS.append(path)
+        try:
+            self._scan()
+            self._set_libpq()
+            yield
+        finally:
+            libpq.RELAYS.pop()
+            self._set_libpq()
+            if _IMPORTS._find_and_load is load:
+                _IMPORTS._find_and_load = real
 
     def _load(self, load: Callable[..., Any], name: Any, *args: Any) -> Any:
         is_known, outer = name in sys.modules, _importing.around
@@ -270,6 +303,8 @@ class _Guard:
             slot = writable_slot(library, address)
             made = ctypes.cast(_interceptor(name, file), ctypes.c_void_p).value or 0
             self._slots.append((slot, slot.value, made))
+            if file.startswith("libpq") and name in ("connect", "getaddrinfo", "freeaddrinfo"):
+                self._of_libpq.append(self._slots[-1])
             if self._depth:
                 slot.value = made
 

@@ -7,7 +7,7 @@ import re
 import struct
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from uuid import UUID
+from uuid import UUID  # noqa: TID251 - it only parses
 
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.net.postgres_wire import Bind, Parse

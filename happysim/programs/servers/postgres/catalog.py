@@ -19,7 +19,8 @@ from happysim.programs.servers.postgres.values import decoded
 
 # Objects from `initdb` and from single-user mode have OIDs up to 16383.
 _RELATIONS = b"""
-select relkind, c.oid::regclass, relname, (select string_agg(quote_ident(attname), ',' order by attnum)
+select relkind, c.oid::regclass, relname,
+  (select string_agg(quote_ident(attname), ',' order by attnum)
     from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped
     and attgenerated = ''),
   array(select conrelid::regclass::text from pg_constraint where confrelid = c.oid),
@@ -36,12 +37,15 @@ union all select relname, is_write, text from pg_class c, (
     union all select tgrelid, true, pg_get_triggerdef(oid) from pg_trigger where not tgisinternal
     union all select conrelid, true, pg_get_constraintdef(oid) from pg_constraint
         where oid > 16383 and contype = 'c'
-    union all select confrelid, true, conrelid::regclass::text from pg_constraint where contype = 'f'
+    union all select confrelid, true, conrelid::regclass::text from pg_constraint
+        where contype = 'f'
     union all select inhparent, true, inhrelid::regclass::text from pg_inherits
     union all select polrelid, false,
-        concat(pg_get_expr(polqual, polrelid), ';', pg_get_expr(polwithcheck, polrelid)) from pg_policy
-    union all select attrelid, true, concat(typdefault, (select string_agg(pg_get_constraintdef(oid),
-        ';') from pg_constraint where contypid = t.oid)) from pg_attribute, pg_type t
+        concat(pg_get_expr(polqual, polrelid), ';', pg_get_expr(polwithcheck, polrelid))
+        from pg_policy
+    union all select attrelid, true, concat(typdefault, (
+        select string_agg(pg_get_constraintdef(oid), ';') from pg_constraint where contypid = t.oid
+        )) from pg_attribute, pg_type t
         where t.oid = atttypid and t.oid > 16383 and attrelid > 16383 and typtype = 'd'
 ) found(owner, is_write, text) where c.oid = owner
 union all select '', false, tgfoid::regproc::text from pg_trigger
@@ -96,9 +100,15 @@ class Catalog:
         if sql not in self._used:
             found, last = sql, ""
             while found != last:
-                words, writes, last = {"", *WORD.findall(found.lower())}, WRITES.search(found), found
+                words, writes, last = (
+                    {"", *WORD.findall(found.lower())},
+                    WRITES.search(found),
+                    found,
+                )
                 used = (each for word in sorted(words) for each in self._definitions.get(word, ()))
-                found = ";".join([sql, *(text for is_write, text in used if writes or not is_write)])
+                found = ";".join(
+                    [sql, *(text for is_write, text in used if writes or not is_write)]
+                )
             self._used[sql] = found[len(sql) :]
         return self._used[sql]
 
@@ -106,7 +116,9 @@ class Catalog:
         """Prepare the statements that the other methods call."""
         tables = [each.name for each in self._tables]
         rows = [b"select array(select (t.*)::text from only %b t)::text" % each for each in tables]
-        rows += [b"select concat(last_value, ',', is_called::text) from " + x for x in self._sequences]
+        rows += [
+            b"select concat(last_value, ',', is_called::text) from " + x for x in self._sequences
+        ]
         marks = [
             b"select concat_ws(' ', pg_relation_size(%b), count(*), sum(hashtid(ctid)),"
             b"sum(xmin::text::int8), sum(xmax::text::int8)) from only %b" % (literal(each), each)
@@ -138,12 +150,20 @@ class Catalog:
         size = 0
         while size < (size := len(emptied)):
             emptied.update(*(each.referrers for each in self._tables if each.name in emptied))
-        pairs = [each for each in zip(self._tables, contents, strict=False) if each[0].name in emptied]
+        pairs = [
+            each for each in zip(self._tables, contents, strict=False) if each[0].name in emptied
+        ]
         names = b",".join(b"only " + table.name for table, _ in pairs)
         statements = [b"truncate %b cascade" % names] * bool(pairs)
         statements += [
             b"insert into %b %b overriding system value select %b from unnest(%b::text[]::%b[])"
-            % (table.name, table.columns and b"(%b)" % table.columns, table.columns, literal(rows), table.name)
+            % (
+                table.name,
+                table.columns and b"(%b)" % table.columns,
+                table.columns,
+                literal(rows),
+                table.name,
+            )
             for table, rows in pairs
             if rows != b"{}"
         ]

@@ -118,7 +118,7 @@ class Cluster:
             if error is None or wire.fields_of(error)[b"C"] != _IS_STARTING:
                 break
             self._disconnect()
-            time.sleep(0.002)  # noqa: TID251 - it waits for a real process
+            time.sleep(0.002)
         if not self.control.pid:
             raise self.server.failure("does not start")
         self.control.ask(_PREPARED)

@@ -114,7 +114,9 @@ class Database:
             session = self.open(Saved(end, startup))
             self.isolation = max(self.isolation, isolation_in(startup.decode("latin-1")))
             kinds, said = (wire.PARAMETER, wire.ERROR), session.backend.greeting
-            self._reply(session, [each for each in said if each[0] in kinds and each not in greeting])
+            self._reply(
+                session, [each for each in said if each[0] in kinds and each not in greeting]
+            )
         self.outcome.session = session
         if session.backend.rest is not Rest.ENDED:
             session.backlog.append(request)
@@ -131,7 +133,9 @@ class Database:
 
     def fire(self, event: Event) -> None:
         """Let the session of `event` go on, or notice a timeout."""
-        (session,) = (x for x in self.sessions for name, _ in self._events_of(x) if name == event.key)
+        (session,) = (
+            x for x in self.sessions for name, _ in self._events_of(x) if name == event.key
+        )
         self.outcome.session, was_waiting = session, session.is_waiting
         found = session.backend.resume()
         has_moved = bool(found) or event.at is None or self._began_to_wait(session)
@@ -174,7 +178,9 @@ class Database:
         if wire.CALL in kinds:
             raise ServerError("large objects and fast-path calls are not supported; use bytea")
         sql, values = session.statements_in(found)
-        traits = traits_of(sql, values, self.catalog.used_by(self.recent_ddl + sql) + self.recent_ddl)
+        traits = traits_of(
+            sql, values, self.catalog.used_by(self.recent_ddl + sql) + self.recent_ddl
+        )
         session.note(traits)
         self.isolation = max(self.isolation, traits.isolation)
         was_open = backend.status != wire.IDLE
@@ -235,8 +241,8 @@ class Database:
             session.traits = None
         elif traits and traits.unread_timeouts:
             raise ServerError(
-                f"a request sets {min(traits.unread_timeouts)} to a computed value, and then waits; "
-                "set it in a statement of its own, or to a constant"
+                f"a request sets {min(traits.unread_timeouts)} to a computed value, and then "
+                "waits; set it in a statement of its own, or to a constant"
             )
         self._reply(session, shown)
 
@@ -291,7 +297,11 @@ class Database:
         for pid, session in waiters.items():
             has_timer = any(name == DEADLOCK for name, _ in session.deadlines)
             if session.waits_since is not None and not has_timer and _is_in_cycle(pid, edges):
-                due = {each for each in session.due(DEADLOCK, session.waits_since) if each[1] > self.now}
+                due = {
+                    each
+                    for each in session.due(DEADLOCK, session.waits_since)
+                    if each[1] > self.now
+                }
                 if not due and not session.is_wait_timed:
                     due = set(session.due(DEADLOCK, self.now))
                 session.deadlines |= due
@@ -316,8 +326,12 @@ class Database:
             for _ in range(_INTERRUPTS_MAX):
                 if session.is_waiting:
                     said = session.backend.resume(interrupts=True)
-                    codes = {wire.fields_of(body)[b"C"] for kind, body in said if kind == wire.NOTICE}
-                    has_ddl = session.has_ddl or not codes.isdisjoint((bootstrap.DDL, bootstrap.NEW_TYPE))
+                    codes = {
+                        wire.fields_of(body)[b"C"] for kind, body in said if kind == wire.NOTICE
+                    }
+                    has_ddl = session.has_ddl or not codes.isdisjoint(
+                        (bootstrap.DDL, bootstrap.NEW_TYPE)
+                    )
                     self.has_new_schema |= has_ddl
         if self.has_new_schema or any(each.is_waiting for each in self.sessions):
             return False

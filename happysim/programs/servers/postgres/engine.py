@@ -13,7 +13,6 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field
 from hashlib import blake2b
-from itertools import groupby
 from typing import Any, NamedTuple
 
 from happysim.programs.engine import Effect, Engine, Event, Handshake, ServerError, Survey
@@ -91,7 +90,9 @@ class Snapshot:
 
     def __post_init__(self) -> None:
         flags = self.keeps_time and not self.schema.catalog.has_times, self.isolation
-        self.identity = _hashed(self.schema.identity, self.contents, self.sessions, self.draws, flags)
+        self.identity = _hashed(
+            self.schema.identity, self.contents, self.sessions, self.draws, flags
+        )
 
 
 def _hashed(*parts: object) -> bytes:
@@ -116,7 +117,9 @@ class Postgres(Engine):
             catalog = Catalog(self._cluster.control)
             self._database = Database(self._cluster, catalog)
             self._adopt(_Schema(b"", catalog))
-            self._base = self._empty = Snapshot(self._schema, catalog.contents(self._cluster.control))
+            self._base = self._empty = Snapshot(
+                self._schema, catalog.contents(self._cluster.control)
+            )
         except BaseException:
             self.stop()
             raise
@@ -148,6 +151,10 @@ class Postgres(Engine):
     @classmethod
     def subscribes(cls, request: bytes) -> bool:
         return any(each in request.lower() for each in (b"listen", b"idle_"))
+
+    @classmethod
+    def farewell(cls, error: str) -> bytes:
+        return wire.message(wire.ERROR, b"SFATAL\0C0A000\0Mhappysim: %b\0\0" % error.encode())
 
     @classmethod
     def describe(cls, request: bytes) -> str:
@@ -214,7 +221,7 @@ class Postgres(Engine):
         return outcome
 
     def _begun_at(self, session: Session, now: int) -> list[_Input]:
-        """Return the inputs since the snapshot, with the transaction of `session` begun at `now`."""
+        """Return the inputs since the snapshot, with `session`'s transaction begun at `now`."""
         inputs = [each.given for each in self._log]
         at = max(at for at, x in enumerate(self._log) if x.began and x.outcome.session is session)
         inputs[at] = inputs[at]._replace(now=now, is_timed=True)

@@ -19,7 +19,9 @@ def run_script(sql: str, machine: Machine, state: State) -> State:
         fields = wire.fields_of(said[wire.ERROR])
         line = sql[: int(fields.get(b"P", 0))].count("\n") + 1
         at = f" in line {line}" * (b"P" in fields)
-        raise ScenarioError(f"the setup of server {machine.name} failed{at}: {fields[b'M'].decode()}")
+        raise ScenarioError(
+            f"the setup of server {machine.name} failed{at}: {fields[b'M'].decode()}"
+        )
     if said.get(wire.READY) != wire.IDLE:
         raise ScenarioError(
             f"the setup of server {machine.name} does not finish; end its transaction with COMMIT, "

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from decimal import Decimal
 from functools import partial
 from typing import Any
-from uuid import UUID
+from uuid import UUID  # noqa: TID251 - it only parses
 
 _ARRAY_TOKEN = re.compile(r'[{}]|"(?:[^"\\]|\\.)*"|[^{},]+', re.DOTALL)
 _INTERVAL = re.compile(r"(?:([+-]?\d+) days? ?)?(?:([+-]?)(\d+):(\d+):([\d.]+))?")
@@ -73,7 +73,9 @@ def encoded(value: Any) -> bytes | None:
         return b"\\x" + value.hex().encode()
     if isinstance(value, list | tuple):
         items = (encoded(each) for each in value)
-        quoted = (b"NULL" if x is None else b'"%b"' % re.sub(rb'["\\]', rb"\\\g<0>", x) for x in items)
+        quoted = (
+            b"NULL" if x is None else b'"%b"' % re.sub(rb'["\\]', rb"\\\g<0>", x) for x in items
+        )
         return b"{%b}" % b",".join(quoted)
     text = json.dumps(value) if isinstance(value, dict) else str(value)
     return None if value is None else text.encode()

@@ -15,7 +15,7 @@ from typing import Any
 
 from happysim.programs.heap.fingerprint import Opaque, tell_by
 from happysim.programs.net.server_link import ServerEndpoint
-from happysim.programs.shims.postgres.link import Link, server_of, served
+from happysim.programs.shims.postgres.link import Link, served, server_of
 from happysim.programs.shims.postgres.versions import check_version, is_known
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
 from happysim.sandbox.cpython import attributes_of
@@ -94,13 +94,17 @@ def _of_holder(holder: Any) -> Any:
     return sorted(attributes_of(holder).items()), count
 
 
-def _of_connection(connection: Any) -> Any:
-    """How often it went back to its pool matters only to its transactions and cursors."""
-    held = attributes_of(connection)
-    return [(name, held[name]) for name in sorted(held) if name != "_pool_release_ctr"]
+def _without(name: str, value: Any) -> Any:
+    return sorted(each for each in attributes_of(value).items() if each[0] != name)
+
+
+def _of_pool(pool: Any) -> Any:
+    """Nobody joins its queue, which counts all items that were ever put."""
+    return _without("_queue", pool), pool._queue and _without("_unfinished_tasks", pool._queue)
 
 
 def _of_resource(resource: Any) -> Any:
+    """How often a connection went back to its pool matters only to its transactions and cursors."""
     held = attributes_of(resource)
     is_valid = held.pop("_con_release_ctr") == resource._connection._pool_release_ctr
     return sorted(held.items()), is_valid
@@ -137,7 +141,8 @@ def install() -> None:
         f"{_PROTOCOL}.BaseProtocol": _of_protocol,
         f"{_PROTOCOL}.PreparedStatementState": _of_statement,
         f"{record.__module__}.{record.__name__}": _of_record,
-        "asyncpg.connection.Connection": _of_connection,
+        "asyncpg.connection.Connection": partial(_without, "_pool_release_ctr"),
+        "asyncpg.pool.Pool": _of_pool,
         "asyncpg.connresource.ConnectionResource": _of_resource,
         "asyncpg.pool.PoolConnectionHolder": _of_holder,
     }

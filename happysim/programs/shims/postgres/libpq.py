@@ -55,6 +55,8 @@ class _AddressInfo(ctypes.Structure):
 
 # By host: its result of `getaddrinfo`, which is never freed.
 _RESOLVED: dict[bytes, _AddressInfo] = {}
+# The path of the socket to which libpq is led outside programs, while there is one.
+RELAYS: list[str] = []
 
 
 class _Caught(threading.local):
@@ -84,10 +86,36 @@ def link_at(loop: Any, descriptor: int) -> Any:
     return loop.network.setting("descriptors", {}).get(descriptor)
 
 
+def _address(path: bytes) -> bytes:
+    return (_UNIX + path)[: _ADDRESS_BYTES - 1].ljust(_ADDRESS_BYTES, b"\0")
+
+
+def _resolve(args: tuple[int, ...]) -> None:
+    """Answer `getaddrinfo` with a Unix socket whose path names the host."""
+    host = ctypes.string_at(args[0]) if args[0] else b""
+    if host not in _RESOLVED:
+        family, address = int.from_bytes(_UNIX, "little"), _address(_HOST_AT + host)
+        _RESOLVED[host] = _AddressInfo(0, family, socket.SOCK_STREAM, 0, len(address), address)
+    ctypes.c_size_t.from_address(args[3]).value = ctypes.addressof(_RESOLVED[host])
+
+
+def redirect(name: str, args: tuple[int, ...], real: Callable[..., int]) -> int | None:
+    """Answer a call outside any program, so that it leads to `RELAYS`. Return None for others."""
+    if name == "freeaddrinfo" and args[0] in map(ctypes.addressof, _RESOLVED.values()):
+        return 0
+    if RELAYS and name == "getaddrinfo":
+        _resolve(args)
+        return 0
+    if RELAYS and name == "connect":
+        address = ctypes.create_string_buffer(_address(os.fsencode(RELAYS[-1])))
+        return real(args[0], ctypes.addressof(address), _ADDRESS_BYTES)
+    return None
+
+
 def is_emulated(name: str, args: tuple[int, ...]) -> bool:
     """Return False for a call on what libpq has got outside the program."""
     if name == "freeaddrinfo":
-        return any(ctypes.addressof(each) == args[0] for each in _RESOLVED.values())
+        return False
     descriptor = ctypes.c_int.from_address(args[0]) if name == "poll" else ctypes.c_int(args[0])
     return name in ("socket", "getaddrinfo") or descriptor.value >= _FIRST_DESCRIPTOR
 
@@ -123,12 +151,7 @@ class Call:
         self.loop.threads.wait(is_ready, seconds, Wait.TURN)
 
     def _getaddrinfo(self) -> None:
-        host = ctypes.string_at(self.args[0]) if self.args[0] else b""
-        if host not in _RESOLVED:
-            address = (_UNIX + _HOST_AT + host)[: _ADDRESS_BYTES - 1].ljust(_ADDRESS_BYTES, b"\0")
-            family = int.from_bytes(_UNIX, "little")
-            _RESOLVED[host] = _AddressInfo(0, family, socket.SOCK_STREAM, 0, len(address), address)
-        ctypes.c_size_t.from_address(self.args[3]).value = ctypes.addressof(_RESOLVED[host])
+        _resolve(self.args)
 
     def _socket(self) -> int:
         for package in KNOWN.keys() & map(package_of, callers()):
@@ -158,8 +181,6 @@ class Call:
     def _setsockopt(self) -> None:
         """Keepalives and the like make no difference."""
 
-    _freeaddrinfo = _setsockopt
-
     def _send(self) -> int:
         link, data = self._endpoint(), ctypes.string_at(self.args[1], self.args[2])
         if data == _GOODBYE:  # libpq closes the socket next, which means the same.
@@ -181,7 +202,9 @@ class Call:
         # libpq subtracts the real time that has passed from a timeout of whole seconds.
         milliseconds = ctypes.c_int(self.args[2]).value
         if not asked & select.POLLOUT:
-            self._wait(link.is_readable, None if milliseconds < 0 else math.ceil(milliseconds / 1000))
+            self._wait(
+                link.is_readable, None if milliseconds < 0 else math.ceil(milliseconds / 1000)
+            )
         found = (select.POLLIN * link.is_readable() | select.POLLOUT) & asked
         ctypes.memmove(self.args[0], _POLL.pack(descriptor, asked, found), _POLL.size)
         return bool(found)

@@ -99,7 +99,12 @@ class Link(ServerEndpoint):
         found = list(wire.messages(unparsed := self.half_written + data))
         self.half_written = unparsed[wire.length(found) :]
         begins, self.begins = self.begins, False
-        if begins and data[:1] == wire.QUERY and data[5:10] == b"BEGIN" and self.status == wire.IDLE:
+        if (
+            begins
+            and data[:1] == wire.QUERY
+            and data[5:10] == b"BEGIN"
+            and self.status == wire.IDLE
+        ):
             self.deferred = wire.DEFERRED + data[1:]
             self.hear(packets.DATA, _BEGUN)
         elif found:

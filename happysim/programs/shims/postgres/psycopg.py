@@ -16,8 +16,8 @@ from typing import Any
 from happysim.programs.heap.fingerprint import Opaque, tell_by
 from happysim.programs.loop import settle
 from happysim.programs.shims.postgres import libpq
-from happysim.programs.shims.postgres.versions import is_known
 from happysim.programs.shims.postgres.link import served
+from happysim.programs.shims.postgres.versions import is_known
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
 from happysim.programs.threads.thread import Wait
 
@@ -119,9 +119,9 @@ def _flushed(around: Around, real: Any, pgconn: Any, data: Any, flush: bool = Tr
 
 def _start_query(around: Around, real: Any, connection: Any) -> Any:
     pgconn = connection.pgconn
-    if not (connection._autocommit or pgconn.transaction_status or pgconn.pipeline_status):
-        if link := libpq.link_at(around.loop, pgconn.socket):
-            link.expect_begin()
+    begins = not (connection._autocommit or pgconn.transaction_status or pgconn.pipeline_status)
+    if begins and (link := libpq.link_at(around.loop, pgconn.socket)):
+        link.expect_begin()
     return real(connection)
 
 
@@ -176,7 +176,9 @@ def _of_result(result: Any) -> Any:
     if not result.pgresult_ptr:
         return None
     columns, status = range(result.nfields), result.status
-    parts = [(result.fname(at), result.ftype(at), result.fmod(at), result.fformat(at)) for at in columns]
+    parts = [
+        (result.fname(at), result.ftype(at), result.fmod(at), result.fformat(at)) for at in columns
+    ]
     values = [result.get_value(row, at) for row in range(result.ntuples) for at in columns]
     fields = [*map(result.error_field, _ERROR_FIELDS)] if status >= _FIRST_ERROR else None
     return repr((status, result.command_status, result.ntuples, parts, values, fields))
@@ -247,7 +249,9 @@ def install() -> None:
     }
     for package in ("psycopg.pq.pq_ctypes", "psycopg_binary.pq", "psycopg_c.pq"):
         rules |= {f"{package}.PGconn": _of_connection, f"{package}.PGresult": _of_result}
-        rules |= {f"{package}.{each}": _nothing for each in ("PGcancel", "PGcancelConn", "Escaping")}
+        rules |= {
+            f"{package}.{each}": _nothing for each in ("PGcancel", "PGcancelConn", "Escaping")
+        }
     for package in ("psycopg_binary._psycopg", "psycopg_c._psycopg"):
         rules |= {f"{package}.Transformer": _of_transformer}
         rules |= {f"{package}.{each}": _nothing for each in ("CDumper", "CLoader")}

@@ -26,5 +26,5 @@ def check_version(loop: Any, package: str) -> None:
         series = " to ".join(dict.fromkeys("{}.{}".format(*each) for each in KNOWN[package]))
         loop.refuse(
             f"uses {package} {_version(package)}",
-            f"that version may wait or keep state outside the scheduler; install {package} {series}",
+            f"it may wait or keep state outside the scheduler; install {package} {series}",
         )

@@ -137,7 +137,9 @@ def by_every_setting(connect, port):
 
 
 @pytest.mark.parametrize("driver", ["psycopg", "psycopg2"])
-def test_no_setting_of_libpq_and_no_cancel_request_leads_outside(decoy, driver, tmp_path, monkeypatch):
+def test_no_setting_of_libpq_and_no_cancel_request_leads_outside(
+    decoy, driver, tmp_path, monkeypatch
+):
     (tmp_path / "services").write_text(f"[decoy]\nhostaddr=127.0.0.1\nport={decoy}\n")
     monkeypatch.setenv("PGSERVICEFILE", str(tmp_path / "services"))
     worker = by_every_setting, sys.modules[driver].connect, decoy
@@ -164,7 +166,9 @@ def test_an_unknown_version_is_rejected(decoy, monkeypatch, package, deposit):
 @pytest.mark.slow
 def test_psycopg_works_without_its_compiled_part():
     environment = os.environ | {"PSYCOPG_IMPL": "python"}
-    if subprocess.run([sys.executable, "-c", "import psycopg"], env=environment, check=False).returncode:
+    if subprocess.run(
+        [sys.executable, "-c", "import psycopg"], env=environment, check=False
+    ).returncode:
         pytest.skip("the system has no libpq")
     command = [sys.executable, "-m", "pytest", "-q", __file__, "-k", "not asyncpg and not psycopg2"]
     ended = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
@@ -328,7 +332,9 @@ def poll(connect):
 
 
 async def poll_a_pool():
-    async with asyncpg.create_pool(URL, min_size=1, max_size=1, max_inactive_connection_lifetime=0) as pool:
+    async with asyncpg.create_pool(
+        URL, min_size=1, max_size=1, max_inactive_connection_lifetime=0
+    ) as pool:
         while not await pool.fetch("select from log"):
             pass
 

@@ -80,7 +80,10 @@ def test_a_deadlock_is_detected_one_second_after_a_wait_begins(delay, expected):
     [
         (("set lock_timeout = '2s'", LOCK.format(1)), ("55P03", 3)),
         ((f"set local lock_timeout = 2000; {LOCK.format(1)}",), ("55P03", 3)),
-        (("select set_config('statement_timeout', 1 + 2 || 's', false)", LOCK.format(1)), ("57014", 4)),
+        (
+            ("select set_config('statement_timeout', 1 + 2 || 's', false)", LOCK.format(1)),
+            ("57014", 4),
+        ),
         (("set lock_timeout = '1min'", LOCK.format(1)), (None, 10)),
         (("set statement_timeout = 500", "select pg_sleep(2)"), ("57014", 1.5)),
         (("select pg_sleep(0.25), pg_sleep_for('1 min')",), ("", 61.25)),
@@ -92,7 +95,13 @@ def test_timeouts_and_sleeps_follow_virtual_time(statements, expected):
 
 
 def test_an_idle_transaction_is_ended_and_its_locks_are_released():
-    idles = run, "set idle_in_transaction_session_timeout = '4s'", "begin", logs("ann"), LOCK.format(1)
+    idles = (
+        run,
+        "set idle_in_transaction_session_timeout = '4s'",
+        "begin",
+        logs("ann"),
+        LOCK.format(1),
+    )
     found = outcomes((*idles, 10, "commit"), (timed, 1, LOCK.format(1)), sql=LOG)
     assert found == {("25P03", (None, 4), (None,))}
 
@@ -114,7 +123,9 @@ def test_the_first_now_in_an_open_transaction_is_not_stale():
 def test_a_crash_rolls_back_and_releases_advisory_locks():
     crashes = run, "select pg_advisory_lock(1)", "begin", logs("a"), logs("b"), "commit"
     waits = run, 1, "select pg_advisory_lock(1)::text"
-    found = outcomes(crashes, waits, sql=LOG, faults=Faults(crashes=1, restarts=0, crashable=["ann"]))
+    found = outcomes(
+        crashes, waits, sql=LOG, faults=Faults(crashes=1, restarts=0, crashable=["ann"])
+    )
     assert {each[1:] for each in found} == {("", (None,)), ("", ("a b",))}
 
 
@@ -172,9 +183,10 @@ def test_process_and_transaction_ids_are_repeatable():
     def ids():
         with psycopg.connect(URL) as db:
             db.execute("select pg_advisory_xact_lock(7)")
-            sql = "select pid, txid_current() from pg_locks where objid = 7 and pid = pg_backend_pid()"
+            sql = "select pid, txid_current() from pg_locks where objid = 7 and granted"
             pid, number = db.execute(sql).fetchone()
-            return pid == db.info.backend_pid, number
+            (own,) = db.execute("select pg_backend_pid()").fetchone()
+            return pid == own == db.info.backend_pid, number
 
     assert outcomes(ids, ids) == {((True, 1001), (True, 1002)), ((True, 1002), (True, 1001))}
 
@@ -198,22 +210,33 @@ def test_what_cannot_be_repeated_is_rejected_by_name(sql, name):
 # -- states --------------------------------------------------------------------------------------
 
 SEEN = "(select count(*) from log)"
+# A statement that keeps what it has seen without showing it, and one that shows it.
+HIDDEN = {
+    "custom setting": (
+        f"select set_config('app.seen', {SEEN}::text, false) is null",
+        "select current_setting('app.seen')::int",
+    ),
+    "setting": (
+        f"select set_config('extra_float_digits', {SEEN}::text, false) is null",
+        "select current_setting('extra_float_digits')::int",
+    ),
+    "depth of an advisory lock": (
+        f"select pg_advisory_lock(5) is null from generate_series(0, {SEEN}) offset 9",
+        "select pg_advisory_unlock(5)::int * pg_advisory_unlock(5)::int",
+    ),
+    "temporary table": (f"create temp table kept as select {SEEN}", "table kept"),
+    "cursor": (f"declare kept cursor with hold for select {SEEN}", "fetch kept"),
+    "sequence": (
+        f"select setval('spare', 1 + {SEEN}) * 0",
+        "select last_value - 1 from spare",
+    ),
+    "snapshot": ("begin isolation level repeatable read; select 1", f"select {SEEN}"),
+}
 
 
-@pytest.mark.parametrize(
-    ("keeps", "shows"),
-    [
-        (f"select set_config('app.seen', {SEEN}::text, false) is null", "select current_setting('app.seen')::int"),
-        (f"select set_config('extra_float_digits', {SEEN}::text, false) is null", "select current_setting('extra_float_digits')::int"),
-        (f"select pg_advisory_lock(5) is null from generate_series(0, {SEEN}) offset 9", "select pg_advisory_unlock(5)::int * pg_advisory_unlock(5)::int"),
-        (f"create temp table kept as select {SEEN}", "table kept"),
-        (f"declare kept cursor with hold for select {SEEN}", "fetch kept"),
-        (f"select setval('log_id_seq', 10 + {SEEN}) * 0", "select (last_value > 10)::int * 0 + (select count(*) from log where id = 1) from log_id_seq"),
-        (f"begin isolation level repeatable read; select 1", f"select {SEEN}"),
-    ],
-    ids=["custom", "setting", "advisory", "temporary", "cursor", "sequence", "snapshot"],
-)  # fmt: skip
-def test_state_that_no_reply_has_shown_keeps_states_apart(keeps, shows):
+@pytest.mark.parametrize("kind", HIDDEN)
+def test_state_that_no_reply_has_shown_keeps_states_apart(kind):
+    keeps, shows = HIDDEN[kind]
     found = outcomes((run, keeps, 1, "select 1", shows), (run, logs("bob")))
     assert {each[0] for each in found} == {0, 1}
 
@@ -244,7 +267,7 @@ def test_unusual_tables_are_restored():
     """
     adds = run, 'insert into "Odd"."a b" default values'
     sql = 'select twice, t, raw, json, (table part) from "Odd"."a b" order by id'
-    verdict, found = explored(adds, adds, setup=setup, read=lambda w: repr(w["db"].query(sql)))
+    _, found = explored(adds, adds, setup=setup, read=lambda w: repr(w["db"].query(sql)))
     rest = [(each, None, None, None, 1) for each in (4, 6)]
     assert found == {repr([(2, "\\\"'(,", b"\0", [None], 1), *rest])}
 
@@ -288,7 +311,9 @@ def test_merging_states_loses_no_outcome(monkeypatch, level, pair):
     workers = [(all_results, level, SCRIPTS[each]) for each in pair]
     sql = "select wallet::text from wallet union all select log::text from log"
     merged, survey = outcomes(*workers, sql=sql), engine.Postgres.survey
-    monkeypatch.setattr(engine.Postgres, "survey", lambda self: survey(self)._replace(identity=None))
+    monkeypatch.setattr(
+        engine.Postgres, "survey", lambda self: survey(self)._replace(identity=None)
+    )
     assert outcomes(*workers, sql=sql) == merged
 
 
@@ -305,7 +330,11 @@ def test_query_returns_python_values():
 
 @pytest.mark.parametrize(
     ("sql", "message"),
-    [("delete from wallet", "read-only"), ("table nope", "does not exist"), ("table wallet", "wait")],
+    [
+        ("delete from wallet", "read-only"),
+        ("table nope", "does not exist"),
+        ("table wallet", "wait"),
+    ],
 )
 def test_a_query_that_writes_fails_or_waits_is_an_error(sql, message):
     @always(lambda: world_of((run, "begin", "lock wallet", "commit")))
@@ -325,9 +354,14 @@ def test_a_setup_that_fails_names_its_line():
 def test_two_servers_are_selected_by_their_host_names():
     def both():
         with psycopg.connect("host=one") as one, psycopg.connect("host=two") as two:
-            return [each.execute("select count(*) from wallet").fetchone()[0] for each in (one, two)]
+            return [
+                each.execute("select count(*) from wallet").fetchone()[0] for each in (one, two)
+            ]
 
-    servers = postgres_server("one", setup=WALLETS), postgres_server("two", setup=f"{WALLETS} truncate wallet")
+    servers = (
+        postgres_server("one", setup=WALLETS),
+        postgres_server("two", setup=f"{WALLETS} truncate wallet"),
+    )
 
     @always(lambda: World.of(*servers, program("ann", both)))
     def differ(world):
