@@ -42,7 +42,7 @@ def explored(*workers: Any, read: Callable[[World], Any], **options: Any) -> tup
         found.add(read(world))
         return True
 
-    return check(ends, by=bfs(), max_worlds=int(__import__("os").environ.get("MW", 3000))), found
+    return check(ends, by=bfs(), max_worlds=3000), found
 
 
 def outcomes(

@@ -106,6 +106,17 @@ def unsupported() -> str:
     )
 
 
+def beyond_the_shell(descriptor: int) -> int:
+    """Move `descriptor` past 9, because a shell script may redirect any number up to that."""
+    lower = []
+    while descriptor <= 9:
+        lower.append(descriptor)
+        descriptor = os.dup(descriptor)
+    for each in lower:
+        os.close(each)
+    return descriptor
+
+
 class VirtualClock:
     """The library for one server. `more` has further functions, by `platform.machine()`."""
 
@@ -114,7 +125,7 @@ class VirtualClock:
             raise ServerError(why)
         machine, functions = MACHINES[platform.machine()]
         # Unlike a temporary folder, memory is never mounted `noexec`.
-        self.descriptor, self.now = os.memfd_create("happysim-clock"), -1
+        self.descriptor, self.now = beyond_the_shell(os.memfd_create("happysim-clock")), -1
         functions = {**functions, **(more or {}).get(platform.machine(), {})}
         os.pwrite(self.descriptor, library(machine, functions), 0)
 

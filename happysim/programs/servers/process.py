@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from happysim.programs.engine import ServerError
-from happysim.programs.servers.preload import Code, VirtualClock
+from happysim.programs.servers.preload import Code, VirtualClock, beyond_the_shell
 from happysim.sandbox.virtual import WALL_START
 
 # Wall-clock seconds after which a server that does not start or answer is given up.
@@ -69,7 +69,7 @@ class PrivateServer:
 
     def _shell(self, script: str, arguments: Sequence[str], **options: Any) -> None:
         reads, writes = os.pipe()
-        _PIPES.add(writes)
+        _PIPES.add(writes := beyond_the_shell(writes))
         self._pipes.append(writes)
         try:
             self._shells.append(
