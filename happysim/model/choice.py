@@ -290,9 +290,10 @@ class Faults:
             first `Node.on_start` is explored only with this budget.
         pauses: Stalls of a program, or of one of its threads or tasks, as in a long garbage
             collection. A pause ends at any time from the first pending timer or TTL, to twice the
-            time until the last one plus a second. Nodes are untimed, so a search of them covers
-            every pause without this budget. A simulation ignores it, and has `Pause`.
-        pause_max: The longest pause in seconds, for a lease that is not a timer or a TTL.
+            time until the last one within the hour, plus a second. Nodes are untimed, so a search
+            of them covers every pause without this budget. A simulation ignores it, and has
+            `Pause`.
+        pause_max: The longest pause in seconds. Set it for a lease that is not a timer or a TTL.
         droppable: The names of the nodes, programs and scripts between which `drops` can lose a
             message. Both its sender and its receiver must be listed. The default is all of them.
             A simulation loses messages as its links say, and ignores this like the budgets.

@@ -136,6 +136,13 @@ def _of_buffer(buffer: Any) -> Any:
     return buffer.eof
 
 
+def _of_reply_reader(reader: Any) -> None:
+    """hiredis hides a half-parsed reply. A real server's replies arrive whole, or are `cuts`."""
+    start = getattr(asyncio._get_running_loop(), "start", None)
+    if reader.has_data() or start is None or not start.servers or start.cuts:
+        raise Opaque("a hiredis.Reader")
+
+
 @cache
 def tell_parts() -> None:
     """Let the digest know them."""
@@ -206,6 +213,7 @@ def tell_parts() -> None:
             "anyio._backends._asyncio.AsyncIOTaskInfo": lambda task: task.coro,
             "typing._BaseGenericAlias": repr,
             "aiohttp.connector._DNSCacheTable": lambda table: table._timestamps,
+            "hiredis.Reader": _of_reply_reader,
             "yarl.URL": str,
             "frozenlist._frozenlist.FrozenList": list,
             "multidict._multidict.MultiDict": lambda pairs: list(pairs.items()),

@@ -36,10 +36,16 @@ def _events(endpoint: Endpoint | None, asked: int) -> int:
     return found & asked | always | _ERR * bool(endpoint.error)
 
 
-def _wait(network: Network, is_ready: Callable[[], object], seconds: float | None) -> None:
-    # A driver waits for its server, whose replies are events themselves.
-    if seconds == 0 or (is_ready() and network.server_for() is None):
-        let_packets_arrive(network)
+def _wait(
+    network: Network,
+    is_ready: Callable[[], object],
+    seconds: float | None,
+    watched: list[Endpoint | None],
+) -> None:
+    if seconds == 0 or is_ready():
+        switches = [each is None or each.may_switch(is_poll=seconds == 0) for each in watched]
+        if any(switches) or not watched:
+            let_packets_arrive(network)
     network.loop.threads.wait(is_ready, seconds, Wait.TURN)
 
 
@@ -53,7 +59,8 @@ def select(network: Network, reads: Any, writes: Any, errors: Any, timeout: Any 
     ]
     if any(endpoint is None for pairs in watched for _, endpoint in pairs):
         raise error_of(errno.EBADF)
-    _wait(network, partial(_selects_any, watched), timeout)
+    endpoints = [endpoint for pairs in watched for _, endpoint in pairs]
+    _wait(network, partial(_selects_any, watched), timeout, endpoints)
     return _selected(watched)
 
 
@@ -89,8 +96,11 @@ class Poll:
         found = [(each, _events(self.network.endpoint_of(each), asked)) for each, asked in pairs]
         return [each for each in found if each[1]]
 
+    def _wait(self, seconds: float | None) -> None:
+        _wait(self.network, self._ready, seconds, [*map(self.network.endpoint_of, self.asked)])
+
     def poll(self, timeout: float | None = None) -> list[tuple[int, int]]:
-        _wait(self.network, self._ready, None if timeout is None or timeout < 0 else timeout / 1000)
+        self._wait(None if timeout is None or timeout < 0 else timeout / 1000)
         return self._ready()
 
 
@@ -112,7 +122,7 @@ class Epoll(Poll):
         return [each for each in super()._ready() if each[1] != _NVAL]
 
     def poll(self, timeout: float | None = None, maxevents: int = -1) -> list[tuple[int, int]]:
-        _wait(self.network, self._ready, None if timeout is None or timeout < 0 else timeout)
+        self._wait(None if timeout is None or timeout < 0 else timeout)
         return self._ready()[: maxevents if maxevents > 0 else None]
 
     def fileno(self) -> int:

@@ -23,8 +23,9 @@ from happysim.programs.states.local_state import Local
 
 # The end of a pause is a datagram to this port, which no socket can have.
 _RESUME = -2
-# The longest pause if no deadline is known, although a clock was read.
-_BLIND_US = 3600 * US_PER_S
+# A later deadline is taken for that of a cache, and not for a lease. It is also the longest pause
+# if no deadline is known, although a clock was read.
+_HOUR_US = 3600 * US_PER_S
 _IS_OVERDUE, _IS_NOT_DUE = "past", "not past"
 
 
@@ -194,13 +195,14 @@ class PausingSystem(System):
         ]
         least = int(min((each[0] for each in times), default=0))
         lasts = [*(each[1] for each in times), *self._leases(programs)]
+        lasts = [each for each in lasts if each <= _HOUR_US]
         if self.faults.pause_max is not None:
             most = microseconds(self.faults.pause_max)
             return min(least, most), most
         if lasts:
             return least, int(2 * max(lasts)) + US_PER_S
         reads_clock = any(each.waits.reads_clock for each in programs.values())
-        return (0, _BLIND_US) if reads_clock and EPOCH in timeline.events else None
+        return (0, _HOUR_US) if reads_clock and EPOCH in timeline.events else None
 
     def _leases(self, programs: dict[str, Local]) -> list[int]:
         """Return the microseconds until other deadlines than timers."""
@@ -210,8 +212,8 @@ class PausingSystem(System):
         found = super().assumptions()
         if "pauses" in self._spent:
             found.append(
-                f"pauses lasted up to {seconds(self._longest)}; set Faults(pause_max=...) for a "
-                "lease that is not a timer or a TTL"
+                f"pauses lasted up to {seconds(self._longest)}; set Faults(pause_max=...) for "
+                "longer ones"
             )
         return found
 
