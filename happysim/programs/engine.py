@@ -121,6 +121,11 @@ class Engine(ABC):
         return b""
 
     @classmethod
+    def opens_session(cls, request: bytes) -> bool:
+        """Return whether the server may hold state for a connection after answering `request`."""
+        return True
+
+    @classmethod
     @abstractmethod
     def describe(cls, request: bytes) -> str:
         """Return `request` as one line, for traces."""

@@ -60,6 +60,8 @@ class Endpoint:
     transport: Any = None
     # Of a listener: whether its clients begin with a TLS handshake.
     expects_tls = False
+    # Whether nobody can notice if and when it is closed; see `server_link`.
+    is_disposable = False
 
     def __init__(self, network: Any, family: int, is_datagram: bool = False) -> None:
         self.network, self.family, self.is_datagram = network, int(family), is_datagram

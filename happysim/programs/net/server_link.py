@@ -12,6 +12,8 @@ import re
 import sys
 from functools import cache, lru_cache
 from importlib import metadata
+from itertools import chain
+from types import FrameType
 from typing import Any
 
 from happysim.programs import packets
@@ -51,7 +53,17 @@ class ServerEndpoint(Endpoint):
     # The beginning of an incomplete request.
     unsent = b""
     has_asked = is_owed = subscribes = was_polled = False
+    # Whether its server may hold state for it, and how many requests await their replies.
+    has_session, unanswered = False, 0
     decoder: tls.Decoder | None = None
+
+    @property
+    def is_disposable(self) -> bool:  # type: ignore[override]
+        """Most clients are closed by a finalizer, at a moment that may depend on the collector.
+
+        So such a connection closes in silence, and is part of the state only while it is reachable.
+        """
+        return not (self.has_session or self.unanswered)
 
     @property
     def expects_data(self) -> bool:
@@ -68,17 +80,20 @@ class ServerEndpoint(Endpoint):
         return self.expects_data or is_repeated
 
     def hear(self, kind: str, data: bytes = b"") -> None:
-        self.is_owed = False
+        self.is_owed, self.unanswered = False, max(0, self.unanswered - 1)
         super().hear(kind, data if self.decoder is None else tls.encoded(data))
 
     def close(self) -> None:
         """The server hears of it even if it has closed first, because the number is used again."""
         if self.is_peer_gone and not self.holders:
             self.is_peer_gone = False
+        is_last = not (self.holders or self.is_closed) and self.network.loop.is_entered
+        if is_last and self.network.ends.get(self.far.other) is not self:
+            self.end = None  # It was unreachable, and its number has been given to another.
         super().close()
 
     def _transmit(self, kind: str, data: bytes = b"") -> None:
-        if kind in (packets.CLOSE, packets.RESET):
+        if kind in (packets.CLOSE, packets.RESET) and not self.is_disposable:
             super()._transmit(packets.CLOSE)
 
     def _put(self, data: bytes) -> int:
@@ -113,19 +128,21 @@ class ServerEndpoint(Endpoint):
             return
         self.has_asked = self.is_owed = True
         self.subscribes = self.subscribes or machine.kind.subscribes(request)
+        self.has_session = self.has_session or machine.kind.opens_session(request)
+        self.unanswered += not self.has_session
         line = _line(self.network.loop)
         self.network.send(Packet(packets.DATA, self.far, packed(self.handshake, request), line))
 
 
 def _line(loop: Any) -> str:
     """Return the user's line that sends a request. Before Python 3.12, `wait_for` starts a task."""
-    frames = [*callers()]
+    frames: list[FrameType] = []
     task = asyncio.current_task(loop) if asyncio._get_running_loop() is loop else None
     for other in loop.tasks if task is not None and sys.version_info < (3, 12) else ():
         waiting = frames_of(other) if other is not task else []
         if waiting and waiting[0].f_code is _WAIT_FOR and locals_of(waiting[0]).get("fut") is task:
             frames += waiting
-    return place(nearest_own(frames, loop.start.ownership))
+    return place(nearest_own(chain(callers(), frames), loop.start.ownership))
 
 
 @cache

@@ -136,6 +136,7 @@ class Content:
         self.numbering: Numbering = {}
         self.accidents: Any = None
         self._has_lost_lock, self.size_bytes = False, 0
+        self._unreachable: set[End] = set()
         # The bytes that were hashed, for `first_difference`.
         self.encoding = b""
 
@@ -189,6 +190,8 @@ class Content:
             walk.finish()
             hash_locals(walk, loop.threads, running.isolation.thread_locals)
             hash_locks(walk, around.locks)
+            if running.start.servers:
+                self._tell_disposable(walk)
             if around.of_sqlite:  # Garbage, too, may hold a lock.
                 lost = [
                     each for each in around.of_sqlite if each.may_lock and not walk.has_met(each)
@@ -230,6 +233,8 @@ class Content:
         clients: list[Any] = []
         servers: list[Any] = []
         for end in sorted(ends, key=lambda end: (str(end[2]), end[3:], end[:2])):
+            if ends[end].is_disposable:
+                continue
             if not self.renumbers or end.client != end.server:
                 walk.all((*end, ends[end]))
             elif not end.serves:
@@ -242,6 +247,12 @@ class Content:
                 walk.all((sock.end.serves, sock, ends.get(sock.far)))
                 found.setdefault(sock.end.port, []).append(sock.end.number)
         return {port: old for port, old in found.items() if old != [*range(len(old))]}
+
+    def _tell_disposable(self, walk: Walk) -> None:
+        walk.finish()
+        ends = sorted(e for e in self.running.loop.network.ends.items() if e[1].is_disposable)
+        self._unreachable = {end for end, sock in ends if not walk.has_met(sock)}
+        walk.all([(*end, sock) for end, sock in ends if end not in self._unreachable])
 
     def _tell_pending(self, walk: Walk) -> list[int]:
         pending, found = self.running.loop.pending, []
@@ -304,7 +315,8 @@ class Content:
         local.is_up, local.is_busy, local.has_rung = True, running.is_busy, loop.has_rung
         local.keys, local.accidents = tuple(range(len(self.keys))), self.accidents
         local.pending = tuple(map(self._pending, self.keys))
-        local.ends = {end: len(sock.buffer) for end, sock in loop.network.ends.items()}
+        ends = loop.network.ends.items()
+        local.ends = {end: len(sock.buffer) for end, sock in ends if end not in self._unreachable}
         for task in () if local.is_busy else running.failed:
             name = type(task._exception).__name__
             loop.note(

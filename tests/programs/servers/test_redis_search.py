@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import os
+import sys
 import threading
 import time
 from contextlib import suppress
@@ -17,6 +19,7 @@ from happysim import (
     ScenarioError,
     Script,
     World,
+    always,
     check,
     no_deadlock,
     program,
@@ -279,3 +282,25 @@ def test_bad_input_is_rejected_with_a_remedy() -> None:
         World.of(redis_server("db", setup=lambda: 1 / 0), ann)
     with pytest.raises(ProgramError, match="unknown command"):
         World.of(redis_server("db"), ann)["db"].query("NONSENSE")
+
+
+def leaves_garbage():
+    def in_a_cycle():
+        frame = sys._getframe()  # noqa: F841 - it holds its callers, as a saved exception does
+
+    store = connect()
+    in_a_cycle()
+    return store.incr("n")
+
+
+def test_it_does_not_matter_when_the_collector_frees_a_client() -> None:
+    def collects(world: World) -> bool:
+        gc.collect(1)
+        return True
+
+    def scenario() -> World:
+        return World.of(redis_server("db"), *pair(lambda: leaves_garbage() + leaves_garbage()))
+
+    verdict = check(always(scenario)(collects))
+    assert verdict.holds
+    assert not [each for each in verdict.notes if "input history" in each]

@@ -90,6 +90,12 @@ class Redis(Engine):
         return any(each[0] in commands.SUBSCRIBES for each in resp.commands_of(request))
 
     @classmethod
+    def opens_session(cls, request: bytes) -> bool:
+        names = [*map(commands.name_of, resp.commands_of(request))]
+        is_open = b"MULTI" in names and names[-1] not in (b"EXEC", b"DISCARD")
+        return is_open or not commands.OPEN_SESSION.isdisjoint(names)
+
+    @classmethod
     def describe(cls, request: bytes) -> str:
         return resp.commands_text(resp.commands_of(request))
 
