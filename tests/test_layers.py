@@ -66,7 +66,8 @@ ORDERS = {
     ],
     "programs": [
         "config errors frames packets pending",
-        "blame clock engine heap scheduler tasks",
+        "blame engine heap scheduler tasks",
+        "clock",
         "threads timers",
         "other_loop",
         "loop",

@@ -10,6 +10,7 @@ from typing import Any
 from happysim.programs.config import US_PER_S
 from happysim.programs.frames import package_of
 from happysim.sandbox.stacks import variables_of
+from happysim.programs.scheduler import UNSCHEDULED
 
 # How a program has read its clock: never; in a way that the earliest possible time satisfies; or
 # so that the time is a choice.
@@ -24,6 +25,9 @@ CLOCK_WORDS = frozenset(
     {"time", "time_ns", "monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns"}
     | {"now", "utcnow", "today", "current_time"}
 )
+# Code that reads the clock so often in one step is busy-waiting, and so many seconds pass. Once it
+# has done that, fewer reads are enough.
+_SPIN_READS, _SPIN_READS_AGAIN, _SPIN_S = 10_000, 100, 0.05
 _NS_PER_US, _NS_PER_S = 1000, 10**9
 
 
@@ -56,6 +60,7 @@ class Clock:
         self._anchors: dict[bool, tuple[int, float]] = {}
         # The scheduler's answers in this step, by whether they are exact.
         self.answers: dict[bool, int] = {}
+        self._reads, self._reads_max = 0, _SPIN_READS
 
     @property
     def is_read(self) -> bool:
@@ -63,7 +68,8 @@ class Clock:
 
     def parts(self) -> Any:
         """Return its part of the state."""
-        return self.looks and (self.looks, self._ticks, sorted(self._anchors.items()))
+        anchors = sorted(self._anchors.items())
+        return self.looks and (self.looks, self._ticks, anchors, self._reads_max)
 
     def keep_time(self) -> None:
         """Make all later readings exact."""
@@ -83,8 +89,17 @@ class Clock:
             return self._now_us(ROUGHLY)
         if package != "asyncio":
             self.keep_time()
+            self._end_spinning()
             self._ticks += self._loop.start.real_clocks is not None
         return self._now_us(self.looks)
+
+    def _end_spinning(self) -> None:
+        """Let time pass in a loop that waits for the clock, which would otherwise never end."""
+        self._reads = self._reads + 1 if self.answers else 0
+        if self._reads >= self._reads_max and self._loop.scheduler is not UNSCHEDULED:
+            self._reads, self._reads_max = 0, _SPIN_READS_AGAIN
+            self._loop.note(f"a loop that polled the clock saw it advance by {_SPIN_S} s at a time")
+            self._loop.threads.stall(_SPIN_S)
 
     def monotonic(self, caller: FrameType) -> float:
         """Return `loop.time()` for the code in `caller`."""

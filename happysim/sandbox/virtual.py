@@ -22,6 +22,9 @@ _NS_PER_S = 1_000_000_000
 # The wall clock starts at 2024-01-01 00:00 UTC, and UTC is the local time zone.
 WALL_START = 1_704_067_200
 WALL_START_NS = WALL_START * _NS_PER_S
+# A machine has been up for a while, so code may use 0 for "long ago". `time.monotonic()` starts at
+# 0 all the same, because saved traces and programs depend on that.
+_UPTIME_NS = 86_400 * _NS_PER_S
 # A draw with at most this many outcomes is enumerated.
 OUTCOMES_MAX = 64
 # The outcomes of `random.random()`.
@@ -116,6 +119,10 @@ def _monotonic_ns(system: VirtualSystem, caller: FrameType) -> int:
     return system.monotonic_start_ns + system.elapsed_ns(caller)
 
 
+def _uptime_ns(system: VirtualSystem, caller: FrameType) -> int:
+    return (system.monotonic_start_ns or _UPTIME_NS) + system.elapsed_ns(caller)
+
+
 def _cpu_ns(system: VirtualSystem, caller: FrameType) -> int:
     """Computation takes no virtual time."""
     return 0
@@ -126,6 +133,8 @@ _CLOCK_IDS: dict[int, _Call] = {
     for name, clock in {
         "CLOCK_REALTIME": _wall_ns,
         "CLOCK_TAI": _wall_ns,
+        "CLOCK_MONOTONIC_RAW": _uptime_ns,
+        "CLOCK_BOOTTIME": _uptime_ns,
         "CLOCK_PROCESS_CPUTIME_ID": _cpu_ns,
         "CLOCK_THREAD_CPUTIME_ID": _cpu_ns,
     }.items()

@@ -249,9 +249,13 @@ class Threads:
             at = place(own_caller(start.ownership))
             self.loop.note(f"time.sleep() blocked the event loop of program {start.name} ({at})")
         if duration:
-            self.wait(_never, duration, Wait.TURN)
+            self.stall(duration)
         else:
             self.switch()
+
+    def stall(self, duration: float) -> None:
+        """Block the current thread for `duration` seconds."""
+        self.wait(_never, duration, Wait.TURN)
 
     def switch(self, why: Wait = Wait.TURN) -> None:
         """Let other threads run, and other events happen, if there are any."""
