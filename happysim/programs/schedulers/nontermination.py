@@ -23,15 +23,25 @@ def unending(
         taken[name].add(text)
     # Who waits where nothing can happen is judged there. What was not tried may lead to an end.
     last = [n for n, each in known.items() if len(taken[n]) < max(1, len(each.options))]
-    for place, start in enumerate(starts):
-        states = {name: each.moment.programs[place] for name, each in known.items()}
-        may_end = {*last, *(name for name, each in states.items() if not each.is_up)}
-        waiting = list(may_end)
-        for name in waiting:
-            new = set(before[name]) - may_end
-            may_end |= new
-            waiting += new
+    # A state from which the search goes on may lead to the end of every program.
+    closed = known.keys() - _leading_to(last, before)
+    for place, start in enumerate(starts) if closed else ():
+        states = {
+            name: each.moment.programs[place] for name, each in known.items() if name in closed
+        }
+        may_end = _leading_to([name for name, each in states.items() if not each.is_up], before)
         left = [each for name, each in states.items() if name not in may_end]
         if left and not (start.daemon or start.is_app or (starts[1:] and left[-1].ports)):
             tasks = "; ".join(left[-1].tasks)
             yield NeverEnds(f"program {start.name} can never terminate from this state: {tasks}")
+
+
+def _leading_to(names: list[str], before: Mapping[str, list[str]]) -> set[str]:
+    """Return `names` and all states from which one of them can be reached."""
+    found, waiting = set(names), list(names)
+    for name in waiting:
+        for each in before.get(name, ()):
+            if each not in found:
+                found.add(each)
+                waiting.append(each)
+    return found

@@ -266,7 +266,8 @@ class System(Control):
                 found.append(Unexplored(f"program {name} has `cancels`, but no task was cancelled"))
             if not start.reorders_timers:
                 found.append(f"timers of program {name} that were due together kept their order")
-        found += unending([*map(self._start, self.states)], self.known, self._steps)
+        if not (self.mode.sample or self.mode.without):  # Only the full search reports its notes.
+            found += unending([*map(self._start, self.states)], self.known, self._steps)
         return [*found, *sorted(self.remarks.fixed), _SHARED]
 
     def _unused_budgets(self) -> list[str]:

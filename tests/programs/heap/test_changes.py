@@ -1,0 +1,58 @@
+"""Each kind of change is found, by the native library and without it."""
+
+from collections import OrderedDict, deque
+from types import SimpleNamespace
+
+import pytest
+
+from happysim.programs.heap import changes
+from happysim.programs.heap.places import Attributes, Bases, Cell, Entries, Items, OfClass, Slots
+
+CHANGES = [
+    ("table", "table['a'] = 3"),
+    ("table", "table['c'] = table.pop('b')"),
+    ("table", "table['a'] = table.pop('a')"),
+    ("table", "table.clear()"),
+    ("ordered", "ordered.move_to_end('a')"),
+    ("items", "items.append(None)"),
+    ("items", "items.pop()"),
+    ("queue", "queue.rotate()"),
+    ("group", "group.add(7)"),
+    ("thing", "thing.y = 1"),
+    ("thing", "thing.__dict__ = {'x': 2}"),
+    ("slotted", "slotted.x = 2"),
+    ("slotted", "del slotted.x"),
+    ("cell", "cell.cell_contents = 2"),
+    ("cell", "del cell.cell_contents"),
+    ("Kind", "Kind.x = 2"),
+    ("bases", "Kind.__bases__ = (type('Other', (), {}),)"),
+]
+
+
+@pytest.mark.parametrize("is_native", [True, False])
+def test_exactly_the_changed_place_is_found(is_native, monkeypatch):
+    if not is_native:
+        monkeypatch.setattr(changes, "_Watcher", None)
+    for name, statement in CHANGES:
+        value = 1
+        kind = type("Kind", (type("Base", (), {}),), {"x": 1})
+        held = SimpleNamespace(
+            table={"a": 1, "b": 2},
+            ordered=OrderedDict(a=1, b=2),
+            items=[1, 2],
+            queue=deque([1, 2]),
+            group={1},
+            thing=type("Thing", (), {})(),
+            slotted=type("Slotted", (), {"__slots__": ("x",)})(),
+            cell=(lambda: value).__closure__[0],  # noqa: B023
+            Kind=kind,
+        )
+        held.thing.x = held.slotted.x = 1
+        places = [Entries(each, getattr(held, each)) for each in ("table", "ordered")]
+        places += [Items(each, getattr(held, each)) for each in ("items", "queue", "group")]
+        places += Attributes("thing", held.thing), Slots.of("slotted", held.slotted)
+        places += Cell("cell", held.cell), OfClass("Kind", kind), Bases("bases", kind)
+        scanner = changes.Scanner(places)
+        assert not scanner.changed()
+        exec(statement, {}, vars(held))
+        assert [each.name for each in scanner.changed()] == [name], statement
