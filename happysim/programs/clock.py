@@ -9,8 +9,8 @@ from typing import Any
 
 from happysim.programs.config import US_PER_S
 from happysim.programs.frames import package_of
-from happysim.sandbox.stacks import variables_of
 from happysim.programs.scheduler import UNSCHEDULED
+from happysim.sandbox.stacks import variables_of
 
 # How a program has read its clock: never; in a way that the earliest possible time satisfies; or
 # so that the time is a choice.

@@ -25,6 +25,9 @@ from happysim.worlds.world import World
 _DRAWS_MAX = 8
 # In one run of programs, a possible fault happens one time in 2, 4, ... or 2 to this power.
 _FAULT_RARITIES = 5
+# A message that was ignored stays in flight. It is offered again at one step in so many, and if
+# nothing else can happen, because each try in a new local state costs a handler call.
+_RETRY_RARITY = 16
 
 
 class _Planned(Move):
@@ -45,6 +48,7 @@ class LazyWalks(PlainWalks):
         picker = policy.picker(self._random, policy.steps)
         self._fault_rarity = 2 << self._random.below(_FAULT_RARITIES)
         self._uses_up, self.schedule = number % 2 == 1, []
+        self._ignored: set[Choice] = set()
         world: World | None = self.starts[self.start]
         if world is None or not self.arrive(world):
             return
@@ -68,15 +72,24 @@ class LazyWalks(PlainWalks):
     def _steps(self, world: World, picker: Picker) -> Iterator[tuple[Enabled, Enabled]]:
         """Yield the events that `picker` picks, each with one of its outcomes."""
         events = [each for each in _events(world) if self._uses_up or not is_ignored(each[2])]
-        while events:
-            picked = _, slot, planned = events.pop(picker.pick(events))
-            if type(planned) is not _Planned:
-                yield picked, picked
-                continue
-            for move in self._outcomes(world.tables, planned):
-                is_wanted = self._uses_up or not move.is_ignored
-                if is_wanted and world.tables.can_take(world.ledger, move, slot):
-                    yield picked, (move.choice, slot, move)
+        last = [e for e in events if e[0] in self._ignored and self._random.below(_RETRY_RARITY)]
+        for some in [each for each in events if each not in last], last:
+            while some:
+                picked = some.pop(picker.pick(some))
+                yield from ((picked, each) for each in self._taking(world, picked))
+
+    def _taking(self, world: World, event: Enabled) -> Iterator[Enabled]:
+        """Yield the enabled outcomes of `event`."""
+        choice, slot, planned = event
+        if type(planned) is not _Planned:
+            yield event
+            return
+        for move in self._outcomes(world.tables, planned):
+            is_wanted = self._uses_up or not move.is_ignored
+            if is_wanted and world.tables.can_take(world.ledger, move, slot):
+                yield move.choice, slot, move
+        if choice.kind is Kind.DELIVER:
+            self._ignored.add(choice)
 
     def _outcomes(self, tables: Tables, planned: _Planned) -> Iterator[Move]:
         """Yield outcomes in random order."""

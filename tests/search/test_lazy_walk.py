@@ -102,6 +102,29 @@ def test_only_the_step_that_is_taken_is_computed():
     assert calls(Costly) == 1
 
 
+class Deaf(Node):
+    happysim_is_costly = True
+    ticks: int = 0
+
+    def on_start(self, host):
+        host.set_timer("tick")
+
+    @on.timer("tick")
+    def tick(self, host):
+        self.ticks += 1
+        host.send(self.name, Note(self.ticks))
+        host.set_timer("tick")
+
+    @on(Note)
+    def ignore(self, host, sender, note):
+        pass
+
+
+def test_ignored_messages_are_seldom_tried_again():
+    report = explore(World.of(Deaf("a")), by=uniform(1, runs=1, steps=60))
+    assert report.handler_calls < 5 * report.steps == 5 * 60
+
+
 async def draws():
     while True:
         await asyncio.sleep(1 + random.randrange(50))

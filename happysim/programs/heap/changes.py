@@ -19,7 +19,8 @@ _BLOCK = 24
 # Follows each container, so that an item cannot move to its neighbour unnoticed.
 _END = (object(),)
 _flat = chain.from_iterable
-_KEYS, _VALUES = type({}.keys()), type({}.values())
+_KEYS: type = type({}.keys())
+_VALUES: type = type({}.values())
 _Watcher = native_part("Watcher")
 _Viewed = Sequence[tuple[Place, Any]]
 
