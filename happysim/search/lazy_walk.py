@@ -71,9 +71,13 @@ class LazyWalks(PlainWalks):
 
     def _steps(self, world: World, picker: Picker) -> Iterator[tuple[Enabled, Enabled]]:
         """Yield the events that `picker` picks, each with one of its outcomes."""
-        events = [each for each in _events(world) if self._uses_up or not is_ignored(each[2])]
-        last = [e for e in events if e[0] in self._ignored and self._random.below(_RETRY_RARITY)]
-        for some in [each for each in events if each not in last], last:
+        first: list[Enabled] = []
+        last: list[Enabled] = []
+        for each in _events(world):
+            if self._uses_up or not is_ignored(each[2]):
+                waits = each[0] in self._ignored and self._random.below(_RETRY_RARITY)
+                (last if waits else first).append(each)
+        for some in first, last:
             while some:
                 picked = some.pop(picker.pick(some))
                 yield from ((picked, each) for each in self._taking(world, picked))

@@ -64,7 +64,7 @@ def test_a_bug_in_a_shim_is_rejected(monkeypatch, main):
         run_programs(program("p", main))
 
 
-@pytest.mark.parametrize(("owner", "name"), [(Content, "fill"), (Change, "moment")])
+@pytest.mark.parametrize(("owner", "name"), [(Content, "fill"), (Change, "outcome")])
 def test_a_bug_in_the_scheduler_is_rejected(monkeypatch, owner, name):
     monkeypatch.delattr(owner, name)
     with pytest.raises(ProgramError, match="bug in happysim"):

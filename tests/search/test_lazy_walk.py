@@ -80,7 +80,8 @@ def test_runs_come_to_the_states_of_a_search_and_no_others(scenario, kind):
     def local(texts):
         return {tuple(each for each in text.splitlines() if "." in each[:12]) for text in texts}
 
-    random_states, all_states = seen_by(uniform(1, runs=150, steps=12)), seen_by(bfs())
+    runs = 400 if scenario is nodes else 150
+    random_states, all_states = seen_by(uniform(1, runs, steps=12)), seen_by(bfs())
     assert local(random_states) == local(all_states)
 
 
