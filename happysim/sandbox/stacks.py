@@ -17,8 +17,8 @@ import inspect
 import sys
 import sysconfig
 import types
-from collections.abc import Iterator
-from contextlib import suppress
+from collections.abc import Generator, Iterator
+from contextlib import closing, suppress
 from functools import cache, lru_cache, partial
 from itertools import count
 from types import CodeType, FrameType
@@ -52,6 +52,7 @@ _STATELESS = frozenset(
 )
 # The state of the builtins that these call follows from a statement and its data, which are hashed.
 _COLLECTS_ROWS = ("sqlalchemy.", "happysim.programs.shims.postgres.")
+_COLLECTIONS = (list, tuple, set)
 _object_at = _ctypes.PyObj_FromPtr
 _RUN_IN_CONTEXT = contextvars.Context.run.__qualname__
 
@@ -146,11 +147,26 @@ def is_supported() -> bool:
     return ctypes.sizeof(ctypes.c_void_p) == _WORD and probe(object(), object())
 
 
+def remembering(values: Generator[Any, None, None]) -> Generator[Any, None, None]:
+    """Yield `values`, and keep them on the stack. Then a `list` of them in the making is known."""
+    seen = []
+    with closing(values):
+        for each in values:
+            seen.append(each)
+            yield each
+
+
 def _is_clear(frame: FrameType, site: _Site, inner: FrameType) -> bool:
     """Return whether the C code between `frame` and `inner`, if any, has no state of its own."""
     if site.name in _CALLS:
         # A call from Python to Python has taken its operands off the stack.
-        return 0 <= _top(frame) <= site.alive or _is_stateless(_callee(frame, site), frame, inner)
+        if 0 <= _top(frame) <= site.alive:
+            return True
+        callee = _callee(frame, site)
+        if inner.f_code is remembering.__code__ and type(callee) is type and callee in _COLLECTIONS:
+            (argument,) = _slots(frame, site.alive + 2, site.alive + 3)
+            return type(argument) is types.GeneratorType and argument.gi_frame is inner
+        return _is_stateless(callee, frame, inner)
     if site.name == "FOR_ITER":
         (iterator,) = _slots(frame, site.alive - 1, site.alive)
         return type(iterator) in _GENERATORS or not is_in_c(type(iterator))

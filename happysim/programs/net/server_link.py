@@ -173,7 +173,8 @@ def prepare(around: Any) -> None:
 def connect(endpoint: Endpoint, server: str) -> None:
     """Connect `endpoint` to the real server called `server`, at once."""
     network = endpoint.network
-    port = network.loop.start.servers[server].kind.port
+    # With a port for each thread, the order in which threads connect does not show in the numbers.
+    port = network.loop.start.servers[server].kind.port + network.loop.threads.number
     number = network.loop.scheduler.connection_number(server, port)
     endpoint.__class__ = ServerEndpoint
     endpoint.join(End(network.name, server, port, number, serves=False))

@@ -19,6 +19,7 @@ from happysim.programs.threads.executor import WORKERS
 from happysim.programs.threads.switching import Threads
 from happysim.programs.threads.thread import Wait
 from happysim.sandbox.intercept import here, surrounded
+from happysim.sandbox.stacks import remembering
 
 _WORKERS_TO_JOIN: Any = vars(concurrent.futures.thread)["_threads_queues"]
 
@@ -221,6 +222,7 @@ STAND_INS: dict[str, Callable[..., Any]] = {
     "threading:active_count": lambda around, real: len(_enumerate(around, real)),
     "concurrent.futures.thread:ThreadPoolExecutor.__init__": _executor,
     "concurrent.futures.thread:ThreadPoolExecutor.submit": _submit,
+    "concurrent.futures:Executor.map": lambda around, real, *a, **k: remembering(real(*a, **k)),
     "concurrent.futures.thread:ThreadPoolExecutor.shutdown": _shutdown,
     "concurrent.futures:Future.__init__": _number,
     "concurrent.futures:Future.set_exception": _set_exception,

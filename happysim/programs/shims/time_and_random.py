@@ -55,6 +55,7 @@ class ProgramSurroundings(VirtualSystem, Surroundings):
         # The handlers of `logging` that keep its lines where it can read them.
         self.listeners: list[Any] = []
         self.uniques = self.wide_draws = self._step_seed = 0
+        self.uniques_of: dict[int, int] = {}
         # The objects whose `id` the program has asked for, in order.
         self.identified: list[Any] = []
         # For the history of clients: the lanes of open calls, and what this step has recorded.
@@ -146,6 +147,10 @@ class ProgramSurroundings(VirtualSystem, Surroundings):
         self.loop.note("UUIDs and tokens were unique, and only one value was tried for each")
         self.uniques += 1
         drawn = f"{self.loop.start.name} {self.loop.scheduler.boots()} {self.uniques}"
+        # Clients of a server often take a token each. Which was first should not separate states.
+        if self.loop.start.servers and (thread := self.loop.threads.number):
+            self.uniques_of[thread] = count = self.uniques_of.get(thread, 0) + 1
+            drawn = f"{drawn.rpartition(' ')[0]} {thread} {count}"
         return shake_128(drawn.encode()).digest(length)
 
 

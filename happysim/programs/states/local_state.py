@@ -192,6 +192,7 @@ class Content:
             hash_locks(walk, around.locks)
             if running.start.servers:
                 self._tell_disposable(walk)
+                walk.all(sorted(around.uniques_of.items()))
             if around.of_sqlite:  # Garbage, too, may hold a lock.
                 lost = [
                     each for each in around.of_sqlite if each.may_lock and not walk.has_met(each)

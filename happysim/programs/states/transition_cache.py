@@ -46,7 +46,7 @@ _LIVE_MAX = 500
 # Of small ones more are kept: while the content of no state has more bytes than these.
 _LIVE_SMALL_MAX, _SMALL_BYTES = 2000, 32_000
 # Each of their threads is one of the operating system.
-_THREADS_MAX = 400
+_THREADS_MAX = 1200
 # The path to the first end is replayed and compared. So is that to one state in so many.
 _CHECKED_FIRST, _CHECKED_EVERY = 8, 61
 # The first merges are all audited, and then one in so many.
