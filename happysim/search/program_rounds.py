@@ -195,14 +195,15 @@ class ProgramRounds:
         level.left_out |= left_out
         level.is_over = report.stopped != "worlds"
         runs = " and ".join(text for each, text in _RUNS_WITHOUT.items() if each in level.left_out)
-        for verdict in found.values():
-            own = verdict
-            if own.of.scenario is level.scenario:  # Nobody else may use its incomplete tables.
-                own = replace(own, of=no_handler_raises(self.scenario))
+        for prop, verdict in found.items():
+            key, own = prop, verdict
+            if prop.scenario is level.scenario:  # Nobody else may use its incomplete tables.
+                key = no_handler_raises(self.scenario)
+                own = replace(own, of=key)
             if isinstance(own, Broken) and runs:
                 own = replace(own, shortest=False, notes=(_NO_SHORTER.format(runs),))
-            if not getattr(self.found.get(own.of), "shortest", False):
-                self.found[own.of] = own
+            if not getattr(self.found.get(key), "shortest", False):
+                self.found[key] = own
         return report
 
     @cached_property

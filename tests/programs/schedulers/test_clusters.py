@@ -3,6 +3,7 @@
 import asyncio
 import random
 import time
+from dataclasses import replace
 from itertools import product
 
 import pytest
@@ -156,6 +157,12 @@ def test_the_rounds_find_a_bug_of_the_simplest_runs_first():
     assert explore(prop.scenario, prop).worlds < 10
     assert check(prop, by=replay(shrink(verdict).schedule)).broken
     assert len(next(iter(verdict.of.scenario.worlds.values())).choices()) == 3
+
+
+@pytest.mark.usefixtures("_small_rounds")
+def test_the_rounds_also_decide_a_scenario_that_collects_errors_as_commands_do():
+    prop = always(lambda: World.of(program("p", jitters)))(lambda world: not world["p"].is_done)
+    assert "one value" in explore(replace(prop.scenario, errors={}), prop)[prop].notes[0]
 
 
 @pytest.mark.usefixtures("_small_rounds")
