@@ -88,9 +88,9 @@ def _shrink(options: argparse.Namespace, console: Console) -> int:
     print_run(console, best, None)
     saved = save(trace_of(best), options.save or _folder_of(path, trace))
     before, after = len(trace.steps), len(best.schedule or ())
-    console.out(
-        f"\n{before} steps before, {after} now; saved: {short_path(saved)}", highlight=False
-    )
+    why = ", with fewer faults" if after > before else ""
+    sizes = f"{before} step{'s' * (before != 1)} before, {after} now{why}"
+    console.out(f"\n{sizes}; saved: {short_path(saved)}", highlight=False)
     return 0
 
 

@@ -18,6 +18,7 @@ from happysim.front.debugging.repetition import Part, Repetition
 from happysim.sandbox.intercept import here, surrounded
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.search.schedule import Run
+from happysim.spec import assertion_text
 from happysim.spec.property import Property
 
 _Trace = Callable[[FrameType, str, Any], Any]
@@ -178,6 +179,8 @@ class _LastFrames(_Tracer):
         return super().during(step, part)
 
     def event(self, frame: FrameType, event: str, argument: Any) -> None:
+        if self.part is Part.PROPERTY and _explains_an_assertion(frame):
+            return
         if event == "exception":
             if self.part is not Part.PROGRAM:  # Its instance knows which exception has ended it.
                 self.error = argument[1]
@@ -186,6 +189,11 @@ class _LastFrames(_Tracer):
             outer = (each for each, _ in traceback.walk_stack(frame.f_back))
             self.frame = frame
             self.callers = tuple(takewhile(self.is_own, outer))
+
+
+def _explains_an_assertion(frame: FrameType) -> bool:
+    """Return whether `frame` runs only because a failed assertion is evaluated again."""
+    return any(each.f_globals is vars(assertion_text) for each, _ in traceback.walk_stack(frame))
 
 
 @contextmanager

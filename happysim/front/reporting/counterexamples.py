@@ -81,9 +81,10 @@ def show(verdict: Verdict, *, fold: bool = True, **look: Any) -> str:
     shown, note = _shown(run.schedule, fold and is_timed(verdict))
     # The reason stands below the run, in full.
     heading = replace(verdict, reason="") if isinstance(verdict, Broken) else verdict
+    start = f", from the initial state {verdict.start!r}" if verdict.start else ""
     return diagram(
         run,
-        title=f"{verdict.of.name}: {heading}{note}",
+        title=f"{verdict.of.name}: {heading}{start}{note}",
         shown=shown,
         **look,
         ending="broken" if isinstance(verdict, Broken) else "reached",
