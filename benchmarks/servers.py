@@ -68,6 +68,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("folder", type=Path)
     parser.add_argument("names", nargs="*")
+    parser.add_argument("--only", default="", help="such as \"main() bug\"")
     parser.add_argument("--seconds", type=float, default=60, help="the limit for each check")
     options = parser.parse_args()
     sys.path.insert(0, str(options.folder))
@@ -79,9 +80,11 @@ def main() -> None:
         module = importlib.import_module(name)
         for as_workers in (True, False) if kind else (False,):
             for fixed in False, True:
+                form, version = "workers" if as_workers else "main()", "fix" if fixed else "bug"
+                if options.only not in f"{form} {version}":
+                    continue
                 prop = property_of(module, kind, as_workers, fixed)
                 verdict, took = measured(lambda prop=prop: check(prop, seconds=options.seconds))
-                form, version = "workers" if as_workers else "main()", "fix" if fixed else "bug"
                 mark = "" if isinstance(verdict, Holds) == fixed else "  UNEXPECTED"
                 text = str(verdict).partition("\n")[0]
                 print(f"{name:18} {form:8} {version} {took:6.2f} s  {text:.70}{mark}", flush=True)

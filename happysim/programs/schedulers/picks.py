@@ -92,6 +92,16 @@ class Picks:
             options = options[:-faults] if below(self._mode.fault_rarity) else options[-faults:]
         return self._take(options[below(len(options))])
 
+    def leaves_out(self, variety: Variety) -> bool:
+        """Return whether this is a search without `variety`."""
+        return self._rest is None and variety in self._mode.without
+
+    def event_among(self, some: Sequence[str], variety: Variety) -> str:
+        """Branch on only `some` of several events, because the search `leaves_out` the others."""
+        self._mode.left_out.add(variety)
+        self.is_partial = True
+        return self._host.choose(some) if some[1:] else self._take(some[0])
+
     def choose(self, options: Sequence[_T], variety: Variety | None = None) -> _T:
         """Branch on `options`. A search without `variety` takes the first."""
         if len(set(options)) == 1:

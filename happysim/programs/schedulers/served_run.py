@@ -47,6 +47,10 @@ class ServedRun(RandomRun):
             for end in self.states[name].survey.sessions:
                 self._take_packet(Packet(packets.CLOSE, end))
 
+    def _outlives_sender(self, what: Any) -> bool:
+        """Return whether `what` in the agenda happens to a server even if its client crashes."""
+        return type(what) is Packet and what.end.owner in self.servers and what.kind != packets.DATA
+
     def _time(self, name: str) -> int:
         return self.states[name].now if self._is_frozen else self._origin + self.clock(True)
 

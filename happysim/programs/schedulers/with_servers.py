@@ -14,6 +14,7 @@ from typing import Any
 
 from happysim.errors import ScenarioError
 from happysim.model.choice import Faults
+from happysim.model.program_control import Variety
 from happysim.programs import packets
 from happysim.programs.config import Start, seconds
 from happysim.programs.engine import ServerError
@@ -60,10 +61,11 @@ class ServedChange(PausingChange):
 
     def crash_client(self, name: str) -> None:
         """Its requests in flight are lost, as if it had crashed just before it sent them."""
+        self.crash(name)
         lost = [e for e in self._packets() if _is_request(e, self._start) and e.end.client == name]
         self.held = [each for each in self.held if each not in lost]
         self._remove(lost.__contains__)
-        self.crash(name)
+        self._forget()
 
     def rest(self) -> None:
         self.is_over = True
@@ -145,6 +147,32 @@ class ServedSystem(PausingSystem):
         if start.server is None:
             return super()._states_of(start, renumbers)
         return ServerStates(start, self._origin)
+
+    def event(self, name: str, picks: Picks) -> str:
+        """Without overlaps, only requests and timers are choices: all threads run up to them."""
+        if not picks.leaves_out(Variety.OVERLAPS) or not (usual := self._first_local(name)):
+            return super().event(name, picks)
+        options = self.known[name].options
+        faults = [text for text, each in options.items() if each[1] is ServedChange.crash_client]
+        drop = Change.drop, options[usual][2]
+        some = [usual, *(text for text, each in options.items() if each[1:] == drop), *faults]
+        if len(some) == len(options):
+            return super().event(name, picks)
+        return picks.event_among(some, Variety.OVERLAPS)
+
+    def _first_local(self, name: str) -> str:
+        """Return the first choice in the state `name` that delivers a reply or runs a thread."""
+        moment, options = self.known[name][1:3]
+        programs = dict(zip(self.states, moment.programs, strict=True))
+        for text, (_, method, *arguments) in options.items():
+            event = moment.timeline.event(arguments[0]) if method is Change.happen else None
+            if event is None or event.owner in self._servers:
+                continue
+            if event.packet and event.packet.end.server in self._servers:
+                return text
+            if not event.packet and programs[event.owner].pending[event.place].is_thread:
+                return text
+        return ""
 
     def after(self, name: str, text: str, picks: Picks) -> tuple[Reached, Change]:
         for each in self._servers.values():

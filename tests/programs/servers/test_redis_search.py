@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import os
+import socket
 import sys
 import threading
 import time
@@ -304,3 +305,19 @@ def test_it_does_not_matter_when_the_collector_frees_a_client() -> None:
     verdict = check(always(scenario)(collects))
     assert verdict.holds
     assert not [each for each in verdict.notes if "input history" in each]
+
+
+def serves():
+    with socket.create_server(("", 80)) as listener, listener.accept()[0] as peer:
+        tries_once()
+        peer.send(b"!")
+
+
+def asks():
+    with suppress(ConnectionError), socket.create_connection(("ann", 80), timeout=60) as peer:
+        peer.recv(1)
+
+
+def test_no_time_passes_before_a_crash_while_a_request_is_due() -> None:
+    faults = Faults(crashes=1, restarts=0, crashable=("ann",))
+    assert verdict_on(program("ann", serves), program("bob", asks), faults=faults).holds

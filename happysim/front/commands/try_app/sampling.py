@@ -226,7 +226,8 @@ class _Recorded(ServedRun):
 
     def _restart(self, event: str, disk: Disk, loses: bool) -> None:
         old, self.restarts = self.app, 1
-        self.agenda[:] = sorted(each for each in self.agenda if each[3] is not old)
+        kept = (e for e in self.agenda if e[3] is not old or self._outlives_sender(e[4]))
+        self.agenda[:] = sorted(kept)
         self.now += 1  # A reset that arrived together with an answer would discard it.
         for end in old.loop.network.ends:
             self._send(Packet(RESET, end.other))
