@@ -20,7 +20,6 @@ from happysim import (
     ScenarioError,
     Script,
     World,
-    always,
     check,
     no_deadlock,
     program,
@@ -29,6 +28,7 @@ from happysim import (
     show,
     simulate,
 )
+from happysim.programs.states.instance_pool import SpareRuns
 from tests.support.commands import Command, commands
 from tests.support.redis import connect, needs_redis, redis
 
@@ -294,15 +294,14 @@ def leaves_garbage():
     return store.incr("n")
 
 
-def test_it_does_not_matter_when_the_collector_frees_a_client() -> None:
-    def collects(world: World) -> bool:
-        gc.collect(1)
-        return True
+def test_it_does_not_matter_when_the_collector_frees_a_client(monkeypatch) -> None:
+    def keep(*arguments):
+        gc.collect(1)  # Only paused runs are exposed to it, and replays are not.
+        real(*arguments)
 
-    def scenario() -> World:
-        return World.of(redis_server("db"), *pair(lambda: leaves_garbage() + leaves_garbage()))
-
-    verdict = check(always(scenario)(collects))
+    real = SpareRuns.keep
+    monkeypatch.setattr(SpareRuns, "keep", keep)
+    verdict = verdict_on(*pair(lambda: leaves_garbage() + leaves_garbage()))
     assert verdict.holds
     assert not [each for each in verdict.notes if "input history" in each]
 
@@ -314,7 +313,7 @@ def serves():
 
 
 def asks():
-    with suppress(ConnectionError), socket.create_connection(("ann", 80), timeout=60) as peer:
+    with suppress(ConnectionError), socket.create_connection(("ann", 80), timeout=2) as peer:
         peer.recv(1)
 
 

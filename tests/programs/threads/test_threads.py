@@ -106,6 +106,20 @@ def test_a_thread_paused_inside_a_builtin_is_compared_by_its_history() -> None:
     assert any("inside a builtin" in each for each in notes)
 
 
+def collect_from_a_pool():
+    box = [0]
+    with ThreadPoolExecutor(1) as pool:
+        results = pool.map(lambda _: box[0], "ab")
+        box[0] = 1
+        return tuple(results)
+
+
+def test_the_results_of_a_pool_are_compared_by_value_while_a_builtin_collects_them() -> None:
+    assert outcomes_of(collect_from_a_pool) == {(0, 0), (0, 1), (1, 1)}
+    notes = verdict_on(program("main", collect_from_a_pool)).notes
+    assert not any("inside a builtin" in each for each in notes)
+
+
 def publish_too_early():
     ready, box, found = threading.Event(), [], []
 

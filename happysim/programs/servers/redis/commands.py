@@ -165,7 +165,8 @@ def reads_clock(command: Command, script: bytes, reply: Frame | None) -> bool:
         has_failed = reply is not None and reply.value is None and b"GET" not in options
         return bool(options & _EXPIRY_OPTIONS) and not has_failed
     if script:
-        return bool(_SCRIPT_IS_TIMED.search(script) or _SCRIPT_IS_OPEN.search(script))
+        is_passed = any(each.upper() in _EXPIRY_OPTIONS for each in command[3:])
+        return bool(is_passed or _SCRIPT_IS_TIMED.search(script) or _SCRIPT_IS_OPEN.search(script))
     return command[0] in _TIMED or command[0].startswith(b"FCALL")
 
 

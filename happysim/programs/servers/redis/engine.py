@@ -33,6 +33,8 @@ _OPTIONS = (
 )
 # Redis reads so much of a request in one turn of its loop.
 _READ_BYTES = 16 * 1024
+# Idle connections are kept for so many handshakes, which differ by the names of clients.
+_HANDSHAKES_MAX = 32
 _DIRTY = re.compile(rb"^id=(\d+) .* flags=\w*d", re.MULTILINE)
 
 
@@ -198,6 +200,9 @@ class Redis(Engine):
         for end in [end for end, each in self._sessions.items() if each.is_plain]:
             session = self._sessions.pop(end)
             self._idle[session.handshake].append(session)
+        while len(self._idle) > _HANDSHAKES_MAX:
+            for session in self._idle.pop(next(iter(self._idle))):
+                session.sock.close()
         output = self._output
         replies = (*sorted(output.replies.items()), *((end, b"") for end in output.closed))
         return Effect(replies, output.reads_clock, output.draws, tuple(output.notes))
