@@ -108,7 +108,7 @@ def test_a_thread_paused_inside_a_builtin_is_compared_by_its_history() -> None:
 
 def collect_from_a_pool():
     box = [0]
-    with ThreadPoolExecutor(1) as pool:
+    with futures.ThreadPoolExecutor(1) as pool:
         results = pool.map(lambda _: box[0], "ab")
         box[0] = 1
         return tuple(results)

@@ -31,6 +31,10 @@ _OPTIONS = (
     *("--databases", "256", "--hz", "1", "--dynamic-hz", "no", "--jemalloc-bg-thread", "no"),
     *("--hash-max-ziplist-entries", "1000000", "--hash-max-ziplist-value", "100000000"),
 )
+# Valkey 9 extrapolates the time from the processor's counter, if a regular expression finds that
+# in /proc/cpuinfo. It has no other use for `regexec`: mov eax, REG_NOMATCH; ret
+_NO_COUNTER = {"x86_64": {"regexec": lambda data: b"\xb8\x01\0\0\0\xc3"}}
+_CLOCK_PROBES = 8
 # Redis reads so much of a request in one turn of its loop.
 _READ_BYTES = 16 * 1024
 # Idle connections are kept for so many handshakes, which differ by the names of clients.
@@ -108,7 +112,7 @@ class Redis(Engine):
     # -- starting and stopping -------------------------------------------------------------------
 
     def __init__(self) -> None:
-        self._server = PrivateServer(self.title)
+        self._server = PrivateServer(self.title, preloaded=_NO_COUNTER)
         self._sessions: dict[End, Session] = {}
         self._idle: dict[Handshake, list[Session]] = defaultdict(list)
         self._scripts: dict[bytes, bytes] = {}
@@ -131,8 +135,11 @@ class Redis(Engine):
     def _check_clock(self) -> None:
         """Check that TIME, a TTL and a blocking timeout follow the virtual clock."""
         end, now, hour = End("", "", 0, 0, True), self._now, 3600 * 10**6
-        if self._ask(("TIME",), ("SET", "key", 1, "EX", 3599))[0] != [b"%d" % (now // 10**6), b"0"]:
-            raise self._server.real_clock_error()
+        for probe in reversed(range(now, now + _CLOCK_PROBES * hour, hour)):
+            self._server.clock.set(probe)
+            if self._ask(("TIME",)) != [[b"%d" % (probe // 10**6), b"0"]]:
+                raise self._server.real_clock_error()
+        self._ask(("SET", "key", 1, "EX", 3599))
         self._keys = None
         early = self.send(now, end, (), resp.encoded("BLPOP", "list", 3599), 0)
         if early.replies or not self.fire(now + hour, Event("")).replies or self._read_keys():
