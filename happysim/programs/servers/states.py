@@ -128,7 +128,7 @@ class ServerStates(States):
 class ServerView:
     """A real server in one state, as `world[name]` returns it. See `redis_server`."""
 
-    is_up, is_done = True, False
+    is_up, is_done, result = True, False, None
 
     def __init__(self, states: ServerStates, local: ServerLocal) -> None:
         self._states, self._local = states, local

@@ -266,6 +266,7 @@ def test_a_counterexample_is_saved_and_replayed(happysim_command: Command, tmp_p
     code, output = happysim_command(tmp_path, ["replay", str(trace)])
     assert code == 1, output
     assert "counting.py, line 11" in output
+    assert happysim_command(tmp_path, ["show", str(trace), "--format", "itf"])[0] == 0
 
 
 def test_bad_input_is_rejected_with_a_remedy() -> None:

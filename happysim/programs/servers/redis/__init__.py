@@ -1,1 +1,1 @@
-"""Redis and Valkey: the wire format (`resp`), what commands do (`commands`), and the `engine`."""
+"""The `Engine` for Redis and Valkey, in `engine`, and its parts."""

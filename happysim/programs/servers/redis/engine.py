@@ -9,17 +9,17 @@ from __future__ import annotations
 
 import hashlib
 import re
-import shutil
 from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from happysim.model.unexplored import Unexplored
-from happysim.programs.engine import Effect, Engine, Event, Handshake, ServerError, Survey
+from happysim.programs.engine import Effect, Event, Handshake, ServerError, Survey
 from happysim.programs.packets import End
 from happysim.programs.servers.process import PrivateServer
 from happysim.programs.servers.redis import commands, keyspace, resp
 from happysim.programs.servers.redis.keyspace import Key
+from happysim.programs.servers.redis.protocol import RedisProtocol
 from happysim.programs.servers.redis.resp import Command, Frame
 from happysim.programs.servers.redis.session import Connection, Session
 from happysim.sandbox.virtual import OUTCOMES_MAX
@@ -59,55 +59,8 @@ class _Output:
     notes: list[str] = field(default_factory=list)
 
 
-class Redis(Engine):
+class Redis(RedisProtocol):
     """See `Engine`."""
-
-    title, function = "Redis", "redis_server"
-    variable, url, port = "REDIS_URL", "redis://{name}:6379/0", 6379
-    drivers = frozenset({"redis", "valkey", "aioredis", "coredis"})
-    cached = tuple(
-        f"{module}.lock:Lock.lua_{script}"
-        for module in ("redis", "redis.asyncio")
-        for script in ("release", "extend", "reacquire")
-    )
-    advice = (
-        "Put redis-server or valkey-server on the PATH: `sudo apt-get install redis-server` on "
-        "Debian and Ubuntu, or `sudo dnf install valkey` on Fedora"
-    )
-
-    # -- the protocol ----------------------------------------------------------------------------
-
-    @classmethod
-    def find(cls) -> str | None:
-        return shutil.which("redis-server") or shutil.which("valkey-server")
-
-    @classmethod
-    def split(cls, data: bytes, handshake: Handshake) -> int:
-        """Queued commands have no effect, so a transaction that is sent at once is one request."""
-        is_open, size = False, 0
-        for command, size in resp.commands_in(data):  # noqa: B007 - the last one is returned
-            is_open = command[0] == b"MULTI" or (is_open and command[0] not in b"EXEC DISCARD")
-            if not is_open:
-                break
-        return size
-
-    @classmethod
-    def subscribes(cls, request: bytes) -> bool:
-        return any(each[0] in commands.SUBSCRIBES for each in resp.commands_of(request))
-
-    @classmethod
-    def opens_session(cls, request: bytes) -> bool:
-        names = [*map(commands.name_of, resp.commands_of(request))]
-        is_open = b"MULTI" in names and names[-1] not in (b"EXEC", b"DISCARD")
-        return is_open or not commands.OPEN_SESSION.isdisjoint(names)
-
-    @classmethod
-    def describe(cls, request: bytes) -> str:
-        return resp.commands_text(resp.commands_of(request))
-
-    @classmethod
-    def describe_reply(cls, reply: bytes) -> str:
-        return resp.reply_text(reply)
 
     # -- starting and stopping -------------------------------------------------------------------
 
