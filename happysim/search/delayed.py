@@ -35,26 +35,31 @@ class _Tally(NamedTuple):
     def first(cls, world: World) -> _Tally:
         return cls(tuple(_InFlight(each, 0) for each in _letters(world).elements()), 0)
 
-    def after(self, number: int, before: World, choice: Choice, after: World) -> _Tally:
-        """Return the tally after step `number`, which takes `choice` from `before` to `after`."""
-        waiting, count, old = list(self.in_flight), self.delayed, _letters(before)
-        letter = choice.node, choice.source, choice.what
-        taken = next((each for each in waiting if each.letter == letter), None)
+    def taking(self, choice: Choice) -> _Tally:
+        """Return the tally once `choice` is taken, before anything that it sends or loses."""
+        if choice.kind not in (Kind.DELIVER, Kind.FIRE):
+            return self
+        waiting, count, taken = list(self.in_flight), self.delayed, None
         if choice.kind is Kind.DELIVER:
-            count += taken is None
-            if before.tables.network.kind != "duplicating":
-                old[letter] -= 1
-            if taken is not None:
-                waiting.remove(taken)
-        for at, each in enumerate(waiting):
-            is_overtaken = choice.kind is Kind.DELIVER and each.letter[0] == choice.node
-            is_overtaken = is_overtaken and taken is not None and each.sent < taken.sent
-            if not each.is_delayed and (is_overtaken or choice.kind is Kind.FIRE):
-                waiting[at], count = each._replace(is_delayed=True), count + 1
-        new = _letters(after)
-        waiting = [each for each in waiting if new[each.letter]]
-        waiting += (_InFlight(each, number) for each in (new - old).elements())
+            letter = choice.node, choice.source, choice.what
+            taken = next((each for each in waiting if each.letter == letter), None)
+            if taken is None:
+                return _Tally(self.in_flight, count + 1)
+            waiting.remove(taken)
+        for at, (letter, sent, is_delayed) in enumerate(waiting):
+            is_overtaken = taken is None or (letter[0] == choice.node and sent < taken.sent)
+            if is_overtaken and not is_delayed:
+                waiting[at], count = _InFlight(letter, sent, is_delayed=True), count + 1
         return _Tally(tuple(waiting), count)
+
+    def sending(self, number: int, before: World, choice: Choice, after: World) -> _Tally:
+        """Return the tally with what step `number`, from `before` to `after`, sends and loses."""
+        old, new = _letters(before), _letters(after)
+        if choice.kind is Kind.DELIVER and before.tables.network.kind != "duplicating":
+            old[choice.node, choice.source, choice.what] -= 1
+        waiting = [each for each in self.in_flight if new[each.letter]]
+        waiting += (_InFlight(each, number) for each in (new - old).elements())
+        return _Tally(tuple(waiting), self.delayed)
 
 
 def _letters(world: World) -> Counter[_Letter]:
@@ -72,7 +77,7 @@ def count_delayed(run: Run) -> int:
     for at, choice in enumerate(run.schedule):
         # A step that raises leads to no state.
         after = run.worlds[min(at + 1, len(run.worlds) - 1)]
-        tally = tally.after(at + 1, run.worlds[at], choice, after)
+        tally = tally.taking(choice).sending(at + 1, run.worlds[at], choice, after)
     return tally.delayed
 
 
@@ -97,13 +102,17 @@ def less_delayed(
             if choice.is_fault and not Counter(n for e in longer for n in e.budgets) <= budgets:
                 continue
             steps_max -= 1
-            made = step(world, choice)
-            counted = tally.after(len(longer), world, choice, made.world)
-            if not made.schedule or counted.delayed >= bound:
+            # The count does not depend on the handler, so most choices are rejected unrun.
+            counted = tally.taking(choice)
+            if counted.delayed >= bound or not (made := step(world, choice)).schedule:
                 continue
-            key = made.world, len(longer), counted.delayed, *(e.letter for e in counted.in_flight)
             if made.wrong is not None:
                 yield longer
-            elif len(made.worlds) > 1 and len(longer) < len(run.schedule) and key not in seen:
+            if made.wrong is not None or len(made.worlds) == 1 or len(longer) >= len(run.schedule):
+                continue
+            counted = counted.sending(len(longer), world, choice, made.world)
+            letters = (each.letter for each in counted.in_flight)
+            key = made.world.numbers, len(longer), counted.delayed, *letters
+            if key not in seen:
                 seen.add(key)
                 stack.append((longer, made.world, counted))
