@@ -47,6 +47,7 @@ from happysim.protocols.election import (
     seniority,
 )
 from properties.worlds import after_first
+from properties.sizes import sized
 
 STRATEGIES: dict[str, type[Strategy]] = {
     "bully": BullyStrategy,
@@ -165,7 +166,7 @@ def elections_and_a_crash(
     return group(3, strategy, kind, faults=faults, network=duplicating())
 
 
-@bounded(by=bfs(), max_depth=6)
+@bounded(by=bfs(), max_depth=sized(5, 6))
 def first_days(
     strategy: str | type[Strategy] = "bully",
     kind: type[LeaderElection] = LeaderElection,
@@ -176,7 +177,7 @@ def first_days(
     return group(size, strategy, kind, heartbeats=True, faults=faults)
 
 
-@bounded(by=bfs(), max_depth=5)
+@bounded(by=bfs(), max_depth=sized(4, 5))
 def four_members(
     strategy: str | type[Strategy] = "bully",
     kind: type[LeaderElection] = LeaderElection,

@@ -12,6 +12,7 @@ from functools import wraps
 from typing import Any
 
 from happysim import World
+from happysim.spec.scenario import Scenario
 from happysim.worlds.renumber import renumber, with_faults
 from properties import (
     chain,
@@ -30,10 +31,14 @@ from properties import (
     replicated_lock,
     swim,
 )
+from properties.sizes import sized
 
 
-def with_partial_sends(scenario: Callable[..., World], name: str) -> Callable[..., World]:
-    """Return `scenario` with the added budget. Traces find it as `name` in this module."""
+def with_partial_sends(scenario: Callable[..., World], name: str, runs: int | None = None) -> Callable[..., World]:
+    """Return `scenario` with the added budget. Traces find it as `name` in this module.
+
+    `runs` is the number of random runs in the small sample.
+    """
 
     @wraps(scenario, assigned=["__doc__"])
     def partial(**arguments: Any) -> World:
@@ -42,11 +47,15 @@ def with_partial_sends(scenario: Callable[..., World], name: str) -> Callable[..
         return renumber(world, with_faults(world.tables, faults), loose=True)
 
     partial.__name__ = partial.__qualname__ = name
+    if runs is not None:
+        bounds = Scenario(scenario).bounds
+        smaller = replace(bounds, by=replace(bounds.by, runs=runs))
+        partial.happysim_bounds = sized(smaller, bounds)
     return partial
 
 
 raft_alone = with_partial_sends(raft.cluster_of_one, "raft_alone")
-raft_at_random = with_partial_sends(raft.rough_seas, "raft_at_random")
+raft_at_random = with_partial_sends(raft.rough_seas, "raft_at_random", runs=10)
 raft_elections = with_partial_sends(raft.elections_and_a_crash, "raft_elections")
 raft_of_one_is_safe = raft.every_theorem_of_one_server.over(raft_alone)
 raft_is_safe = raft.every_theorem_in_rough_seas.over(raft_at_random)
@@ -74,7 +83,7 @@ lock_server = with_partial_sends(lock.anyone_crashes_once, "lock_server")
 a_token_has_one_holder = lock.no_two_clients_hold_under_one_token.over(lock_server)
 tokens_only_grow = lock.tokens_only_grow.over(lock_server)
 
-lock_at_random = with_partial_sends(replicated_lock.rough_seas, "lock_at_random")
+lock_at_random = with_partial_sends(replicated_lock.rough_seas, "lock_at_random", runs=5)
 a_replicated_lock_has_one_holder = replicated_lock.one_holder_in_rough_seas.over(lock_at_random)
 
 failover = with_partial_sends(primary_backup.failover_and_a_crash, "failover")

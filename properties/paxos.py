@@ -146,9 +146,12 @@ def four_nodes(kind: type[PaxosNode] = PaxosNode) -> World:
     return cluster(4, kind=kind, proposals=("x", "y"))
 
 
+IN_FLIGHT_MAX = sized(4, 5)
+
+
 def few_messages(world: World) -> bool:
     """A bound: one attempt, and only so many messages on their way."""
-    return rounds(1)(world) and len(world.in_flight) <= 5
+    return rounds(1)(world) and len(world.in_flight) <= IN_FLIGHT_MAX
 
 
 @bounded(by=bfs(), within=rounds(1, n1=2), max_depth=4)

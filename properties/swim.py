@@ -144,7 +144,7 @@ def wrong_views(world: World) -> str:
 # -- scenarios ------------------------------------------------------------------------------------
 
 
-@bounded(by=bfs(), within=probes(4, 0, 0), max_depth=11)
+@bounded(by=bfs(), within=probes(4, 0, 0), max_depth=sized(9, 11))
 def one_prober(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
     """m1 probes m2 and m3, which answer, late or never, and are suspected, and may be buried."""
     return group(3, kind, network=duplicating())
@@ -156,14 +156,14 @@ def three_probers(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
     return group(3, kind, network=duplicating())
 
 
-@bounded(by=bfs(), within=probes(4, 0, 0), max_depth=9)
+@bounded(by=bfs(), within=probes(4, 0, 0), max_depth=sized(8, 9))
 def one_prober_and_a_crash(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
     """m2 may crash, losing what it had not synced, and may come back."""
     faults = Faults(crashes=1, crashable=("m2",), unsynced_loss=True)
     return group(3, kind, faults=faults, network=duplicating())
 
 
-@bounded(by=bfs(), within=probes(4, 0, 0), max_depth=9)
+@bounded(by=bfs(), within=probes(4, 0, 0), max_depth=sized(8, 9))
 def a_member_leaves(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
     """m2 is asked to leave."""
     return group(3, kind, Script("c", leaver, "m2"), network=duplicating())
@@ -224,7 +224,7 @@ def in_time(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
     return World.of(network=network)
 
 
-@bounded(by=bfs(), max_depth=5)
+@bounded(by=bfs(), max_depth=sized(4, 5))
 def newcomers(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
     """m2 and m3 know m1 alone, which knows nobody."""
     seeds: dict[str, tuple[str, ...]] = {"m1": (), "m2": ("m1",), "m3": ("m1",)}
@@ -282,13 +282,13 @@ def the_first_was_away(kind: type[MembershipProtocol] = MembershipProtocol) -> W
     return restarted(world, "m1")
 
 
-@bounded(by=bfs(), max_depth=2)
+@bounded(by=bfs(), max_depth=sized(1, 2))
 def the_seed_is_gone(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
     """m3 joined through m2, which is down for good. m1 and m3 were restarted at the same time."""
     return restarted(along(strangers(kind, (), ("m1",), ("m2",)), "crash m2"), "m1", "m3")
 
 
-@bounded(by=bfs(), max_depth=2)
+@bounded(by=bfs(), max_depth=sized(1, 2))
 def restarts_while_cut_off(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
     """m3 and m4 were restarted while a partition kept them from m1 and m2, and so was m2."""
     world = strangers(kind, (), ("m1",), ("m1",), ("m1", "m3"))

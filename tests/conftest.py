@@ -13,7 +13,7 @@ from tests.quality import bugs
 
 # The same examples on every run: a test that fails today fails tomorrow, on any machine.
 # No deadline: how long an example takes depends on the machine.
-settings.register_profile("happysim", derandomize=True, deadline=None, max_examples=sized(30, 100))
+settings.register_profile("happysim", derandomize=True, deadline=None, max_examples=sized(15, 100))
 settings.load_profile("happysim")
 
 # At Python's own pace the collector takes a tenth of the time of all tests.

@@ -76,8 +76,8 @@ VALUES = {
     "memory": "fingerprint", "reduce": "", "disk": "worlds", "checkpoint": "state",
     "max_depth": "20", "max_worlds": "2", "seconds": "30", "memory_mib": "9000",
 }  # fmt: skip
-# `make soak` has every option with every policy; `make test` has every fourth.
-STRIDE = sized(4, 1)
+# `make soak` has every option with every policy; `make test` has every seventh.
+STRIDE = sized(7, 1)
 FLAGS = ("--strict", "--coverage", "--show")
 LAYOUTS = ("src", "site-packages")
 

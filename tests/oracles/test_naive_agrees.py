@@ -283,7 +283,7 @@ def torn_handlers(network: Any, **faults: Any) -> Case:
 # Without the phase that explains a failure: it runs for a minute.
 @one_kernel
 @settings(
-    max_examples=sized(10, 120),
+    max_examples=sized(5, 120),
     suppress_health_check=list(HealthCheck),
     phases=[Phase.explicit, Phase.reuse, Phase.generate, Phase.shrink],
 )

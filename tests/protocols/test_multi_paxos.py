@@ -47,6 +47,7 @@ from properties.multi_paxos import client, cluster, elect, first_leader, gap
 from properties.raft import along, ask
 from tests.support.hosts import noting
 from tests.support.worlds import answers
+from properties.sizes import sized
 
 
 def insists_on(command: Any, *servers: str) -> Iterator[Any]:
@@ -505,4 +506,4 @@ def test_a_leader_that_is_heard_and_hears_nobody_gives_way(progress_seconds: flo
     assert simulation.run_until(lambda world: leader(world) is not None, within=5)
     deaf = leader(simulation.world)
     simulation.cut([(name, str(deaf)) for name in names if name != deaf], "deaf")
-    assert simulation.run_until(is_served, within=20) == (progress_seconds is not None)
+    assert simulation.run_until(is_served, within=sized(6, 20)) == (progress_seconds is not None)

@@ -14,6 +14,7 @@ from properties.broken.swim import (
 )
 from properties.sizes import sized
 from properties.swim import both_ways, every_rule, every_step, wrong_views
+from properties.sizes import thinned
 
 
 def group(
@@ -182,7 +183,7 @@ def test_the_rules_hold_in_time_too() -> None:
     assert wrong_views(simulation.world) == ""
 
 
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", thinned(range(10), 3))
 def test_who_takes_all_others_for_dead_knocks_at_each_of_them(seed: int) -> None:
     """One is gone for good; the other two were parted until neither had anyone left to probe."""
     simulation = group(3, seed)

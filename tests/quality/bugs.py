@@ -22,6 +22,7 @@ ADD_LENGTH = (
 )
 # For a mistake that is not caught any more. Each takes a few at most, but the machine may be busy.
 _SECONDS_MAX = 120
+_QUICK_STEPS_MAX = 40
 # The mistakes that this run of pytest judges as properties, too.
 _ITEMS: dict[Property, PropertyItem] = {}
 
@@ -42,6 +43,19 @@ def listed(*modules: ModuleType) -> list[Property]:
     """The properties of these modules that must break, in the order of their definition."""
     found = [each for module in modules for each in vars(module).values()]
     return [each for each in found if isinstance(each, Property) and each.must_break]
+
+
+def cases(lengths: dict[Property, int]) -> list[Any]:
+    """Return the bugs of a table as parameters. Those with a long run to shrink are marked slow.
+
+    `make test` still catches each of those, as a property in `properties/broken`.
+    """
+    return [
+        pytest.param(bug, marks=pytest.mark.slow)
+        if length > _QUICK_STEPS_MAX and bug.sort is not Sort.EVENTUALLY
+        else bug
+        for bug, length in lengths.items()
+    ]
 
 
 def variants(*modules: ModuleType) -> dict[str, type]:

@@ -82,7 +82,7 @@ def test_every_mistake_and_every_fault_is_in_the_table() -> None:
 
 
 @pytest.mark.parametrize(
-    "scenario", sized([copying, lending], [group, copying, lending]), ids=lambda each: each.__name__
+    "scenario", sized([lending], [group, copying, lending]), ids=lambda each: each.__name__
 )
 def test_what_is_right_survives_every_fault(scenario: Any) -> None:
     assert [fault for fault in ("", *MENU) if said(scenario, fault, seed=1)] == []

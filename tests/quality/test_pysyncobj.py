@@ -28,6 +28,7 @@ def test_in_time_all_apply_the_same_commands():
     assert (sorted(a.lines), a.count.get()) == (["by a", "by b", "by c"], 3)
 
 
+@pytest.mark.slow
 def test_a_vote_that_a_crash_loses_replays_under_another_hash_seed(tmp_path):
     (tmp_path / "raft.py").write_text((ROOT / "tests/support/syncobj.py").read_text())
 

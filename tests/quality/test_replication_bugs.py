@@ -6,7 +6,7 @@ import pytest
 
 from happysim import Property
 from properties.broken import chain, craq, multi_leader, primary_backup
-from tests.quality.bugs import ADD_LENGTH, counterexample, listed, name_of, steps
+from tests.quality.bugs import ADD_LENGTH, cases, counterexample, listed, name_of, steps
 
 # Deliveries and timers of the counterexample, from where its scenario begins.
 STEPS = {
@@ -72,7 +72,7 @@ def test_every_mistake_has_a_length() -> None:
     assert listed(primary_backup, chain, craq, multi_leader) == list(STEPS), ADD_LENGTH
 
 
-@pytest.mark.parametrize("bug", STEPS, ids=name_of)
+@pytest.mark.parametrize("bug", cases(STEPS), ids=name_of)
 def test_the_mistake_is_caught_and_shrinks(bug: Property) -> None:
     found = steps(counterexample(bug))
     assert len(found) <= STEPS[bug], found

@@ -25,6 +25,7 @@ from happysim.sim.swarm import Swarm
 from happysim.spec.property import Sort
 from properties.blackout import Blackout
 from properties.sizes import sized
+from properties.sizes import thinned
 
 RUNS = int(os.environ.get("SOAK_RUNS", "1000"))
 
@@ -146,7 +147,7 @@ def test_a_thousand_runs_break_nothing(protocol: str) -> None:
     assert all(report.warnings == () for report in reports)
 
 
-@pytest.mark.parametrize("protocol", LOADS)
+@pytest.mark.parametrize("protocol", thinned(LOADS, 3))
 def test_a_few_runs_break_nothing_and_judge_everything(protocol: str) -> None:
     reports = soak(protocol, sized(1, 2))
     assert reports

@@ -1,5 +1,27 @@
-"""Every test here runs on both kernels."""
+"""Every test here runs on both kernels, but for some `make test` takes only the native one."""
 
-from tests.support.kernels import kernel
+from pathlib import Path
+
+import pytest
+
+from tests.support.kernels import NATIVE_IS_BUILT, kernel
 
 __all__ = ["kernel"]
+
+# These mostly test code above the kernel, and tests/kernel compares the kernels directly.
+_NATIVE_FIRST = {
+    Path(__file__).parent / name
+    for name in (
+        "liveness/test_fairness.py",
+        "liveness/test_monitors.py",
+        "test_covered.py",
+        "test_portfolio.py",
+        "test_shrink.py",
+    )
+}
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    is_listed = NATIVE_IS_BUILT and item.path in _NATIVE_FIRST
+    if is_listed and item.callspec.params["kernel"] == "reference":
+        item.add_marker(pytest.mark.slow)

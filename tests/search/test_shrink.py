@@ -356,6 +356,7 @@ for prop in thinned([never(Kind.DELIVER), never(Kind.HEAL), never(Kind.CRASH)], 
 """
 
 
+@pytest.mark.slow
 @one_kernel
 def test_the_result_is_the_same_in_every_process() -> None:
     outs = [

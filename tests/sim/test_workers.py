@@ -81,6 +81,7 @@ def test_neither_a_watch_nor_a_progress_line_keeps_workers_away() -> None:
         signal.signal(signal.SIGALRM, taken)
 
 
+@pytest.mark.slow
 def test_the_hash_seed_changes_no_result() -> None:
     program = "from tests.sim.test_workers import told; print(*told(1), sep='\\n')"
     said = {

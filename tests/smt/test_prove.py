@@ -60,6 +60,7 @@ def by_name(verdicts: Any) -> dict[str, Any]:
     return {prop.name: verdict for prop, verdict in verdicts.items()}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("clock", "network"),
     [*(("integers", network) for network in NETWORKS), ("reals", "ordered"), ("bits", "unordered")],

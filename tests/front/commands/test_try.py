@@ -45,7 +45,7 @@ def tried(tmp_path, monkeypatch, capsys):
 @pytest.mark.parametrize(
     ("body", "options", "code", "said"),
     [
-        (f"{WAIT}; count += 1", [], 0, ["4 hold, 0 broken"]),
+        pytest.param(f"{WAIT}; count += 1", [], 0, ["4 hold, 0 broken"], marks=pytest.mark.slow),
         (
             f"seen = count; {WAIT}; count = seen + 1",
             [],

@@ -191,6 +191,7 @@ def test_a_property_file_that_imports_through_a_helper_is_collected(project, run
     run().assert_outcomes(failed=1)
 
 
+@pytest.mark.slow
 def test_the_properties_that_are_left_to_tests_are_counted_with_xdist_too(project, run):
     pytest.importorskip("xdist")
     project.count("test_p.py", f"{HEAD}{BROKEN}{USES['a test']}")

@@ -186,6 +186,7 @@ def test_the_explorer_goes_to_a_violation_and_back_and_keeps_the_path(
     assert read(trace).schedule[6:] == ("fire lock lease",)
 
 
+@pytest.mark.slow
 def test_the_url_holds_the_path(address: str, page: Any) -> None:
     first, second = "deliver c2 -> lock Acquire()", "fire lock lease"
     open_explorer(page, address)
@@ -207,6 +208,7 @@ def test_the_url_holds_the_path(address: str, page: Any) -> None:
     assert page.locator(".row").count() == 3
 
 
+@pytest.mark.slow
 def test_a_bad_url_is_explained(address: str, page: Any) -> None:
     for rest, message in (
         ("&step=<b>fly</b>", "<b>fly</b>"),

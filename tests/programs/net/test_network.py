@@ -37,6 +37,7 @@ from happysim.programs.errors import Stuck
 from happysim.programs.heap.fingerprint import Opaque
 from happysim.programs.states import local_state as local
 from tests.support.programs import arrival, assert_holds, verdict_on
+from properties.sizes import sized
 
 
 class Store:
@@ -77,7 +78,7 @@ def both_count(world):
     return not (world["ann"].is_done and world["bob"].is_done) or world["store"].app.value == 2
 
 
-@pytest.mark.parametrize("by", [None, dfs(), uniform(1), simulated(seed=1)], ids=str)
+@pytest.mark.parametrize("by", [*sized([], [None]), dfs(), uniform(1), simulated(seed=1)], ids=str)
 def test_an_update_is_lost_between_programs(by) -> None:
     verdict = check(both_count, by=by)
     assert verdict.broken

@@ -543,7 +543,7 @@ async def two_jobs(has_pool):
     return "".join(order)
 
 
-@pytest.mark.parametrize("has_pool", [False, True])
+@pytest.mark.parametrize("has_pool", sized([False], [False, True]))
 def test_a_job_may_overtake_an_earlier_one(has_pool) -> None:
     assert outcomes_of(two_jobs, has_pool, overlaps=0) == {"ab", "ba"}
 
@@ -606,8 +606,8 @@ async def like_twice(path, begin):
     ("begin", "expected"),
     [
         ("select 1", [{1, 2}, {1}]),
-        ("begin", [{1, 2}, {1, "OperationalError"}]),
-        ("begin immediate", [{1, 2}]),
+        pytest.param("begin", [{1, 2}, {1, "OperationalError"}], marks=pytest.mark.slow),
+        pytest.param("begin immediate", [{1, 2}], marks=pytest.mark.slow),
     ],
 )
 def test_threads_switch_at_sql_statements(tmp_path, begin, expected) -> None:

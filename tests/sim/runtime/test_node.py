@@ -208,6 +208,7 @@ def test_what_is_sent_where_its_kind_was_sent_before_is_looked_at_all_the_same()
     assert set(heard) == {"uvwxyz"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", sized(["1"], ["0", "1", "4242"]))
 def test_a_run_is_the_same_under_every_hash_seed(seed: str) -> None:
     program = (
