@@ -1,7 +1,7 @@
 """The invariants of each protocol, with a crash that may leave a broadcast partial.
 
 Each scenario is one of another file, in which a node may crash at every sync already, with
-`partial_sends=1` added. It keeps its policy and its bounds.
+`partial_sends=1` added. It keeps its policy and its bounds, but for fewer runs in the small sample.
 """
 
 from __future__ import annotations

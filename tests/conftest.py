@@ -10,6 +10,7 @@ from hypothesis import settings
 from happysim.sim import workers
 from properties.sizes import sized
 from tests.quality import bugs
+from tests.support import long_searches
 
 # The same examples on every run: a test that fails today fails tomorrow, on any machine.
 # No deadline: how long an example takes depends on the machine.
@@ -24,8 +25,11 @@ if "PYTEST_XDIST_WORKER" in os.environ:
     workers.processors = lambda: 1
 
 
-@pytest.hookimpl(trylast=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+@pytest.hookimpl(wrapper=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
+    # Marks must be set before `-m` selects by them, and searches are shared among what is left.
+    long_searches.mark(items)
+    yield
     bugs.share_searches(items)
 
 

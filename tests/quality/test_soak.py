@@ -155,7 +155,7 @@ def test_a_few_runs_break_nothing_and_judge_everything(protocol: str) -> None:
     assert all(report.handler_calls > 0 and report.warnings == () for report in reports)
 
 
-@pytest.mark.parametrize("protocol", [each for each in LOADS if each != "lock"])
+@pytest.mark.parametrize("protocol", thinned((each for each in LOADS if each != "lock"), 3))
 def test_a_load_has_as_many_servers_as_are_drawn(protocol: str) -> None:
     """But for the lock server, which is alone. A master, a store or a client may come on top."""
     counts = [

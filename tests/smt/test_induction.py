@@ -276,6 +276,7 @@ def drawn(random: Random) -> Callable[[World], bool]:
     return holds
 
 
+@pytest.mark.slow
 def test_random_invariants_are_judged_as_by_brute_force() -> None:
     held = failed = 0
     for seed in range(sized(14, 40)):
