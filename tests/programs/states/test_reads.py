@@ -84,7 +84,7 @@ def test_a_proxy_keeps_showing_its_state():
     assert kept.beats == 1
 
 
-@pytest.mark.parametrize("held", [None, lambda: (each for each in [memoryview(b"")])])
+@pytest.mark.parametrize("held", [None, hashlib.md5])
 def test_a_watched_simulation_does_not_replay_its_run_at_each_step(monkeypatch, held):
     steps, happen = [], Running.happen
     monkeypatch.setattr(Running, "happen", lambda *given: steps.append(0) or happen(*given))
