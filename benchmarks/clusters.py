@@ -35,6 +35,8 @@ class Row(NamedTuple):
     # Breadth first, for so many steps after all programs have started.
     steps: int = 0
     max_worlds: int | None = None
+    # If False, only its scenario is searched, and an exception does not end the search.
+    is_checked: bool = True
 
 
 ROWS = {
@@ -43,6 +45,7 @@ ROWS = {
     "value-error": Row("kademlia_cluster", "faulty", ratio=5),
     "raftos-bfs": Row("raftos_cluster", "calm", ratio=5, steps=2),
     "kademlia-bfs": Row("kademlia_cluster", "faulty", ratio=5, steps=7),
+    "kademlia-bfs-deep": Row("kademlia_cluster", "faulty", ratio=5, steps=9, is_checked=False),
     "swim": Row("swim_cluster", "seeded", max_worlds=120),
     "pysyncobj": Row("pysyncobj_cluster", "ticked", max_worlds=120),
     "pysyncobj-threads": Row("pysyncobj_cluster", "threads", max_worlds=120),
@@ -69,11 +72,12 @@ def measure(row: Row) -> dict[str, Any]:
         if "samples" in inspect.signature(happysim.explore).parameters:
             options["samples"] = 0
     try:
-        report = happysim.explore(prop.scenario, prop, **options)
+        report = happysim.explore(prop.scenario, *[prop] * row.is_checked, **options)
     except happysim.HappysimError as error:
         result = f"{type(error).__name__}: {error}"
     else:
-        verdict = next((each for each in report.verdicts.values() if each.broken), report[prop])
+        verdicts = list(report.verdicts.values())
+        verdict = next((each for each in verdicts if each.broken), verdicts[0])
         result = f"{report.worlds:,} states; {verdict}"
     return {"seconds": time.process_time() - began, "result": result.splitlines()[0][:110]}
 

@@ -145,10 +145,10 @@ def _title(callers: list[FrameType]) -> str:
 
 def is_free(frame: FrameType) -> bool:
     """True for code that may reach outside, since what it does is no part of a run."""
-    # The collector calls these wherever it happens to run; Hypothesis times it so.
-    callbacks = (getattr(each, "__code__", None) for each in gc.callbacks)
     if _top(frame) in _FREE:  # A listener is a thread that its user starts and stops.
         return not frame.f_code.co_qualname.startswith("QueueListener.")
+    # The collector calls these wherever it happens to run; Hypothesis times it so.
+    callbacks = gc.callbacks and [getattr(each, "__code__", None) for each in gc.callbacks]
     return frame.f_code in callbacks
 
 

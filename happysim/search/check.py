@@ -9,6 +9,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from happysim.content.collector import rare_collection
 from happysim.content.freeze import Frozen, freeze
 from happysim.errors import FreezeError, ScenarioError
 from happysim.kernel.memory import machine_mib
@@ -19,7 +20,7 @@ from happysim.sandbox.watchdog import OutOfBudget, Watch
 from happysim.search.bfs import Bfs
 from happysim.search.covered import coverage_of, handlers_run, tracing_handlers
 from happysim.search.dfs import Dfs
-from happysim.search.exhaustive import SHARE_OF_MEMORY
+from happysim.search.exhaustive import OBJECTS_A_COLLECTION, SHARE_OF_MEMORY
 from happysim.search.external_nodes import audited, errors_traced
 from happysim.search.judged_search import Progress
 from happysim.search.liveness.policies import searches_runs, with_runs
@@ -205,7 +206,10 @@ def _tables(scenario: Scenario) -> Tables:
 def _search_all(
     properties: Sequence[Property], progress: Progress | None, scenario: Scenario, bounds: Bounds
 ) -> Report:
-    return with_runs(properties, bounds, partial(_search, scenario, progress=progress))
+    # Rounds, samples and audits make many objects between the searches, too.
+    is_search = isinstance(bounds.by, Bfs | Dfs | RandomRuns)
+    with rare_collection(OBJECTS_A_COLLECTION if is_search else 0):
+        return with_runs(properties, bounds, partial(_search, scenario, progress=progress))
 
 
 def _search(

@@ -35,7 +35,7 @@ Memory = Literal["exact", "fingerprint", "fingerprint without traces"]
 # Seconds that a kernel, which looks at the budgets now and then, is given to end by itself.
 _PATIENCE = 1.0
 # Tables only grow, and looking for cycles in them takes a third of a short search.
-_OBJECTS_A_COLLECTION = 200_000
+OBJECTS_A_COLLECTION = 200_000
 # Where no budget is given, a search ends here rather than bring the machine down.
 SHARE_OF_MEMORY = 0.7
 
@@ -250,7 +250,7 @@ class Exhaustive(JudgedSearch):
         model = self.tables if self.reduced is None else self.reduced
         starts = [self.shown(world.numbers) for world in self.starts.values()]
         with (
-            rare_collection(_OBJECTS_A_COLLECTION),
+            rare_collection(OBJECTS_A_COLLECTION),
             self.looking(),
             self.tables.checking_symmetry(plan.symmetric),
             ended_by_the_watch(_PATIENCE if judge is self.judge else math.inf),

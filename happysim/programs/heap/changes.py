@@ -15,7 +15,7 @@ from typing import Any
 from happysim.content.codec import native_part
 from happysim.programs.heap.places import Held, Place
 
-_BLOCK = 24
+_BLOCK, _RENEWALS_MAX = 24, 8
 # Follows each container, so that an item cannot move to its neighbour unnoticed.
 _END = (object(),)
 _flat = chain.from_iterable
@@ -72,18 +72,27 @@ class Scanner:
 
     def __init__(self, places: Sequence[Place]) -> None:
         self._order = {place: number for number, place in enumerate(places)}
-        viewed = [(each, each.views()) for each in places]
+        self._renewals = 0
+        self._watch()
+
+    def _watch(self) -> None:
+        viewed = [(each, each.views()) for each in self._order]
         self._single = [place for place, views in viewed if views is None]
         fast = [each for each in viewed if each[1] is not None]
         self._viewed = _Blocks(fast) if _Watcher is None else _Watched(fast)
 
     def changed(self) -> dict[Place, Held]:
         """Return the content of each place that has changed, in the order of the places."""
+        suspects = [*self._viewed.suspects()]
         found = {
             place: held
-            for place in chain(self._single, self._viewed.suspects())
+            for place in chain(self._single, suspects)
             if differ(held := place.read(), place.first)
         }
+        if suspects and not found and self._renewals < _RENEWALS_MAX:
+            # Something beside their content has changed, and they would be read at every scan.
+            self._renewals += 1
+            self._watch()
         if len(found) > 1 and self._single:
             return {place: found[place] for place in sorted(found, key=self._order.__getitem__)}
         return found

@@ -49,7 +49,9 @@ class Place:
     def changes(self, held: Held) -> list[tuple[str, Any]]:
         """What differs from the first, by name. What Python notes for itself is left out."""
         first, now = dict(self.pairs(self.first)), dict(self.pairs(held))
-        keys = [key for key in sorted(first | now) if not _is_noted(key, now.get(key))]
+        moved = [key for key, value in now.items() if first.get(key, _GONE) is not value]
+        keys = sorted([*moved, *first.keys() - now.keys()])
+        keys = [key for key in keys if not _is_noted(key, now.get(key))]
         changed = [key for key in keys if _differ(first.get(key, _GONE), now.get(key, _GONE))]
         return [(f"{self.name}.{key}", now.get(key, ...)) for key in changed]
 
@@ -65,10 +67,11 @@ def _differ(one: Any, other: Any) -> bool:
 
 def _update(space: dict[str, Any], held: Held) -> None:
     """A namespace is never empty in between: another thread may look at it."""
-    now = dict(Place.pairs(held))
-    for key in space.keys() - now.keys():
-        del space[key]
-    space.update(now)
+    count = len(held) // 2
+    space.update(Place.pairs(held))
+    if len(space) > count:
+        for key in space.keys() - held[:count]:
+            del space[key]
 
 
 class Entries(Place):

@@ -1,7 +1,7 @@
 """A property's reads are cached, and a look at a program neither changes nor restarts it."""
 
 import asyncio
-import hashlib
+import re
 from collections import defaultdict
 
 import pytest
@@ -13,6 +13,10 @@ from happysim.programs.states.instance import Running
 beats = 0
 counts = defaultdict(int)
 log = []
+
+
+def opaque():
+    return re.compile("a").scanner("a")
 
 
 async def beat(times, held=None):
@@ -64,7 +68,7 @@ def test_a_cached_result_is_a_fresh_copy():
         found[0].clear()
 
 
-@pytest.mark.parametrize("held", [None, hashlib.md5])
+@pytest.mark.parametrize("held", [None, opaque])
 def test_a_look_that_changes_a_program_does_not_change_its_runs(held):
     def scenario():
         return World.of(program("p", beat, 4, held))
@@ -74,7 +78,9 @@ def test_a_look_that_changes_a_program_does_not_change_its_runs(held):
         state = world["p"].read(lambda: (beats, counts[beats], [*counts]))
         return state[2] == [state[0]]
 
-    assert check(is_untouched, by=bfs()).holds
+    verdict = check(is_untouched, by=bfs())
+    assert verdict.holds
+    assert ("cannot be hashed" in str(verdict.notes)) == (held is opaque)
 
 
 def test_a_proxy_keeps_showing_its_state():
@@ -84,7 +90,7 @@ def test_a_proxy_keeps_showing_its_state():
     assert kept.beats == 1
 
 
-@pytest.mark.parametrize("held", [None, hashlib.md5])
+@pytest.mark.parametrize("held", [None, opaque])
 def test_a_watched_simulation_does_not_replay_its_run_at_each_step(monkeypatch, held):
     steps, happen = [], Running.happen
     monkeypatch.setattr(Running, "happen", lambda *given: steps.append(0) or happen(*given))
