@@ -2,7 +2,8 @@
 
 A property is evaluated once for each combination of local states, but a read sees only one. Its
 result depends on that state and on what `function` refers to. So it is cached only if each such
-object is immutable, code, or isolated and thus a part of the state.
+object is immutable, code, or isolated and thus a part of the state. Modules and classes count as
+code, because a property must not keep state in them.
 """
 
 from __future__ import annotations
