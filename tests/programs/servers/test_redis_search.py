@@ -186,21 +186,19 @@ def test_a_pause_falls_between_a_check_of_the_clock_and_the_request(pauses, hold
     assert holds or "assert None" in str(verdict)  # And not a timeout of the socket.
 
 
-def outlives_its_lease():
-    store, done = connect(), threading.Event()
-    store.set("lease", 1, px=100)
-    other = threading.Thread(target=lambda: done.wait(0.5) or store.set("n", 1))
+def races_a_sleeper():
+    store = connect()
+    other = threading.Thread(target=lambda: time.sleep(0.5) or store.set("n", 1))
     other.start()
-    store.ping()
-    done.set()
+    store.set("n", 2)
     other.join()
 
 
 def test_one_thread_can_pause_while_another_goes_on() -> None:
-    ann = program("ann", outlives_its_lease, latency=0)
-    holds = lambda world: world["db"].query("GET", "n") is None  # noqa: E731
-    assert verdict_on(ann, holds=holds).holds
-    assert "pause" in show(verdict_on(ann, holds=holds, faults=Faults(pauses=1)))
+    ann = program("ann", races_a_sleeper, latency=0)
+    assert verdict_on(ann, holds=is_count(1)).holds
+    verdict = verdict_on(ann, holds=is_count(1), faults=Faults(pauses=1))
+    assert "pause" in str(verdict.schedule)
 
 
 async def caches():
@@ -235,24 +233,14 @@ from happysim import *
 
 store = redis.Redis(host="anywhere.invalid")
 
-def add():
-    if store.set("lock", 1, nx=True, ex=1):
-        store.set("n", int(store.get("n") or 0) + 1)
-        store.delete("lock")
-        return 1
-    return 0
-
-def later():
-    __import__("time").sleep(2)
-    return add()
+def holds_a_lease():
+    store.set("lease", 1, ex=1)
+    assert store.get("lease")
 
 def scenario():
-    workers = program("ann", add), program("bob", later)
-    return World.of(redis_server("db"), *workers, faults=Faults(pauses=1))
+    return World.of(redis_server("db"), program("ann", holds_a_lease), faults=Faults(pauses=1))
 
-@quiescent(scenario)
-def counted(world):
-    return int(world["db"].query("GET", "n")) == world["ann"].result + world["bob"].result
+ends = always(scenario)(lambda world: True)
 """
 
 
@@ -265,7 +253,7 @@ def test_a_counterexample_is_saved_and_replayed(happysim_command: Command, tmp_p
     (tmp_path / "counting.py").write_text(f"\n\n{PROPERTY}")
     code, output = happysim_command(tmp_path, ["replay", str(trace)])
     assert code == 1, output
-    assert "counting.py, line 11" in output
+    assert "GET lease => nil (counting.py, line 11" in output
     assert happysim_command(tmp_path, ["show", str(trace), "--format", "itf"])[0] == 0
 
 
