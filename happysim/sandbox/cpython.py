@@ -70,6 +70,15 @@ def dict_of(value: Any) -> Mapping[str, Any]:
         return {}
 
 
+def empty_slots(value: Any) -> tuple[memoryview, ...]:
+    """Return a live view of each empty slot of `value`, which must stay alive. It holds a 0."""
+    size = type.__getattribute__(type(value), "__basicsize__") - object.__basicsize__
+    size -= size % ctypes.sizeof(ctypes.c_size_t)
+    memory = (ctypes.c_char * size).from_address(id(value) + object.__basicsize__)
+    words = memoryview(memory).cast("B").cast("N")
+    return tuple(words[at : at + 1] for at, word in enumerate(words) if not word)
+
+
 def slot_values(value: Any) -> dict[str, Any]:
     """Return the slots of `value` that are set."""
     found = {}

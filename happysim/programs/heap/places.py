@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
-from happysim.sandbox.cpython import FIELD_ATOMS, dict_of, slot_values, slots_of
+from happysim.sandbox.cpython import FIELD_ATOMS, dict_of, empty_slots, slot_values, slots_of
 
 Held = tuple[Any, ...]
 _GONE = object()
@@ -262,7 +262,7 @@ class Slots(Place):
 
     def views(self) -> tuple[Iterable[Any], ...] | None:
         # The referents do not show which slots are empty.
-        return () if len(self.first) == 2 * len(self.slots) else None
+        return () if len(self.first) == 2 * len(self.slots) else empty_slots(self.owner)
 
     def write(self, held: Held) -> None:
         now = dict(self.pairs(held))

@@ -7,6 +7,7 @@ otherwise must not change.
 
 from __future__ import annotations
 
+import _thread
 import inspect
 import sqlite3
 import sys
@@ -16,6 +17,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from contextvars import copy_context
 from functools import partial
+from operator import call
 from types import GeneratorType, ModuleType
 from typing import Any
 from weakref import WeakSet
@@ -45,6 +47,11 @@ from happysim.sandbox.intercept import is_exempt, surrounded
 from happysim.sandbox.ownership import Owner
 
 _OF_SQLITE = (sqlite3.Connection, sqlite3.Cursor)
+# What the mark of a lock consists of, without the methods that a run puts in their place.
+_LOCK_STATES = {
+    _thread.LockType: _thread.LockType.locked,
+    _thread.RLock: vars(_thread.RLock)["_is_owned"],
+}
 _INSTEAD = "create it inside the program"
 # An import concerns the isolations of all programs.
 _ALIVE: WeakSet[Isolation] = WeakSet()
@@ -115,6 +122,12 @@ class Isolation:
         self._marks = {
             id(each): (each, mark) for each in hiding if (mark := self._first_mark(each))
         }
+        # Libraries have thousands of locks. While none has changed, their marks are not computed.
+        marks = self._marks.values()
+        self._other_marks = [each for each in marks if type(each[0]) not in _LOCK_STATES]
+        locks = [each for each, _ in marks if type(each) in _LOCK_STATES]
+        self._lock_readers = [_LOCK_STATES[type(each)].__get__(each) for each in locks]
+        self._lock_states = [*map(call, self._lock_readers)]
         owners = {id(each.owner): each.owner for each in found.places}.values()
         self.thread_locals = [each for each in owners if issubclass(type(each), threading.local)]
         # Real threads that the program can reach, but not schedule. A pool gets new workers.
@@ -263,7 +276,8 @@ class Isolation:
         self.check_version()
         self._has_stepped = True
         cannot = f"program {self.start.name} cannot be isolated"
-        for value, mark in self._marks.values():
+        are_locks_same = [*map(call, self._lock_readers)] == self._lock_states
+        for value, mark in self._other_marks if are_locks_same else self._marks.values():
             if _has_changed(value, mark, self.reachable.names):
                 name = self.reachable.names[id(value)].rstrip("'")
                 raise ProgramError(

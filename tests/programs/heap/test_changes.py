@@ -22,6 +22,9 @@ CHANGES = [
     ("thing", "thing.__dict__ = {'x': 2}"),
     ("slotted", "slotted.x = 2"),
     ("slotted", "del slotted.x"),
+    ("half", "half.y = half.x; del half.x"),
+    ("half", "half.y = 2"),
+    ("half", "half.x = 2"),
     ("cell", "cell.cell_contents = 2"),
     ("cell", "del cell.cell_contents"),
     ("Kind", "Kind.x = 2"),
@@ -44,14 +47,16 @@ def test_exactly_the_changed_place_is_found(is_native, monkeypatch):
             group={1},
             thing=type("Thing", (), {})(),
             slotted=type("Slotted", (), {"__slots__": ("x",)})(),
+            half=type("Half", (), {"__slots__": ("x", "y")})(),
             cell=(lambda: value).__closure__[0],  # noqa: B023
             Kind=kind,
         )
-        held.thing.x = held.slotted.x = 1
+        held.thing.x = held.slotted.x = held.half.x = 1
         places = [Entries(each, getattr(held, each)) for each in ("table", "ordered")]
         places += [Items(each, getattr(held, each)) for each in ("items", "queue", "group")]
         places += Attributes("thing", held.thing), Slots.of("slotted", held.slotted)
         places += Cell("cell", held.cell), OfClass("Kind", kind), Bases("bases", kind)
+        places += [Slots.of("half", held.half)]
         scanner = changes.Scanner(places)
         assert not scanner.changed()
         exec(statement, {}, vars(held))
