@@ -75,7 +75,7 @@ def empty_slots(value: Any) -> tuple[memoryview, ...]:
     size = type.__getattribute__(type(value), "__basicsize__") - object.__basicsize__
     size -= size % ctypes.sizeof(ctypes.c_size_t)
     memory = (ctypes.c_char * size).from_address(id(value) + object.__basicsize__)
-    words = memoryview(memory).cast("B").cast("N")
+    words = memoryview(memory).cast("B").cast("P")
     return tuple(words[at : at + 1] for at, word in enumerate(words) if not word)
 
 

@@ -148,8 +148,10 @@ def is_free(frame: FrameType) -> bool:
     if _top(frame) in _FREE:  # A listener is a thread that its user starts and stops.
         return not frame.f_code.co_qualname.startswith("QueueListener.")
     # The collector calls these wherever it happens to run; Hypothesis times it so.
-    callbacks = gc.callbacks and [getattr(each, "__code__", None) for each in gc.callbacks]
-    return frame.f_code in callbacks
+    for each in gc.callbacks:  # noqa: SIM110 - a generator would cost more than all the rest
+        if getattr(each, "__code__", None) is frame.f_code:
+            return True
+    return False
 
 
 def _top(frame: FrameType) -> str:

@@ -225,8 +225,12 @@ def portfolio(seconds: float | None = None, seed: int = 1) -> Portfolio:
     the search has grown by half. `delays`, `uniform` and `pct(depth=5)` have equal shares, with
     runs of 25 to 100 steps (up to 400 for `delays`). If the scenario has timers and no `within`,
     simulations of 1,000 to 16,000 events get a share too. They use only the faults that the
-    scenario declares, and a violation counts only after an untimed replay. For asyncio programs,
-    random runs and searches without overlapping operations start after 128 states.
+    scenario declares, and a violation counts only after an untimed replay.
+
+    For programs, the search widens step by step after 128 states. It takes turns with random runs,
+    with a search that has one value for each random draw and clock read and no overlapping events,
+    and with one that has all values and no overlaps. Random runs of programs and external nodes
+    compute only the step that they take.
 
     `Holds` always comes from the exhaustive search, with its counts. A counterexample from a random
     run has a note that says so. It respects `within`, but need not be shortest and may be deeper
