@@ -68,7 +68,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("folder", type=Path)
     parser.add_argument("names", nargs="*")
-    parser.add_argument("--only", default="", help="such as \"main() bug\"")
+    parser.add_argument("--only", default="", help='such as "main() bug"')
     parser.add_argument("--seconds", type=float, default=60, help="the limit for each check")
     options = parser.parse_args()
     sys.path.insert(0, str(options.folder))

@@ -46,8 +46,8 @@ from happysim.protocols.election import (
     Victory,
     seniority,
 )
-from properties.worlds import after_first
 from properties.sizes import sized
+from properties.worlds import after_first
 
 STRATEGIES: dict[str, type[Strategy]] = {
     "bully": BullyStrategy,

@@ -34,7 +34,9 @@ from properties import (
 from properties.sizes import sized
 
 
-def with_partial_sends(scenario: Callable[..., World], name: str, runs: int | None = None) -> Callable[..., World]:
+def with_partial_sends(
+    scenario: Callable[..., World], name: str, runs: int | None = None
+) -> Callable[..., World]:
     """Return `scenario` with the added budget. Traces find it as `name` in this module.
 
     `runs` is the number of random runs in the small sample.

@@ -27,6 +27,9 @@ from types import ModuleType
 import pytest
 from markdown_it import MarkdownIt
 
+from happysim.programs.servers.machine import missing
+from happysim.programs.servers.preload import unsupported
+from happysim.programs.servers.redis.engine import Redis
 from tests.support.commands import Command, commands
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -208,6 +211,8 @@ def namespace(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[dict[
 def test_the_examples_of_a_page_run(
     page: Path, tmp_path: Path, namespace: dict[str, object]
 ) -> None:
+    if page.name == "servers.md" and (why := unsupported() or missing(Redis)):
+        pytest.skip(why)
     run_page(page, tmp_path, namespace)
 
 

@@ -45,9 +45,9 @@ from happysim.protocols.multi_paxos import (
 )
 from properties.multi_paxos import client, cluster, elect, first_leader, gap
 from properties.raft import along, ask
+from properties.sizes import sized
 from tests.support.hosts import noting
 from tests.support.worlds import answers
-from properties.sizes import sized
 
 
 def insists_on(command: Any, *servers: str) -> Iterator[Any]:

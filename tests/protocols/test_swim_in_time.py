@@ -12,9 +12,8 @@ from properties.broken.swim import (
     NeverRaises,
     PingsTheDelegate,
 )
-from properties.sizes import sized
+from properties.sizes import sized, thinned
 from properties.swim import both_ways, every_rule, every_step, wrong_views
-from properties.sizes import thinned
 
 
 def group(
@@ -40,7 +39,9 @@ def refutations(simulation: Simulation) -> int:
     return sum(each.incarnation for each in simulation.world.nodes(MembershipProtocol))
 
 
-@pytest.mark.parametrize("size", [2, 5, 10, *sized([], [20]), pytest.param(40, marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    "size", [2, 5, 10, *sized([], [20]), pytest.param(40, marks=pytest.mark.slow)]
+)
 def test_nobody_is_suspected_where_nothing_fails(size: int) -> None:
     """A suspicion would be refuted or end in death: neither is there in the end."""
     simulation = group(size).run(sized(60, 300))
@@ -52,7 +53,9 @@ def test_nobody_is_suspected_where_nothing_fails(size: int) -> None:
 
 
 @pytest.mark.parametrize("seed", sized([1], [1, 2, 3]))
-@pytest.mark.parametrize("size", [2, 3, 5, 10, *sized([], [20]), pytest.param(40, marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    "size", [2, 3, 5, 10, *sized([], [20]), pytest.param(40, marks=pytest.mark.slow)]
+)
 def test_a_crash_is_known_to_all_within_the_bound(size: int, seed: int) -> None:
     """2n - 1 periods until someone probes it, the suspicion, and the time to spread."""
     simulation = group(size, seed).run(10)

@@ -15,8 +15,8 @@ from properties import bad_disks
 from properties.bad_disks import MENU, copying, electing, rejoining
 from properties.broken import bad_disks as broken
 from properties.broken import faults as broken_too
-from tests.quality.bugs import variants
 from properties.sizes import sized
+from tests.quality.bugs import variants
 
 THEOREMS: dict[Any, Property] = {
     electing: bad_disks.one_is_elected_at_the_most,
@@ -88,7 +88,9 @@ def test_every_mistake_and_every_fault_is_in_the_table() -> None:
     assert set.union(*(faults for *_, faults in MISTAKES.values())) == set(MENU)
 
 
-@pytest.mark.parametrize("scenario", sized([copying, rejoining], [*THEOREMS]), ids=lambda each: each.__name__)
+@pytest.mark.parametrize(
+    "scenario", sized([copying, rejoining], [*THEOREMS]), ids=lambda each: each.__name__
+)
 def test_what_is_right_survives_every_fault_but_what_it_says(scenario: Any) -> None:
     assert shown(scenario, ("", *MENU)) == OUTSIDE.get(scenario, set())
 

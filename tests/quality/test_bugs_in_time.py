@@ -24,7 +24,6 @@ from properties.broken import (
     craq,
     election,
     multi_leader,
-    multi_paxos,
     paxos,
     phi_accrual,
     primary_backup,

@@ -76,7 +76,11 @@ WITH_FORGED_NAMES = [QUICK, pytest.param(("forge",), marks=pytest.mark.slow)]
 @pytest.mark.parametrize("told", WITH_FORGED_NAMES)
 @pytest.mark.parametrize(
     ("scenario", "prop"),
-    [(broadcasting, AGREED), pytest.param(broadcasting, TOLD, marks=pytest.mark.slow), (paying, COUNTED)],
+    [
+        (broadcasting, AGREED),
+        pytest.param(broadcasting, TOLD, marks=pytest.mark.slow),
+        (paying, COUNTED),
+    ],
     ids=lambda each: getattr(each, "__name__", ""),
 )
 def test_what_is_right_survives_every_lie(

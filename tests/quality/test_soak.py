@@ -24,8 +24,7 @@ from happysim.search.check import group_by_scenario
 from happysim.sim.swarm import Swarm
 from happysim.spec.property import Sort
 from properties.blackout import Blackout
-from properties.sizes import sized
-from properties.sizes import thinned
+from properties.sizes import sized, thinned
 
 RUNS = int(os.environ.get("SOAK_RUNS", "1000"))
 

@@ -143,7 +143,9 @@ async def with_compressed_websockets():
         assert await talker.recv() == "A"
 
 
-@pytest.mark.parametrize("main", [with_test_utilities, pytest.param(with_compressed_websockets, marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    "main", [with_test_utilities, pytest.param(with_compressed_websockets, marks=pytest.mark.slow)]
+)
 def test_a_library_serves_itself(main) -> None:
     assert_holds(verdict_on(program("main", main, **QUICK)))
 

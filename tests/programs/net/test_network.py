@@ -36,8 +36,8 @@ from happysim.errors import ScenarioError
 from happysim.programs.errors import Stuck
 from happysim.programs.heap.fingerprint import Opaque
 from happysim.programs.states import local_state as local
-from tests.support.programs import arrival, assert_holds, verdict_on
 from properties.sizes import sized
+from tests.support.programs import arrival, assert_holds, verdict_on
 
 
 class Store:

@@ -9,8 +9,8 @@ import sys
 import pytest
 
 from happysim import program, run_programs
-from tests.support.programs import assert_holds, outcomes_of, verdict_on
 from properties.sizes import sized
+from tests.support.programs import assert_holds, outcomes_of, verdict_on
 
 FILES = {
     "__init__": "plugins = []\n\ndef take():\n    from .late import take\n    return take()\n",
@@ -47,7 +47,10 @@ def by_computed_name(package="late_shop"):
     return importlib.import_module(f"{package}.late").take()
 
 
-@pytest.mark.parametrize(("is_loaded", "is_computed"), [(False, False), (True, True), *sized([], [(False, True), (True, False)])])
+@pytest.mark.parametrize(
+    ("is_loaded", "is_computed"),
+    [(False, False), (True, True), *sized([], [(False, True), (True, False)])],
+)
 def test_a_late_module_is_isolated_and_its_effects_stay(shop, is_loaded, is_computed) -> None:
     if is_loaded:
         importlib.import_module("late_shop.late")
