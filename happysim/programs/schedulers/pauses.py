@@ -61,6 +61,10 @@ class PausingChange(Change):
             else:
                 timeline.limit(end, at, 0)
 
+    def resume(self, at: int) -> None:
+        """End a pause by the event at `at`. Random runs take this as rarely as a fault."""
+        self.happen(at)
+
     def _is_overdue(self, at: int, end: int) -> bool:
         each = self.timeline.event(at)
         if each.packet or self.timeline.bound(at, end) <= 0:
@@ -139,8 +143,9 @@ class PausingSystem(System):
     def _options(self, moment: Moment) -> list[Any]:
         found = super()._options(moment)
         paused = {each.owner for each in moment.timeline.events if _is_resume(each.packet)}
-        if paused:
+        if "pauses" in moment.spent:
             found = [*self._while_paused(moment, found, paused)]
+            found.sort(key=lambda each: each[1] is PausingChange.resume)
         is_busy = moment.unstarted or any(each.is_busy for each in moment.programs)
         if self._has(moment, "pauses") and not is_busy and found and found[0][0] != ENDS:
             found += self._pauses(moment, found, paused)
@@ -153,10 +158,13 @@ class PausingSystem(System):
                 if method is not Change.cancel or arguments[0] not in paused:
                     yield option
             elif not _is_resume((event := moment.timeline.event(arguments[0])).packet):
-                if _actor(event, self._world) not in paused:
-                    yield option
+                if _actor(event, self._world) in paused:
+                    continue
+                is_stalled = moment.timeline.bound(arguments[0], 0) > event.most
+                is_stalled &= method is Change.happen and not event.is_timer
+                yield (option[0], PausingChange.resume, *arguments) if is_stalled else option
             elif method is Change.happen:
-                yield f"resume {event.owner}", method, *arguments
+                yield f"resume {event.owner}", PausingChange.resume, *arguments
 
     def _pauses(self, moment: Moment, options: list[Any], paused: set[str]) -> list[Any]:
         programs = dict(zip(self.states, moment.programs, strict=True))

@@ -149,13 +149,18 @@ class ServedSystem(PausingSystem):
         return ServerStates(start, self._origin)
 
     def event(self, name: str, picks: Picks) -> str:
-        """Without overlaps, only requests and timers are choices: all threads run up to them."""
-        if not picks.leaves_out(Variety.OVERLAPS) or not (usual := self._first_local(name)):
+        """Without overlaps, threads run on to their next request, and a pause ends in a lull."""
+        if not picks.leaves_out(Variety.OVERLAPS):
             return super().event(name, picks)
-        options = self.known[name].options
-        faults = [text for text, each in options.items() if each[1] is ServedChange.crash_client]
-        drop = Change.drop, options[usual][2]
-        some = [usual, *(text for text, each in options.items() if each[1:] == drop), *faults]
+        moment, options = self.known[name][1:3]
+        if usual := self._first_local(name):
+            drop = Change.drop, options[usual][2]
+            some = [usual, *(text for text, each in options.items() if each[1:] == drop)]
+            some += [text for text, each in options.items() if each[1] is ServedChange.crash_client]
+        else:
+            due = [moment.timeline.event(e[2]) for e in options.values() if e[1] is Change.happen]
+            is_lull = not any(_is_request(each.packet, self._world) for each in due)
+            some = [t for t, e in options.items() if is_lull or e[1] is not PausingChange.resume]
         if len(some) == len(options):
             return super().event(name, picks)
         return picks.event_among(some, Variety.OVERLAPS)
