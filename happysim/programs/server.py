@@ -15,7 +15,7 @@ from happysim.programs.errors import StartAgain
 from happysim.programs.program import Program, program
 from happysim.programs.schedulers.served_run import ServedRun
 from happysim.programs.servers.machine import Machine, State
-from happysim.programs.servers.outside import relay_of
+from happysim.programs.servers.outside import patch_sockets, relay_of
 from happysim.programs.servers.postgres.engine import Postgres
 from happysim.programs.servers.postgres.script import run_script
 from happysim.programs.servers.redis.engine import Redis
@@ -136,6 +136,7 @@ def server(
         made = program(name, _no_code, latency=latency, daemon=True, overlaps=0)
     except ProtocolError as error:
         raise ProtocolError(f"{kind.function}: {error}") from None
+    patch_sockets()
     caller = sys._getframe(2).f_globals.get("__name__")
 
     def prepare(machine: Machine, state: State) -> State:

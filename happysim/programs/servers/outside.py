@@ -24,13 +24,14 @@ from typing import Any
 from weakref import WeakSet
 
 from happysim.programs.engine import Engine, Handshake, ServerError
-from happysim.programs.frames import driver_calling, is_aside
+from happysim.programs.frames import driver_calling, is_aside, own_caller, place
 from happysim.programs.net.addresses import HERE
 from happysim.programs.packets import End
 from happysim.programs.servers.machine import LOCK, Input, Machine, State, missing
 from happysim.programs.servers.process import PrivateServer
 from happysim.programs.shims.drivers import GUARD
 from happysim.programs.shims.libraries import lead_libraries
+from happysim.programs.states import late_imports
 from happysim.sandbox.intercept import here, surrounded, watch
 from happysim.sandbox.virtual import WALL_START_NS
 
@@ -175,7 +176,7 @@ def redirected(kinds: Sequence[type[Engine]], real_clock: bool) -> Iterator[None
         for kind in kinds:
             if why := missing(kind):
                 raise ServerError(why)
-            _install()
+            patch_sockets()
             _ACTIVE.append(kind)
             stack.callback(_ACTIVE.remove, kind)
             stack.callback(_set_variable, kind.variable, os.environ.get(kind.variable))
@@ -200,7 +201,16 @@ def _set_variable(name: str, value: str | None) -> None:
 def _relay_of_caller() -> Relay | None:
     if LOCK._is_owned():  # type: ignore[attr-defined]
         return None  # An engine connects to its server, for a driver further up the stack.
-    package = driver_calling()
+    package, importer = driver_calling(), late_imports.importer()
+    for machine in importer.start.servers.values() if importer else ():
+        if package in machine.kind.drivers:
+            start = importer.start
+            importer.rejection = ServerError(
+                f"program {start.name} connects to {machine.kind.title} in an import or a log "
+                f"handler ({place(own_caller(start.ownership))}), which is not part of a run; "
+                "nothing was sent. Move that into the program, or into the server's setup="
+            )
+            raise importer.rejection
     return next((relay_of(each) for each in _ACTIVE if package in each.drivers), None)
 
 
@@ -233,7 +243,7 @@ def _wrap(real: Any, context: Any, sock: socket.socket, *more: Any, **how: Any) 
 
 
 @cache
-def _install() -> None:
+def patch_sockets() -> None:
     """Patch the functions for good, on top of the sandbox's own patches."""
     watch()
     lead_libraries()
@@ -262,7 +272,8 @@ def _patch(owner: Any, name: str, instead: Callable[..., Any]) -> None:
 
     @wraps(real)
     def call(*args: Any, **how: Any) -> Any:
-        if not (_ACTIVE or _REDIRECTED) or (here.surroundings is not None and not is_aside()):
+        is_watched = _ACTIVE or _REDIRECTED or late_imports.importer()
+        if not is_watched or (here.surroundings is not None and not is_aside()):
             return real(*args, **how)
         return instead(real, *args, **how)
 

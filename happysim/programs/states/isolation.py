@@ -78,7 +78,13 @@ class Isolation:
             "patches": tuple(patched_in()),
         }
         repeatable.install()
-        self.reachable = Reachable({} if "state" in start.allows else roots, start.ownership)
+        # Why an import cannot be checked. The module may have caught this error.
+        self.rejection: ProgramError | None = None
+        late_imports.preparing.append(self)
+        try:
+            self.reachable = Reachable({} if "state" in start.allows else roots, start.ownership)
+        finally:
+            late_imports.preparing.pop()
         # Whether a run has found that its event loop needs a thread of its own.
         self.needs_thread = False
         self.loaded: set[str] = set()
@@ -273,6 +279,8 @@ class Isolation:
 
     def check(self) -> None:
         """Raise `ProgramError` if the run has changed what cannot be restored, or `StartAgain`."""
+        if self.rejection is not None:
+            raise self.rejection
         self.check_version()
         self._has_stepped = True
         cannot = f"program {self.start.name} cannot be isolated"

@@ -39,6 +39,13 @@ class Importer(Protocol):
 
 # The isolations whose runs are entered, innermost last.
 _entered: list[Importer] = []
+# Those that are importing what the functions of their programs name.
+preparing: list[Importer] = []
+
+
+def importer() -> Any:
+    """Return the isolation on whose behalf a module may be imported now, or None."""
+    return (preparing or _entered or [None])[-1]
 
 
 def enter(importer: Importer) -> None:

@@ -223,3 +223,16 @@ def test_a_platform_without_a_virtual_clock_is_rejected(monkeypatch) -> None:
     monkeypatch.setattr(preload.platform, "machine", lambda: "riscv64")
     with pytest.raises(ProgramError, match="needs a virtual clock"):
         a_world()
+
+
+@pytest.mark.parametrize("statement", ["import {}", "__import__('importlib').import_module('{}')"])
+def test_a_module_that_connects_while_a_program_imports_it_is_rejected(
+    decoy: str, statement: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    name, space = f"connects_{len(statement)}", {"__name__": __name__}
+    client = f"redis.Redis.from_url({decoy!r}, socket_timeout=0.1)"
+    (tmp_path / f"{name}.py").write_text(f"import redis\n{client}.ping()\n")
+    monkeypatch.syspath_prepend(tmp_path)
+    exec(f"def main():\n    {statement.format(name)}", space)
+    with pytest.raises(ProgramError, match=rf"connects to Redis in an import.*{name}.py, line 2"):
+        run_programs(redis_server("db"), program("a", space["main"]))
