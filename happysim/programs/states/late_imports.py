@@ -45,7 +45,7 @@ preparing: list[Importer] = []
 
 def importer() -> Any:
     """Return the isolation on whose behalf a module may be imported now, or None."""
-    return (preparing or _entered or [None])[-1]
+    return next(reversed(preparing or _entered), None)
 
 
 def enter(importer: Importer) -> None:
