@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from contextvars import ContextVar
 from typing import Any, TypeVar
 
 from happysim.errors import DeterminismError, NoClock
@@ -94,3 +95,9 @@ def attempt(function: Callable[..., _T], *arguments: Any) -> _T | Rejected:
         # Addresses differ between replicas.
         text = _ADDRESS.sub("", str(error))
         return Rejected(type(error).__name__, text[:_MESSAGE_LENGTH_MAX])
+
+
+# Set by `spawn` during a step. Takes a log position, its command, and whether that was rejected.
+outcome_observer: ContextVar[Callable[[int, Any, bool], None] | None] = ContextVar(
+    "outcome_observer", default=None
+)

@@ -17,9 +17,9 @@ from dataclasses import dataclass, replace
 from reprlib import repr as short
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, TypeGuard
 
-from happysim.content.freeze import freeze, thaw
-from happysim.errors import ProtocolError, ScenarioError
-from happysim.model.commands import Rejected, SessionExpired, attempt
+from happysim.content.freeze import Frozen, freeze, thaw
+from happysim.errors import FreezeError, ProtocolError, ScenarioError
+from happysim.model.commands import Rejected, SessionExpired, attempt, outcome_observer
 from happysim.model.host import check_immutable
 from happysim.model.script import Operation
 from happysim.protocols.cluster import warn_of_two_clusters
@@ -56,6 +56,8 @@ class Machine(Protocol):
 
         For a read-only command, return `state` itself as the next state. Raise an exception to
         reject a command: the state is unchanged, and the client receives `Rejected`.
+
+        A restart applies stored commands again, so changing this method changes their outcomes.
         """
 
 
@@ -89,7 +91,7 @@ def check_same_cluster(node: Any, peers: Sequence[Any]) -> None:
             continue
         why = ""
         has_others = peer.peers is not None and not getattr(peer, "joins", False)
-        if freeze(node.machine) != freeze(peer.machine):
+        if _frozen_machine(node) != _frozen_machine(peer):
             machines = f"{short(node.machine)} and {short(peer.machine)}"
             why = f"are in one cluster but replicate different machines: {machines}"
         elif node.peers is None and has_others and node.name not in peer.peers:
@@ -100,6 +102,16 @@ def check_same_cluster(node: Any, peers: Sequence[Any]) -> None:
                 "peers=, the names of the others, as cluster_of(kind, names) does"
             )
     warn_of_two_clusters(node, peers)
+
+
+def _frozen_machine(node: Any) -> Frozen:
+    try:
+        return freeze(node.machine, "machine")
+    except FreezeError as error:
+        raise FreezeError(
+            f"{node.name}: machine={type(node.machine).__name__}(...) must be plain data; declare "
+            f"its class with @dataclass(frozen=True). {error}"
+        ) from None
 
 
 def check_machine(name: str, machine: object) -> None:
@@ -221,6 +233,11 @@ def recall(
     return serial > last, ((operation, result),) if serial == last else ()
 
 
+def _observe(position: int, command: Any, result: Any) -> None:
+    if position and (observer := outcome_observer.get()) is not None:
+        observer(position, command, isinstance(result, Rejected))
+
+
 def execute(
     machine: Machine,
     state: Any,
@@ -228,13 +245,17 @@ def execute(
     command: Any,
     operation: Operation | None = None,
     serial: int = 0,
+    *,
+    position: int = 0,
 ) -> tuple[Any, Answers]:
     """Apply `command` to `machine`, and return the next state and the responses that are due.
 
     This updates `sessions`, which maps each client to the serial and result of its last command.
+    `position` is the command's place in the log, from 1; `spawn` compares outcomes by it.
     """
     if not is_service(machine):
         state, result = apply_command(machine, state, command)
+        _observe(position, command, result)
         if operation is None:
             return state, ()
         remember(sessions, operation.client, (serial, result))
@@ -247,6 +268,7 @@ def execute(
         remember(sessions, operation.client, (serial, Unanswered(operation)))
         command = Addressed(command, operation)
     state, due = apply_command(machine, state, command)
+    _observe(position, command, due)
     if isinstance(due, Rejected):
         due = () if operation is None else ((operation, due),)
     answers = []

@@ -112,6 +112,7 @@ class Encoding:
             case [str(name), *rest] if name != "bytearray":
                 kind = self._class(name)
                 parts = [x if type(x) in _AS_IS else self.read(x, layouts) for x in rest]
+                _check_member(kind, parts)
                 layout = layouts.get(name) if layouts else None
                 return kind, *rearranged(kind, layout, parts, self.renamed)
             case {"bytes": str(text)}:
@@ -136,6 +137,13 @@ class Encoding:
                 return self.read(data)
         raise ValueError(f"{data!r:.60} is not part of an object")
 
+    def fields_of(self, name: str) -> tuple[str, ...] | None:
+        """Return the fields that the class stored as `name` has now; None if it is gone."""
+        try:
+            return layout_of(self._class(name))
+        except ValueError:
+            return None  # `read` reports it if an instance is left
+
     def _class(self, name: str) -> type:
         if name in self._plain:
             return self._plain[name]
@@ -152,6 +160,15 @@ class Encoding:
             )
         self._plain[name] = found
         return found
+
+
+def _check_member(kind: type, parts: list[Frozen]) -> None:
+    match parts:
+        case [str(name)] if issubclass(kind, enum.Enum) and name not in kind.__members__:
+            raise ValueError(
+                f"it holds {kind.__name__}.{name}, but that enum has no such member. Put it back, "
+                f"or keep it as an alias below the new name: {name} = NEW_NAME"
+            )
 
 
 def _name(kind: Any) -> str:

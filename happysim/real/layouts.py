@@ -41,6 +41,8 @@ def by_current_name(
             new = name
         if new is None:
             continue
+        if new != name and new not in fields:
+            raise _no_target(owner, name, new)
         if new not in fields or new in found:
             raise ValueError(
                 f"it holds {owner}.{name}, but {owner} has no such field to store it in. Put the "
@@ -49,6 +51,26 @@ def by_current_name(
             )
         found[new] = value
     return found
+
+
+def _no_target(owner: str, old: str, new: str) -> ValueError:
+    return ValueError(f"renamed= moves {owner}.{old} to {new}, but {owner} has no field {new}")
+
+
+def check_new_renames(
+    owner: str, stored: Collection[str], fields: Collection[str], renamed: Renamed
+) -> None:
+    """Raise `ValueError` for a rename that was never applied, but would pass for an applied one."""
+    for old in stored:
+        new = renamed.get(f"{owner}.{old}", old)
+        if new is not None and new != old and new not in fields:
+            raise _no_target(owner, old, new)
+        if new != old and old in fields and (new is None or new in stored):
+            what = f"move {owner}.{old} to {new}" if new else f"drop {owner}.{old}"
+            raise ValueError(
+                f"renamed= cannot {what}, because {owner} still has the field {old}. Remove that "
+                "entry, or convert in two starts, the first without that field"
+            )
 
 
 def rearranged(

@@ -8,19 +8,23 @@ every crash that can happen here.
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from happysim.content.freeze import thaw
-from happysim.errors import HandlerRaised, HappysimError
+from happysim.errors import DiskFull, HandlerRaised, HappysimError
+from happysim.model.commands import outcome_observer
 from happysim.model.script import Operation
 from happysim.model.site import Site
 from happysim.model.timer import DataTimer, name_of
 from happysim.real.changes import Changes
+from happysim.real.errors import SpawnError
 from happysim.real.links import Link, Listener, Wiring
 from happysim.real.real_host import CHANCE, RealHost, Receivers
+from happysim.real.replays import FIELDS, Replays
 from happysim.real.storage import Storage
 from happysim.sim.runtime.values import STABLE, hints_of, promise_of
 from happysim.step.local_step import raised_by
@@ -65,13 +69,14 @@ class RealNode:
         names, durable = self._kind.happysim_fields, process.disk.names
         fields = dict(zip(names, process.made_with, strict=True))
         if self._storage is not None:
-            fields |= self._storage.read(self._kind.__name__, durable)
+            fields |= self._storage.read(self._kind.__name__, (*durable, *FIELDS))
+        self._replays = Replays(self.name, fields)
         vars(self.node).update({name: thaw(each) for name, each in fields.items()}, name=self.name)
         hints = hints_of(self._kind)
         with_sets = [name for name in names if promise_of(hints.get(name, Any)) >= STABLE]
         changes = Changes(vars(self.node), durable, with_sets)
         if self._storage is not None:
-            self._storage.rewrite(changes.whole())
+            self._storage.rewrite(changes.whole() | self._replays.fields())
         return changes
 
     def start(self) -> None:
@@ -82,13 +87,19 @@ class RealNode:
 
     def stop(self) -> list[asyncio.Task[None]]:
         """Take no further step; returns the tasks that are ending."""
-        self.is_up = False
+        was_up, self.is_up = self.is_up, False
         tasks = [*self.listener.close(), *(link.task for link in self._links.values())]
         for timer in (*self._timers.values(), *self._actions.values()):
             timer.cancel()
         for task in tasks:
             task.cancel()
         if self._storage is not None:
+            if was_up and (edits := self._replays.edits()):
+                # This record only adds a check, so it must not keep the node from stopping.
+                try:
+                    self._storage.append(edits)
+                except (DiskFull, SpawnError) as error:
+                    logging.getLogger("happysim").warning("%s", error)
             self._storage.close()
         return tasks
 
@@ -112,6 +123,7 @@ class RealNode:
         where = self._kind.happysim_where(handler, self.name)
         host = RealHost(self._site, where, self._timers, **about)
         host._on_sync = partial(self._sync, where)
+        token = outcome_observer.set(self._replays.note)
         try:
             result = getattr(self.node, handler)(host, *arguments)
             host._closed = True
@@ -122,10 +134,13 @@ class RealNode:
             self._send(host)
             self._plan(host)
         except Exception as error:
+            self.is_up = False  # nothing of a failed step is stored
             self.stop()
             raised = HandlerRaised(str(raised_by(where, error)))
             raised.__cause__ = error
             self._setting.fail(error if isinstance(error, HappysimError) else raised)
+        finally:
+            outcome_observer.reset(token)
 
     def _sync(self, where: str) -> None:
         self._changes.sync(where)
@@ -133,9 +148,12 @@ class RealNode:
 
     def _write(self) -> None:
         # If the disk is full, the edits stay for the next attempt.
-        if self._storage is not None and self._changes.edits:
-            self._storage.write(self._changes.edits, self._changes.whole)
-            self._changes.edits.clear()
+        changes, replays = self._changes, self._replays
+        if self._storage is not None and (changes.edits or replays.is_urgent):
+            edits = [*changes.edits, *replays.edits()]
+            self._storage.write(edits, lambda: changes.whole() | replays.fields())
+            changes.edits.clear()
+            replays.saved()
 
     def _send(self, host: RealHost) -> None:
         wiring = self._setting.wiring

@@ -72,7 +72,7 @@ def spawn(  # noqa: PLR0913
         history: Whether to record the calls of this process's clients in `Spawned.history`.
         renamed: Conversions of stored fields, as `{"Class.old_name": "new_name"}`, for dataclasses,
             named tuples and node classes. A new name of None drops the stored values. The files
-            are converted when the node starts.
+            are converted when the node starts, once. Fields cannot swap names in one start.
 
     Raises:
         SpawnError: An argument is invalid. Entering the block raises it if an address is taken, or
@@ -128,6 +128,15 @@ def _checked(renamed: Any) -> Mapping[str, str | None]:
         for old, new in renamed.items()
     ):
         raise SpawnError(f'spawn: renamed={renamed!r}; write {{"Class.old_field": "new_field"}}')
+    for start in renamed:
+        owner, at = start.partition(".")[0], start
+        for steps in range(len(renamed)):
+            at = f"{owner}.{renamed.get(at)}"
+            if steps and at == start and renamed[start] != start.partition(".")[2]:
+                raise SpawnError(
+                    f"spawn: renamed= moves {start} in a circle, so old values could not be told "
+                    "from converted ones; start once with a temporary name for one of the fields"
+                )
     return renamed
 
 

@@ -31,14 +31,20 @@ from happysim.real.commit_file import (
 )
 from happysim.real.encoding import Encoding
 from happysim.real.errors import SpawnError
-from happysim.real.layouts import Layouts, by_current_name
+from happysim.real.layouts import Layouts, by_current_name, check_new_renames
 from happysim.real.rows import DamageError, Stored, chained, read_format_1, read_format_2
 
 _FORMAT = 2
+# Among the layouts, the entries of `renamed` that the node has ever started with.
+_RENAMED = "renamed"
 _SLACK_BYTES = 1 << 18
 # SQLITE_ERROR is how a query fails if the schema is damaged.
 _DAMAGE_CODES = (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_ERROR)
 _NO_ROOM = (errno.ENOSPC, errno.EFBIG, getattr(errno, "EDQUOT", errno.ENOSPC))
+
+
+class _BadFileError(DamageError):
+    """Damage whose message names the file that has it."""
 
 
 class Storage:
@@ -54,6 +60,7 @@ class Storage:
         # The classes whose layouts the rows have, and the bytes of edits until the next rewrite.
         self._layouts: Layouts = {}
         self._room = 0
+        self._renames: list[str] = []
         with self._explained():
             make_folder(path.absolute().parent)
             self._check_files()
@@ -76,7 +83,9 @@ class Storage:
         elif not self.path.exists() and not log.exists():
             create_commit(self._commit_path, NEW)
             return
-        raise DamageError(f"{self.path.name} is {'empty' if self.path.exists() else 'missing'}")
+        raise _BadFileError(
+            f"{self.path} is {'damaged: it is empty' if self.path.exists() else 'missing'}"
+        )
 
     def _load(self) -> Stored:
         run = self._file.execute
@@ -93,8 +102,8 @@ class Storage:
         has_commit = self._commit_path.exists()
         commit = read_commit(self._commit_path) if has_commit else None
         if commit is None and (has_commit or version == _FORMAT):
-            how = "fails its checksum" if has_commit else "is missing"
-            raise DamageError(f"{self._commit_path.name} {how}")
+            how = "is damaged: it fails its checksum" if has_commit else "is missing"
+            raise _BadFileError(f"{self._commit_path} {how}")
         stored = Stored({}, {}, [])
         if version == _FORMAT and commit is not None:
             stored = read_format_2(self._file)
@@ -112,6 +121,7 @@ class Storage:
         """Return the stored values of the durable fields `names` of the node class `owner`."""
         (fields, layouts, _), self._stored = self._stored, Stored({}, {}, [])
         try:
+            self._note_renames(owner, fields, names, layouts)
             fields = by_current_name(owner, fields, names, self._encoding.renamed)
             found = {name: self._encoding.read(data, layouts) for name, data in fields.items()}
             for value in found.values():
@@ -123,9 +133,20 @@ class Storage:
             ) from error
         return found
 
+    def _note_renames(
+        self, owner: str, stored: Collection[str], names: Collection[str], layouts: Layouts
+    ) -> None:
+        given, done = self._encoding.renamed, layouts.pop(_RENAMED, ())
+        new = {old: to for old, to in given.items() if f"{old} {to}" not in done}
+        self._renames = [*done, *(f"{old} {to}" for old, to in new.items())]
+        check_new_renames(owner, stored, names, new)
+        for name, layout in layouts.items():
+            if new and (fields := self._encoding.fields_of(name)) is not None:
+                check_new_renames(name.replace(":", ".").split(".")[-1], layout, fields, new)
+
     def rewrite(self, fields: dict[str, Frozen]) -> None:
         """Replace all that is stored by `fields`. Raises as `write` does."""
-        layouts: Layouts = {}
+        layouts: Layouts = {_RENAMED: self._renames} if self._renames else {}
         edits = [Edit((name,), None, None, (value,)) for name, value in fields.items()]
         data = self._encoded(edits, layouts)
         with self._explained():
@@ -148,7 +169,11 @@ class Storage:
         """
         if self._room <= 0:
             self.rewrite(whole())
-            return
+        else:
+            self.append(edits)
+
+    def append(self, edits: Sequence[Edit]) -> None:
+        """Add one row of `edits`, however large the file is. Raises as `write` does."""
         layouts: Layouts = {}
         data = self._encoded(edits, layouts, self._layouts)
         self._commit(chained(self._last.number + 1, data, self._last.checksum), data)
@@ -193,8 +218,9 @@ class Storage:
             return SpawnError(f"{self.path} is in use: this node is already running")
         # Python raises the second if SQLite's message quotes a damaged schema.
         if isinstance(error, DamageError | UnicodeDecodeError) or code in _DAMAGE_CODES:
+            what = error if type(error) is _BadFileError else f"{self.path} is damaged: {error}"
             return SpawnError(
-                f"{self.path} is damaged: {error}. The node does not run, because it may have lost "
+                f"{what}. The node does not run, because it may have lost "
                 f"writes that it acknowledged. Restore {self.path.name}, {self.path.name}-wal and "
                 f"{self._commit_path.name} from one copy. Removing all three starts the node "
                 "empty, which is unsafe for a member of a consensus group: replace that instead"

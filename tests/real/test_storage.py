@@ -220,7 +220,7 @@ def test_a_file_that_has_lost_data_is_reported_at_every_start(name, how, crashed
         assert read(crashed) == {"a": 20, "b": "in the main file"}
         return
     for _ in range(2):
-        with pytest.raises(SpawnError, match=r"n\.sqlite is damaged"):
+        with pytest.raises(SpawnError, match=r"n\.\w+ is (damaged|missing)"):
             read(crashed)
 
 
@@ -235,7 +235,7 @@ def test_the_database_of_another_run_is_reported(crashed, tmp_path):
 
 def test_an_emptied_file_of_format_1_is_reported(tmp_path):
     (tmp_path / "n.sqlite").touch()
-    with pytest.raises(SpawnError, match=r"damaged: n\.sqlite is empty"):
+    with pytest.raises(SpawnError, match=r"n\.sqlite is damaged: it is empty"):
         read(tmp_path)
 
 

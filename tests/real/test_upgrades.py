@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import enum
 import json
 from collections import namedtuple
 from dataclasses import field, make_dataclass
@@ -10,8 +11,9 @@ from typing import Any
 
 import pytest
 
-from happysim import Node, SpawnError, Write, durable, on, spawn
+from happysim import Node, RaftNode, SpawnError, Write, durable, on, spawn
 from happysim.content.freeze import freeze
+from happysim.errors import HappysimError
 from happysim.real.encoding import Encoding
 from happysim.real.links import Wiring
 
@@ -125,3 +127,49 @@ def test_a_message_of_an_older_process_is_read_by_name() -> None:
     assert wiring().parsed(line) == (new("b", "a"), None)
     with pytest.raises(ValueError, match="2 unnamed fields"):
         wiring().parsed(json.dumps(json.loads(line)[:2]).encode())
+
+
+@pytest.mark.parametrize(
+    ("renamed", "said"),
+    [
+        ({"Payment.payer": "payee", "Payment.payee": "payer"}, "in a circle"),
+        ({"Payment.payer": "payee"}, "still has the field payer"),
+        ({"Payment.payer": None}, "still has the field payer"),
+        ({"Payment.payer": "buyer"}, "has no field buyer"),
+    ],
+)
+def test_a_rename_is_never_ignored(renamed: Any, said: str, tmp_path: Any) -> None:
+    run(tmp_path, payment("payer", "payee")("a", "b"))
+    with pytest.raises(SpawnError, match=said):
+        run(tmp_path, renamed=renamed)
+
+
+def test_a_renamed_enum_member_needs_an_alias(tmp_path: Any) -> None:
+    def status(**members: int) -> Any:
+        made = globals()["Status"] = enum.Enum("Status", members, module=__name__)
+        return made
+
+    run(tmp_path, status(PAID=1).PAID)
+    status(SETTLED=1)
+    with pytest.raises(SpawnError, match=r"Status\.PAID.*alias"):
+        run(tmp_path)
+    new = status(SETTLED=1, PAID=1)
+    assert run(tmp_path).values == [new.SETTLED]
+
+
+def test_a_missing_commit_file_is_the_one_blamed(tmp_path: Any) -> None:
+    run(tmp_path, 1)
+    (tmp_path / "box.commit").unlink()
+    with pytest.raises(SpawnError, match=r"^\S*box\.commit is missing"):
+        run(tmp_path)
+
+
+def test_a_state_machine_of_a_plain_class_is_explained() -> None:
+    class Total:
+        initial = 0
+
+        def apply(self, state: int, command: int) -> tuple[int, int]:
+            return state + command, state
+
+    with pytest.raises(HappysimError, match=r"machine=.*dataclass"):
+        spawn(*[RaftNode(name, machine=Total()) for name in "ab"])

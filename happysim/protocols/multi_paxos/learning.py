@@ -100,6 +100,12 @@ def apply(node: MultiPaxosNode, slot: int) -> Answers:
         if not is_new:
             return answers
     node.state, answers = execute(
-        node.machine, node.state, node.sessions, entry.command, operation, entry.serial
+        node.machine,
+        node.state,
+        node.sessions,
+        entry.command,
+        operation,
+        entry.serial,
+        position=slot,
     )
     return answers

@@ -74,7 +74,13 @@ def execute(node: RaftNode, host: Host, index: int) -> None:
             node.answer(host, index, entry.operation, entry.command)
         return
     node.state, answers = machine.execute(
-        node.machine, node.state, node.sessions, entry.command, entry.operation, entry.serial
+        node.machine,
+        node.state,
+        node.sessions,
+        entry.command,
+        entry.operation,
+        entry.serial,
+        position=index,
     )
     for operation, result in answers:
         node.answer(host, index, operation, result)
