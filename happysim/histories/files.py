@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import warnings
 import zlib
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -24,6 +25,7 @@ from happysim.histories.calls.transactions import (
 from happysim.histories.calls.whole_calls import SPAN, calls_of_wholes
 from happysim.histories.fields.numbers import Numbers
 from happysim.histories.fields.records import records_of
+from happysim.histories.fields.statuses import ignored_outcome, possible_outcomes
 from happysim.histories.formats.detect import table_of
 from happysim.histories.formats.encoding import text_of
 from happysim.histories.formats.source import history_file, load
@@ -115,6 +117,8 @@ def _history(table: Table, reading: Reading) -> FileHistory:
         raise FileError(
             "these are transactions; check them with isolation(read_transactions(path))"
         )
+    for each in possible_outcomes(found.records).items():
+        warnings.warn(ignored_outcome(*each), stacklevel=4)
     return FileHistory.of(found.recording, reading.operations)
 
 
@@ -186,7 +190,7 @@ def contents_of(table: Table, reading: Reading, limits: Limits) -> Contents:
             found, rows = (calls_of_events if are_events else calls_of_wholes)(records, numbers)
             _check_values(records, found)
             limits.check()
-            if not records.is_jepsen:
+            if not records.is_jepsen or records.named.keys() & {"code", "grpc", "ok", "error"}:
                 found = with_outcomes(found, records, rows, reading.errors)
         records.drop(*(SPAN if are_events else ("time", "index")))
         limits.check()

@@ -16,6 +16,7 @@ from happysim.worlds.events import HistoryError
 
 INVOKE, OK, FAIL, INFO = "invoke", "ok", "fail", "info"
 RETURNED = "returned"  # the call has an end time, and the file does not state an outcome
+_SHOWN_MAX = 60  # characters
 
 # The class of a user-defined operation, by its name in the file.
 Operations = Mapping[str, Callable[..., Any]]
@@ -137,6 +138,7 @@ class Recording:
         final: The rows that Maelstrom marks as final reads.
         anonymous_line: The first line with a call that has no client, or 0.
         unclear_line: The first line with an error that may or may not have had an effect, or 0.
+        conflict_line: The first line with a conflict that is read as a failed comparison, or 0.
         may_be_pairs: Whether the values could be `[key value]` pairs, but were not read so.
         has_pairs: Whether the keys were taken from such pairs.
     """
@@ -162,6 +164,7 @@ class Recording:
     final: frozenset[int] = frozenset()
     anonymous_line: int = 0
     unclear_line: int = 0
+    conflict_line: int = 0
     may_be_pairs: bool = False
     has_pairs: bool = False
 
@@ -201,6 +204,12 @@ class Recording:
             times=times,
             in_places=True,
         )
+
+
+def shown(value: Any) -> str:
+    """Return a value for a message, with an ellipsis if it is cut."""
+    text = repr(value)
+    return text if len(text) <= _SHOWN_MAX else f"{text[:_SHOWN_MAX]}..."
 
 
 def picked(column: Sequence[Any], rows: Iterable[int]) -> list[Any]:

@@ -90,9 +90,9 @@ def _are_lists(found: Recording) -> bool:
     """Return whether every read is a list, although no appended text could start one."""
     pairs = [*zip(found.kinds, found.values, found.results, strict=True)]
     read = [str(result) for kind, _, result in pairs if kind == "read" and result]
-    if any("[" in str(value) for kind, value, _ in pairs if kind == "append"):
+    if any({"[", "("} & set(str(value)) for kind, value, _ in pairs if kind == "append"):
         return False
-    return bool(read) and all(each[0] + each[-1] == "[]" for each in read)
+    return bool(read) and all(each[0] + each[-1] in ("[]", "()") for each in read)
 
 
 def _texts(found: Recording) -> Sequence[Any]:

@@ -26,6 +26,7 @@ from happysim.histories.recording import (
     Recording,
     Records,
     picked,
+    shown,
 )
 
 
@@ -140,8 +141,8 @@ def _check_same(
             if answered not in (None, "") and answered != asked:
                 raise FileError.at(
                     records.lines[end],
-                    f"client {clients[end]!r} gets a result of {answered!r:.60}, but has invoked "
-                    f"{asked!r:.60} on line {records.lines[begin]}",
+                    f"client {clients[end]!r} gets a result of {shown(answered)}, but has invoked "
+                    f"{shown(asked)} on line {records.lines[begin]}",
                 )
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from happysim.histories.recording import FileError, Reading, Recording
+from happysim.histories.recording import FileError, Reading, Recording, shown
 
 # Operations without an argument, so that `[key nil]` can only be a key.
 _BARE = ("read", "dequeue", "acquire", "release", "delete", "generate")
@@ -26,7 +26,7 @@ def with_keys(found: Recording, reading: Reading) -> Recording:
     if reading.pairs:
         if odd is not None:
             value = found.values[odd]
-            raise FileError.at(found.lines[odd], f"{value!r:.60} is not a [key value] pair")
+            raise FileError.at(found.lines[odd], f"{shown(value)} is not a [key value] pair")
         return _split(found)
     if odd is not None or not _can_be_pairs(found):
         return found

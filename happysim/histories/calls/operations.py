@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from happysim.content.freeze import freeze
 from happysim.histories.calls.names import ATTEMPTS, READS, STANDARD, plain_operation
 from happysim.histories.fields.outcomes import NO, YES, word_of
-from happysim.histories.recording import OK, FileError, Operations, Recording, mapped
+from happysim.histories.recording import OK, FileError, Operations, Recording, mapped, shown
 from happysim.spec.objects import Append, Cas, Delete, Get, Put, PutIf, Read, Write
 from happysim.spec.queue_and_lock import Acquire, Dequeue, Enqueue, Release
 from happysim.worlds.events import lanes_of
@@ -79,7 +79,7 @@ def check_operations(found: Recording, also: Sequence[str] = ()) -> None:
             hint = "Jepsen's kafka workload is not supported"
         raise FileError.at(
             found.lines[row],
-            f"unknown operation {str(found.names[row])!r:.60}; the known ones are "
+            f"unknown operation {shown(str(found.names[row]))}; the known ones are "
             f"{', '.join([*also, *STANDARD])}; {hint}",
         )
     if not found.is_text and "cas" not in kinds:
@@ -91,7 +91,7 @@ def check_operations(found: Recording, also: Sequence[str] = ()) -> None:
             raise FileError.at(
                 line,
                 "a compare-and-set needs the expected and the new value, as in [1 2], "
-                f"not {value!r:.60}",
+                f"not {shown(value)}",
             )
 
 
@@ -164,7 +164,7 @@ def _succeeded(found: Recording, row: int, has_flags: bool) -> bool:
         return True
     raise FileError.at(
         found.lines[row],
-        f"the result of {str(found.names[row])!r} is {result!r:.60}, which does not say "
+        f"the result of {str(found.names[row])!r} is {shown(result)}, which does not say "
         "whether it succeeded; write true or false",
     )
 
@@ -193,6 +193,6 @@ def _own(found: Recording, row: int, make: Callable[..., Any]) -> Any:
     except TypeError as error:
         raise FileError.at(
             found.lines[row],
-            f"{getattr(make, '__name__', make)} does not take the arguments {given!r:.60} of "
+            f"{getattr(make, '__name__', make)} does not take the arguments {shown(given)} of "
             f"{str(found.names[row])!r}: {error}",
         ) from None

@@ -20,6 +20,7 @@ from happysim.histories.fields.outcomes import (
     outcome_of_result,
     word_of,
 )
+from happysim.histories.fields.statuses import ABSENT, CONFLICT, MISMATCH, are_http, statuses_of
 from happysim.histories.fields.values import pair_of
 from happysim.histories.recording import (
     FAIL,
@@ -36,6 +37,7 @@ from happysim.histories.recording import (
 # If cells disagree, the later one here counts.
 _PRECEDENCE = (None, RETURNED, OK, UNCLEAR, FAIL, INFO)
 _ERROR_MESSAGE = re.compile(r"err(?:or)?[:_]|timed?_?out")
+_WRITES = ("write", "append", "delete", "enqueue", "broadcast", "transfer")
 _NO_RESULT = ("", "nil", "null", "none", "nan", "n/a", "_")
 
 
@@ -48,15 +50,36 @@ def with_outcomes(
     error; without it, such a call is indeterminate and `unclear_line` is set.
     """
     outcomes, results = [*found.outcomes], [*found.results]
-    stated = [*_of_results(found, results, is_whole="invoked" in records.columns)]
+    is_whole = "invoked" in records.columns
+    stated: list[tuple[int, str | None]] = [*_of_results(found, results, is_whole)]
+    stated += _of_responses(found)
     for field, meaning in (("error", outcome_of_error), ("ok", outcome_of_flag)):
         if field in records.columns:
             stated += enumerate(mapped(meaning, picked(records.columns[field], rows)))
+    statuses = [*_statuses(records, rows)]
+    stated += [(row, FAIL if x in (ABSENT, MISMATCH, CONFLICT) else x) for row, x in statuses]
     if not stated and None not in found.returned:
         return found
     for row, outcome in stated:
         if found.outcomes[row] in (OK, RETURNED):
             outcomes[row] = max(outcomes[row], outcome or RETURNED, key=_PRECEDENCE.index)
+    for row, status in statuses:
+        if found.outcomes[row] != FAIL == outcomes[row] and _is_answer(found, row, status, errors):
+            outcomes[row], results[row] = OK, None if status == ABSENT else False
+            if status == CONFLICT and not found.conflict_line:
+                found = replace(found, conflict_line=found.lines[row])
+    return _with_ends(replace(found, results=results), outcomes, errors)
+
+
+def _is_answer(found: Recording, row: int, status: str | None, errors: str | None) -> bool:
+    """Return whether an error status is the call's result: nothing found, or another value."""
+    if found.kinds[row] == "cas":
+        return status == MISMATCH or (status == CONFLICT and errors != FAIL)
+    return status == ABSENT and found.kinds[row] in ("read", "dequeue")
+
+
+def _with_ends(found: Recording, outcomes: list[str], errors: str | None) -> Recording:
+    """Return `found` with `outcomes`, in which only successful calls have an end."""
     returned, unclear_line = [*found.returned], 0
     for row, outcome in enumerate(outcomes):
         if outcome == UNCLEAR:
@@ -66,12 +89,29 @@ def with_outcomes(
         if outcome not in (OK, RETURNED):
             returned[row] = None
         elif returned[row] is None:
-            if found.has_results and word_of(results[row]) not in _NO_RESULT:
+            if found.has_results and word_of(found.results[row]) not in _NO_RESULT:
                 raise FileError.at(found.lines[row], "the call has a result, but no end time")
             outcomes[row] = INFO
-    return replace(
-        found, outcomes=outcomes, returned=returned, results=results, unclear_line=unclear_line
-    )
+    return replace(found, outcomes=outcomes, returned=returned, unclear_line=unclear_line)
+
+
+def _statuses(records: Records, rows: Sequence[int]) -> Iterator[tuple[int, str | None]]:
+    """Yield each call with the meaning of its HTTP or gRPC status."""
+    fields = [field for field in ("code", "grpc") if field in records.columns]
+    for field in fields:
+        meanings = statuses_of(records, field)
+        for row, cell in enumerate(picked(records.columns[field], rows)):
+            # With a column for each protocol, a call may have used only one.
+            if len(fields) == 1 or cell not in (None, ""):
+                yield row, meanings[cell]
+
+
+def _of_responses(found: Recording) -> Iterator[tuple[int, str]]:
+    """Yield the writes whose result looks like an HTTP error, although it may be a version."""
+    calls = enumerate(zip(found.kinds, found.values, found.results, strict=True))
+    said = {row: x for row, (kind, value, x) in calls if x and x != value and kind in _WRITES}
+    if are_http(set(said.values())):
+        yield from ((row, UNCLEAR) for row, x in said.items() if str(x).startswith(("4", "5")))
 
 
 def _of_results(found: Recording, results: list[Any], is_whole: bool) -> Iterator[tuple[int, str]]:

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 from happysim.histories.calls.cells import structure_of
 from happysim.histories.fields.outcomes import outcomes_of
-from happysim.histories.recording import INVOKE, OK, RETURNED, FileError, Recording, Records
+from happysim.histories.recording import INVOKE, OK, RETURNED, FileError, Recording, Records, shown
 from happysim.spec.linearizability.limits import Limits
 from happysim.spec.transactions.transaction import (
     APPEND,
@@ -96,7 +96,7 @@ def _operations(value: Any, line: int) -> list[tuple[str, Any, Any]]:
         if kind is None:
             raise FileError.at(
                 line,
-                f"{each!r:.60} is not an operation of a transaction; write "
+                f"{shown(each)} is not an operation of a transaction; write "
                 '["append", "x", 1], ["r", "x", [1]] or ["w", "x", 1]',
             )
         made.append((kind, each[1], each[2]))

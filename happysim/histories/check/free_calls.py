@@ -13,7 +13,9 @@ from happysim.spec.linearizability import linearize
 from happysim.spec.objects import (
     Append,
     Cas,
+    Delete,
     Get,
+    KeyValue,
     Put,
     PutIf,
     Read,
@@ -77,7 +79,7 @@ class FreeCalls:
         ]
         self._writers: dict[Frozen, list[int]] | None = defaultdict(list)
         for at in self._effective:
-            written = _written(calls[at].operation)
+            written = _written(calls[at].operation, object)
             if written is None:
                 # Of other operations it is not known which help which.
                 self._writers = None
@@ -156,11 +158,13 @@ def _may_be_in(operation: Any, read: Sequence[Any]) -> bool:
     return any(isinstance(each, tuple) and {*operation.value} <= {*each} for each in read)
 
 
-def _written(operation: Any) -> tuple[Any] | None:
+def _written(operation: Any, object: SequentialObject) -> tuple[Any] | None:
     """What an operation of a register writes."""
     match operation:
         case Write(value) | Cas(_, value) | Put(_, value) | PutIf(_, _, value):
             return (value,)
+        case Delete() if type(object) is KeyValue:
+            return (object.default,)
     return None
 
 

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from happysim.histories.calls.names import READS
+from happysim.histories.fields.typed import MapValue, SetValue
 from happysim.histories.files import FileHistory
-from happysim.histories.recording import FileError, Recording
+from happysim.histories.recording import FileError, Recording, shown
 from happysim.spec.objects import (
     Append,
     Cas,
@@ -42,7 +44,7 @@ def model_name(name: str | None, found: FileHistory) -> str:
         hint = f"use --model {fitting[0]}" if fitting else "name another, or split the file"
         raise FileError.at(
             found.unplaced.lines[row],
-            f"the model {name} has no operation {found.operations[row]!r:.60}; {hint}",
+            f"the model {name} has no operation {shown(found.operations[row])}; {hint}",
         )
     return name
 
@@ -50,11 +52,32 @@ def model_name(name: str | None, found: FileHistory) -> str:
 def model_of(name: str | None, found: FileHistory, initial: Any = None) -> SequentialObject:
     """Return the object for `model_name`. A register with keys is one register for each key."""
     name = model_name(name, found)
+    _check_reads(found.unplaced, initial)
     if name in ("queue", "lock"):
         return Queue() if name == "queue" else Lock()
     if name == "kv" or found.unplaced.keys is not None:
         return KeyValue(default=_default(found) if initial is None else initial)
     return Register(initial) if name == "register" else CasRegister(initial)
+
+
+def _check_reads(found: Recording, initial: Any) -> None:
+    """Raise `FileError` if all reads returned collections, but only single values were written."""
+    nested = {tuple, SetValue, MapValue}
+    if nested.isdisjoint(map(type, found.results)) or "append" in found.kinds:
+        return
+    written, reads = [initial], []
+    for row, kind in enumerate(found.kinds):
+        if kind not in READS:
+            written += found.values[row] if kind == "cas" else [found.values[row]]
+        elif found.returned[row] is not None and found.results[row] is not None:
+            reads.append(row)
+    is_flat = len(written) > 1 and nested.isdisjoint(map(type, written))
+    if reads and is_flat and all(type(found.results[row]) in nested for row in reads):
+        raise FileError.at(
+            found.lines[reads[0]],
+            f"a read returned {shown(found.results[reads[0]])}, but only single values are "
+            "written; record the value itself, or pass --model module:Object",
+        )
 
 
 def _default(found: FileHistory) -> Any:

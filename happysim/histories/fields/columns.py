@@ -32,6 +32,9 @@ _NAMES = {
     "error": "error err exception error_message error_msg error_code error_type errno failure"
     " failed timed_out",
     "ok": "ok success succeeded successful is_ok is_success acked acknowledged",
+    "code": "status_code http_status http_status_code http_code response_code response_status"
+    " resp_code resp_status statuscode http_response_status_code code",
+    "grpc": "grpc_status grpc_code grpc_status_code rpc_status rpc_code grpc",
     "final": "final",
 }
 FIELDS = tuple(name for name in _NAMES if name != "response_time")
@@ -47,6 +50,11 @@ _BESIDE = {
         r"_(?:time|at|timestamp|ts)$|^(?:time|timestamp|ts|t|op|operation|request|call)_"
     ),
 }
+
+_OUTCOME = re.compile(
+    r"(?:^|_)(?:status|code|rc|outcome|result|ok|success\w*|succeeded|err|error|fail\w*|exception"
+    r"|timeout|timed_out)(?:_(?:text|msg|message|reason|class|kind|name))?$"
+)
 
 _UNITS = {
     "s": "s sec secs second seconds",
@@ -69,6 +77,7 @@ class KeptColumns:
         """Note a heading, and return whether its cells are needed."""
         if heading not in self.headings:
             is_known = heading in self._named or field_of(heading) is not None
+            is_known = is_known or is_outcome_heading(heading)
             self._room -= not is_known
             self.headings[heading] = is_known or self._room >= 0
         return self.headings[heading]
@@ -86,6 +95,11 @@ def field_of(heading: str) -> tuple[str, int, str] | None:
         found = _lookup(head.removesuffix("_in"))
         return None if found is None else (*found, UNITS[last])
     return None
+
+
+def is_outcome_heading(heading: str) -> bool:
+    """Return whether a heading such as `db_status` suggests that it says how calls ended."""
+    return _OUTCOME.search(plain_name(heading)) is not None
 
 
 def unit_of(text: str) -> str | None:

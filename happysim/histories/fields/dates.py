@@ -12,7 +12,7 @@ from datetime import date
 from decimal import Decimal
 from itertools import pairwise
 
-from happysim.histories.recording import FileError
+from happysim.histories.recording import FileError, shown
 from happysim.spec.linearizability.limits import Limits
 
 _DAY = 86_400
@@ -39,7 +39,7 @@ def dated(texts: Sequence[tuple[int, str]], limits: Limits) -> Times | None:
         if match is None and not found:
             return None
         if match is None:
-            raise FileError.at(line, f"{text!r:.60} is not a date or time, unlike the others")
+            raise FileError.at(line, f"{shown(text)} is not a date or time, unlike the others")
         found[text] = match
     if not found:
         return None

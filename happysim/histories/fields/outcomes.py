@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from happysim.histories.fields.numbers import plain_letters
-from happysim.histories.recording import FAIL, INFO, INVOKE, OK, FileError, mapped
+from happysim.histories.recording import FAIL, INFO, INVOKE, OK, FileError, mapped, shown
 
 _WORDS = {
     INVOKE: "invoke invoked invocation call called request begin began start started",
@@ -42,8 +42,9 @@ def outcomes_of(cells: Sequence[Any], lines: Sequence[int], blank: str | None = 
         row = made.index(None)
         raise FileError.at(
             lines[row],
-            f"{cells[row]!r:.60} does not say how a call ended; "
-            "write invoke, ok, fail (it had no effect) or info (it may have had one)",
+            f"{shown(cells[row])} does not say how a call ended; "
+            "write invoke, ok, fail (it had no effect) or info (it may have had one), or an "
+            "HTTP or gRPC status",
         )
     return made
 

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 
 from happysim.histories.fields.columns import FIELDS, field_of, fields_of, plain_name
 from happysim.histories.fields.outcomes import OUTCOMES, word_of
+from happysim.histories.fields.statuses import find_statuses
 from happysim.histories.recording import FAIL, INFO, INVOKE, OK, FileError, Records, Table
 from happysim.spec.linearizability.limits import Limits
 
@@ -43,6 +44,8 @@ def records_of(table: Table, named: Mapping[str, str], limits: Limits) -> Record
     records = Records(table, headings, columns, table.lines, units, bool(jepsen), limits, named)
     if "kind" in columns and "kind" not in named:
         _reconsider_kind(records)
+    if not jepsen:
+        find_statuses(records)
     if table.has_stray_bytes:
         _check_encoding(records)
     return records

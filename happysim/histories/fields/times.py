@@ -20,7 +20,7 @@ from happysim.histories.fields.numbers import (
     plain_letters,
 )
 from happysim.histories.fields.typed import Tagged
-from happysim.histories.recording import FileError, Records
+from happysim.histories.recording import FileError, Records, shown
 
 # Powers of ten; minutes have none.
 _POWERS = {"": 0, "s": 0, "ms": -3, "us": -6, "ns": -9}
@@ -154,7 +154,7 @@ def _number(name: str, line: int, text: str, unit: str, numbers: Numbers) -> tup
         raise _lost(name, line, text)
     number = numbers.read(digits)
     if number is None:
-        raise FileError.at(line, f"{name} is {text!r:.60}, which is not a time")
+        raise FileError.at(line, f"{name} is {shown(text)}, which is not a time")
     with localcontext(prec=60):
         return number * 60 if unit == "min" else number.scaleb(_POWERS[unit]), unit
 

@@ -104,7 +104,8 @@ class MapValue:
         return zip(self.keys, self.values, strict=True)
 
     def __repr__(self) -> str:
-        return "{" + ", ".join([f"{key!r} {value!r}" for key, value in self]) + "}"
+        pairs = [f"{key!r}{':' * (type(key) is not Keyword)} {value!r}" for key, value in self]
+        return "{" + ", ".join(pairs) + "}"
 
 
 @dataclass(frozen=True)

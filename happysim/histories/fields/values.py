@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from decimal import Decimal
 from typing import Any
 
+from happysim.histories.fields.literals import python_collection
 from happysim.histories.fields.numbers import LOST, Numbers, has_lost_digits, plain_letters
 from happysim.histories.fields.typed import Simplifier, number_of
 from happysim.histories.recording import FileError
@@ -52,6 +53,8 @@ class Values:
         """Return the value of a cell, or of a tuple of cells."""
         if isinstance(cell, tuple):
             return tuple(self.read(each, line) for each in cell)
+        if isinstance(cell, bool):  # the answer that a status stands for
+            return cell
         if cell is not None and cell not in self._known:
             self._known[cell] = self._text(plain_letters(cell), line)
         return self._known.get(cell)
@@ -76,6 +79,8 @@ class Values:
 
     def _other(self, text: str, line: int) -> Any:
         """Return the value of `[1 2]`, `(1, 2)`, a set or a map; any other text as it is."""
+        if (literal := python_collection(unicodedata.normalize("NFC", text))) is not None:
+            return Simplifier(numbers=True).all([literal])[0]
         if match := _FLAT_LIST.fullmatch(text):
             inner = (match[1] or match[2] or "").strip()
             return self.read(tuple(re.split(r"[,;\s]+", inner)), line) if inner else ()

@@ -19,6 +19,7 @@ _ASIDE = r"\s++|;[^\n]*+|//[^\n]*+|\#(?![_{])[^\n{\[(]*+|,"
 _FIRST_KEY = re.compile(
     rf"""(?:{_ASIDE}|[\[(]|\#_)*+\{{(?:\s++|;[^\n]*+)*+(?:(?P<json>"[^"\n]*+"\s*+:)|[:"])"""
 )
+_JEPSEN_LOGGER = re.compile(r"\sjepsen\.(?:core|cli)(?::| -) ")
 _REJOINED_MAX = 1 << 22  # characters; a damaged file is parsed up to six more times
 
 
@@ -32,6 +33,8 @@ def table_of(text: str, named: Collection[str], limits: Limits) -> Table:
         )
         if found is not None:
             return found
+        if _JEPSEN_LOGGER.search(text):
+            raise FileError("this Jepsen log has no operations; its run ended before the first one")
         raise FileError(
             "unknown format: this is not EDN, JSON or a Jepsen log, and no row names columns "
             "such as client, op, value, invoked, returned and result"

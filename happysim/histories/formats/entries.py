@@ -18,7 +18,7 @@ from typing import Any
 
 from happysim.histories.fields.columns import KeptColumns
 from happysim.histories.fields.typed import Keyword
-from happysim.histories.recording import FileError, Table, picked
+from happysim.histories.recording import FileError, Table, picked, shown
 from happysim.spec.linearizability.limits import Limits
 
 BLOCK = 1 << 17  # characters
@@ -164,7 +164,7 @@ class EntryReader:
             line, counted = line + text.count("\n", counted, at), at
             entry, at = self._syntax.entry(text, at)
             if not isinstance(entry, dict):
-                raise FileError.at(line, f"{entry!r:.60} is not a map with the fields of a call")
+                raise FileError.at(line, f"{shown(entry)} is not a map with the fields of a call")
             entries.append(entry)
             lines.append(line)
         return entries, lines, at

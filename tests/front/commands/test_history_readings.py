@@ -85,7 +85,7 @@ CASES = {
     "stale set": (STALE_SET, "", 0, "some reads are stale, first on line 3"),
     "strict set": (STALE_SET, "--contract linearizable", 1, "1 stale element"),
     "duplicates": (edn("add|1", "read||[1 1]"), "--model g-set", 1, "1 duplicate element"),
-    "final read": (edn("broadcast|1", "read||[]||:final? true", "read||[1]"), "", 1, "1 lost"),
+    "final read": (edn("broadcast|1", "read||[]||:final? true", "read||[1]"), "", 0, "lacks 1"),
     "set or counter": (edn("add|1", "add|2"), "", 2, "--model set or --model counter"),
     "stale counter": (edn("add|2", "read||0", "read||2"), "", 1, "must be 2"),
     "bank in a table": (table("", "read,,{0 5 1 5}", "read,,{0 5 1 4}"), "", 1, "add up to 9"),
@@ -129,7 +129,7 @@ def test_nesting_is_checked_up_to_its_limit_and_rejected_beyond(
 ) -> None:
     for depth, code in ((NESTING_MAX - 1, 1), (NESTING_MAX + 2, 2), (100_000, 2)):
         value = "{1 " * depth + "1" + "}" * depth if form == "map" else "[" * depth + "]" * depth
-        project.write("h", form % value if "%" in form else edn("write|1", f"read||{value}"))
+        project.write("h", form % value if "%" in form else edn("write|[1]", f"read||{value}"))
         done = project.run("history", "check", "h")
         assert (done.code, "nested more than 100 levels" in done.err) == (code, code == 2)
 

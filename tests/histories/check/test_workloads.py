@@ -83,7 +83,7 @@ def test_set_agrees_with_its_definition() -> None:
             if misses(calls, last, "add", by_reads=False) or set(last.result) - attempted:
                 want = False
             elif all(each.value in last.result for each in ok(calls, "add")):
-                want = True
+                want = True if last.result else None
         assert checked("set", calls).holds is want, seed
         verdicts.add(want)
     assert len(verdicts) == 3
@@ -124,10 +124,11 @@ def test_counter_agrees_with_all_choices_of_concurrent_adds() -> None:
             sums = [sum(x.value for x in some) for some in subsets(may) if set(must) <= set(some)]
             wrong += [read] * (not min(sums) <= read.result <= max(sums))
         found = checked("counter", calls)
-        assert found.holds is (not wrong), seed
+        is_unread = not ok(calls, "read") and any(each.f == "read" for each in calls)
+        assert found.holds is (None if is_unread else not wrong), seed
         assert not wrong or calls[found.rows[-1]] in wrong
         verdicts.add(found.holds)
-    assert verdicts == {True, False}
+    assert verdicts == {True, False, None}
 
 
 def test_final_reads_agree_with_all_choices_of_indeterminate_adds() -> None:
@@ -190,6 +191,7 @@ def test_unique_ids_agree_with_comparing_all_pairs() -> None:
         pairs = combinations(ok(calls, "generate"), 2)
         same = [(a.client, b.client) for a, b in pairs if a.result is b.result]
         found = checked("unique-ids", calls)
-        assert found.rows in same if same else found.holds, seed
+        assert found.holds is (not same if ok(calls, "generate") else None), seed
+        assert not same or found.rows in same, seed
         verdicts.add(found.holds)
-    assert verdicts == {True, False}
+    assert verdicts == {True, False, None}

@@ -199,9 +199,9 @@ REFUSED = {
         f'{TOP}\nann,cas,"1,2",1,2,\n',
         "line 2: the result of 'cas' is None, which does not say whether",
     ),
-    "a status of the web": (
-        "op,value,start,end,status\nwrite,1,1,2,503\n",
-        "line 2: '503' does not say how a call ended",
+    "a status of an unknown kind": (
+        "op,value,start,end,status\nwrite,1,1,2,14\n",
+        "the numbers in 'status' are not HTTP statuses",
     ),
     "a quote without end": (TABLE.replace("write,1", 'write,"1'), "invalid row"),
     "cut off": (TABLE[:-12], "the file may have been cut off"),

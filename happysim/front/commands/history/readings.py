@@ -16,6 +16,7 @@ from happysim.front.commands.history.models import OwnModel, judge_contents
 from happysim.histories.calls.cells import has_lookalikes
 from happysim.histories.check.models import without_nil_reads
 from happysim.histories.fields.records import possible_keys
+from happysim.histories.fields.statuses import ignored_outcome, possible_outcomes
 from happysim.histories.files import Contents, contents_of
 from happysim.histories.recording import FAIL, INFO, FileError, Reading, Table
 from happysim.spec.linearizability.limits import LimitReached, Limits
@@ -51,7 +52,9 @@ def judge_table(
     """Read and check a parsed file. Raises `FileError` if it is ambiguous, or `LimitReached`."""
     contents = contents_of(table, reading_of(options, own), limits)
     judged = judge_contents(contents, own, options, limits)
-    for each in () if judged.holds is None else _alternatives(contents, judged, options):
+    outcomes = possible_outcomes(contents.records)
+    judged.notes += [ignored_outcome(*each) for each in outcomes.items()]
+    for each in () if judged.holds is None else _alternatives(contents, judged, options, outcomes):
         changed = argparse.Namespace(**vars(options) | each.changes)
         try:
             other = contents_of(table, reading_of(changed, own), limits)
@@ -74,9 +77,17 @@ def judge_table(
 
 
 def _alternatives(
-    contents: Contents, judged: Judged, options: argparse.Namespace
+    contents: Contents, judged: Judged, options: argparse.Namespace, outcomes: dict[str, str | None]
 ) -> Iterator[_Alternative]:
     found = contents.recording
+    for heading, field in outcomes.items():
+        if field is not None and field not in contents.records.named:
+            yield _Alternative(
+                f"the column {heading!r} may say how calls ended",
+                {"columns": [*options.columns, (field, heading)]},
+                f"--column {shlex.quote(f'{field}={heading}')}",
+                "--column code=",
+            )
     if found.unclear_line:
         cause = f"the error on line {found.unclear_line} does not say if the call had an effect"
         yield _Alternative(cause, {"errors": FAIL}, f"--errors {FAIL}", f"--errors {INFO}")
@@ -85,6 +96,9 @@ def _alternatives(
         yield _Alternative(cause, {"keys": "pairs"}, "--keys pairs", "--keys none")
     if judged.holds:
         return
+    if found.conflict_line:
+        cause = f"the conflict on line {found.conflict_line} is read as a comparison that failed"
+        yield _Alternative(cause, {"errors": FAIL}, f"--errors {FAIL}")
     if found.keys is None and not contents.are_transactions and "key" not in dict(options.columns):
         for heading in possible_keys(contents.records):
             yield _Alternative(

@@ -16,11 +16,11 @@ from happysim.content.freeze import Frozen, freeze
 from happysim.histories.calls.operations import check_operations
 from happysim.histories.check.workloads.bank import check_bank
 from happysim.histories.check.workloads.counters import check_bounds, check_final_reads
-from happysim.histories.check.workloads.finding import Finding, Settings, completed
+from happysim.histories.check.workloads.finding import NOTHING_CHECKED, Finding, Settings, completed
 from happysim.histories.check.workloads.sets import check_final_set, check_full_set
 from happysim.histories.check.workloads.unique_ids import check_unique_ids
 from happysim.histories.fields.typed import MapValue, SetValue
-from happysim.histories.recording import FileError, Recording
+from happysim.histories.recording import FileError, Recording, shown
 
 Check = Callable[[Recording, Settings], Finding]
 # For each workload, its checker and its operations.
@@ -85,8 +85,14 @@ def check_workload(name: str, found: Recording, settings: Settings) -> Finding:
     for rows in by_key.values():
         settings.limits.check()
         one = check(found.only(rows), settings)
-        summary = one.summary and f"{one.summary} for key {found.keys[rows[0]]!r:.40}"
+        if one is NOTHING_CHECKED:
+            continue
+        summary = one.summary and f"{one.summary} for key {shown(found.keys[rows[0]])}"
         findings.append(replace(one, summary=summary, rows=tuple(rows[at] for at in one.rows)))
+    if not findings:
+        return NOTHING_CHECKED
+    if unread := len(by_key) - len(findings):
+        findings.append(Finding(True, notes=(f"no read succeeded for {unread:,} of the keys",)))
     worst = min(findings, key=lambda each: (False, None, True).index(each.holds))
     notes = dict.fromkeys(note for each in findings for note in each.notes)
     return replace(worst, notes=tuple(notes)[:5])

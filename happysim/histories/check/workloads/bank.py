@@ -13,6 +13,7 @@ from fractions import Fraction
 from typing import Any
 
 from happysim.histories.check.workloads.finding import (
+    NOTHING_CHECKED,
     Finding,
     Settings,
     completed,
@@ -20,14 +21,14 @@ from happysim.histories.check.workloads.finding import (
     listed,
 )
 from happysim.histories.fields.typed import MapValue
-from happysim.histories.recording import FileError, Recording
+from happysim.histories.recording import FileError, Recording, shown
 
 
 def check_bank(found: Recording, settings: Settings) -> Finding:
     """Check the balances of every successful read."""
     reads = {row: _balances(found, row) for row in settings.limits.each(completed(found, "read"))}
     if not reads:
-        return Finding(True, notes=("no read succeeded, so nothing was checked",))
+        return NOTHING_CHECKED
     wrong = _malformed(found, reads) or _wrong_total(found, reads, settings.total)
     if wrong is not None:
         return wrong
@@ -46,10 +47,18 @@ def _balances(found: Recording, read: int) -> dict[str, Any]:
     result = found.results[read]
     if result is not None and not isinstance(result, MapValue | tuple):
         raise FileError.at(
-            found.lines[read], f"a read of a bank returned {result!r:.60}, not a map of balances"
+            found.lines[read], f"a read of a bank returned {shown(result)}, not a map of balances"
         )
     pairs = result if isinstance(result, MapValue) else enumerate(result or ())
-    return {str(account): balance for account, balance in pairs}
+    made = {str(account): balance for account, balance in pairs}
+    for account, balance in made.items():
+        if balance is not None and type(balance) not in (int, float, Decimal, Fraction):
+            raise FileError.at(
+                found.lines[read],
+                f"the balance of account {shown(account)} is {shown(balance)}, not a number"
+                + "; --values loose reads numbers in quotes" * isinstance(balance, str),
+            )
+    return made
 
 
 def _is_amount(value: Any) -> bool:
@@ -73,7 +82,7 @@ def _malformed(found: Recording, reads: dict[int, dict[str, Any]]) -> Finding | 
             return Finding(False, "unexpected account", (row,), why)
         for account, balance in balances.items():
             if not _is_amount(balance):
-                why = f"{start} shows {balance!r:.40} in account {account:.40}."
+                why = f"{start} shows {shown(balance)} in account {account}."
                 return Finding(False, "missing balance", (row,), why)
     return None
 

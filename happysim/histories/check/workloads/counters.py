@@ -10,10 +10,15 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from itertools import accumulate
 from math import inf
-from typing import Any
 
-from happysim.histories.check.workloads.finding import Finding, Settings, completed, counted
-from happysim.histories.recording import FAIL, FileError, Recording
+from happysim.histories.check.workloads.finding import (
+    NOTHING_CHECKED,
+    Finding,
+    Settings,
+    completed,
+    counted,
+)
+from happysim.histories.recording import FAIL, FileError, Recording, shown
 
 _SHOWN = 3  # adds
 _SUMS_MAX = 1_000_000
@@ -25,15 +30,21 @@ def _adds(found: Recording) -> list[int]:
     for row in rows:
         if type(found.values[row]) is not int:
             raise FileError.at(
-                found.lines[row], f"a counter adds whole numbers, not {found.values[row]!r:.60}"
+                found.lines[row], f"a counter adds whole numbers, not {shown(found.values[row])}"
             )
     return [row for row in rows if found.outcomes[row] != FAIL]
 
 
-def _value(found: Recording, read: int) -> Any:
-    """Return the number that a read returned, or None. Nil is a counter that does not exist."""
+def _value(found: Recording, read: int) -> int:
+    """Return the number that a read returned. Nil is a counter that does not exist."""
     result = found.results[read]
-    return 0 if result is None else result if type(result) is int else None
+    if result is not None and type(result) is not int:
+        raise FileError.at(
+            found.lines[read],
+            f"a read returned {shown(result)}, but a counter's read is a whole number, and a set's "
+            "is a collection such as [1, 2]; --values loose accepts numbers in quotes, and 1.0",
+        )
+    return result or 0
 
 
 def _sums(found: Recording, rows: Sequence[int], is_certain: bool) -> Callable[[int], int]:
@@ -59,15 +70,17 @@ def check_bounds(found: Recording, settings: Settings) -> Finding:
         low = initial + must_up(read) + may_down(read)
         high = initial + may_up(read) + must_down(read)
         value = _value(found, read)
-        if value is None or not low <= value <= high:
+        if not low <= value <= high:
             wrong.append((read, low, high))
     if not wrong:
-        return Finding(True, notes=() if reads else ("no read succeeded, so nothing was checked",))
+        if "read" not in found.kinds:  # a test of adds alone, which Jepsen calls valid
+            return Finding(True, notes=("the history has no reads, so nothing was checked",))
+        return Finding(True) if reads else NOTHING_CHECKED
     read, low, high = wrong[0]
     before = [row for row in adds if found.invoked[row] <= found.returned[read]]
     allowed = f"{low}" if low == high else f"between {low} and {high}"
     why = (
-        f"The read on line {found.lines[read]} returned {found.results[read]!r:.40}, but after "
+        f"The read on line {found.lines[read]} returned {shown(found.results[read])}, but after "
         f"{counted(len(before), 'add')} the counter must be {allowed}."
     )
     made = _violation(f"{counted(len(wrong), 'read')} out of bounds", before, read, why)
@@ -83,6 +96,7 @@ def check_final_reads(found: Recording, settings: Settings) -> Finding:
     If no read is marked, the last read of each client counts if it began after all adds.
     """
     adds, reads = _adds(found), completed(found, "read")
+    values = {read: _value(found, read) for read in reads}
     final = [read for read in reads if read in found.final]
     if not found.final:
         ends = (found.returned[row] or found.invoked[row] for row in adds)
@@ -101,12 +115,12 @@ def check_final_reads(found: Recording, settings: Settings) -> Finding:
                 return Finding(
                     None, f"the indeterminate adds have over {_SUMS_MAX:,} possible sums"
                 )
-    wrong = [read for read in final if _value(found, read) not in sums]
+    wrong = [read for read in final if values[read] not in sums]
     if not wrong:
         return Finding(True)
     why = (
-        f"The final read on line {found.lines[wrong[0]]} returned {found.results[wrong[0]]!r:.40}, "
-        f"but the sum of {counted(len(certain), 'acknowledged add')} is {total}"
+        f"The final read on line {found.lines[wrong[0]]} returned {values[wrong[0]]}"
+        f", but the sum of {counted(len(certain), 'acknowledged add')} is {total}"
     )
     if len(certain) < len(adds):
         why += f", and no choice of {counted(len(adds) - len(certain), 'indeterminate add')} fits"

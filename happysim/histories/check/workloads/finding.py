@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from happysim.histories.recording import Recording
+from happysim.histories.recording import Recording, shown
 from happysim.spec.linearizability.limits import Limits
 
 _LISTED = 5
@@ -45,6 +45,9 @@ class Finding:
     notes: tuple[str, ...] = ()
 
 
+NOTHING_CHECKED = Finding(None, "no read succeeded, so nothing was checked")
+
+
 def completed(found: Recording, kind: str) -> list[int]:
     """Return the rows of the successful calls of one kind, in order of completion."""
     rows = enumerate(zip(found.kinds, found.returned, strict=True))
@@ -54,8 +57,8 @@ def completed(found: Recording, kind: str) -> list[int]:
 
 def listed(values: Sequence[Any]) -> str:
     """Return the first few of `values` as text."""
-    shown = ", ".join(f"{each!r:.40}" for each in values[:_LISTED])
-    return shown + (f" and {len(values) - _LISTED:,} more" if len(values) > _LISTED else "")
+    text = ", ".join(map(shown, values[:_LISTED]))
+    return text + (f" and {len(values) - _LISTED:,} more" if len(values) > _LISTED else "")
 
 
 def counted(count: int, name: str) -> str:

@@ -3,9 +3,8 @@
 An element is *known* once its add is acknowledged or, in `set-full`, a read returns it. A read
 that begins later and lacks it is *stale*. The element is *lost* if that is the last read.
 
-**Deviates** from Jepsen in three ways. `set` does not count an add as lost if it overlaps the last
-read; the verdict is unknown. `set-full` also rejects an element that nobody tried to add. It also
-treats every read that Maelstrom marks as final as a last read.
+**Deviates** from Jepsen in two ways. `set` does not count an add as lost if it overlaps the last
+read; the verdict is unknown. `set-full` also rejects an element that nobody tried to add.
 """
 
 from __future__ import annotations
@@ -13,7 +12,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from functools import partial
 
 from happysim.content.freeze import Frozen, thaw
 from happysim.histories.check.workloads.finding import (
@@ -23,8 +21,8 @@ from happysim.histories.check.workloads.finding import (
     counted,
     listed,
 )
-from happysim.histories.fields.typed import SetValue
-from happysim.histories.recording import FAIL, FileError, Recording
+from happysim.histories.fields.typed import MapValue, SetValue
+from happysim.histories.recording import FAIL, FileError, Recording, shown
 from happysim.spec.transactions.transaction import content, contents
 
 _NEVER_READ = Finding(None, "the set was never read")
@@ -41,6 +39,7 @@ class _Set:
             for row, kind in enumerate(found.kinds)
             if kind != "read"
         }
+        self._check_types()
         self.known: dict[Frozen, int] = {}
         for row in completed(found, "add") + completed(found, "broadcast"):
             self.known.setdefault(content(found.values[row]), row)
@@ -48,12 +47,23 @@ class _Set:
     def elements(self, read: int) -> list[Frozen]:
         """Return the elements that a read returned."""
         self.limits.check()
-        result = self.found.results[read]
-        if result is not None and not isinstance(result, tuple | SetValue):
-            raise FileError.at(
-                self.found.lines[read], f"a read of a set returned {result!r:.60}, not a collection"
-            )
-        return contents(result or ())
+        return contents(self.found.results[read] or ())
+
+    def _check_types(self) -> None:
+        """Raise `FileError` for a read that is not a collection of elements."""
+        found, nested = self.found, {tuple, SetValue, MapValue}
+        is_flat = nested.isdisjoint(type(found.values[row]) for row in self.attempted.values())
+        for read in self.reads:
+            result = found.results[read]
+            is_collection = isinstance(result, tuple | SetValue)
+            if is_collection and is_flat and self.attempted:
+                is_collection = type(next(iter(result), None)) not in nested
+            if result is not None and not is_collection:
+                raise FileError.at(
+                    found.lines[read],
+                    f"a read of a set returned {shown(result)}, not a collection of its elements, "
+                    "such as [1, 2]",
+                )
 
     def is_before(self, first: int, second: int) -> bool:
         """Return whether one call returned before another was invoked."""
@@ -69,7 +79,7 @@ class _Set:
         lines, proof = self.found.lines, self.known[missing[0]]
         verb = "read" if self.found.kinds[proof] == "read" else "added"
         why = (
-            f"Line {lines[proof]} {verb} {thaw(missing[0])!r:.40}, but the later read on line "
+            f"Line {lines[proof]} {verb} {shown(thaw(missing[0]))}, but the later read on line "
             f"{lines[read]} does not contain it."
         )
         if len(missing) > 1:
@@ -110,6 +120,8 @@ def check_final_set(found: Recording, settings: Settings) -> Finding:
     if late := len(calls.known.keys() - present):
         why = f"no read began after the add of {counted(late, 'element')} was acknowledged"
         return Finding(None, f"{why}; end the run with a read")
+    if not present:
+        return Finding(None, "no add succeeded, so nothing was checked")
     return Finding(True, notes=calls.failed_notes(present))
 
 
@@ -140,6 +152,12 @@ def check_full_set(
         line = found.lines[stale.rows[-1]]
         note = f"some reads are stale, first on line {line}; --contract linearizable rejects that"
         notes[note] = None
+        for read in filter(found.final.__contains__, calls.reads):
+            if lacks := calls.missing(read, set(calls.elements(read))):
+                text = listed([*map(thaw, lacks)])
+                note = f"the final read on line {found.lines[read]} lacks {text}"
+                notes[f"{note}; Jepsen allows this, because the last read is complete"] = None
+                break
     made = Finding(True, notes=(*notes, *calls.failed_notes(seen)))
     return made if seen else replace(made, holds=None, summary="no read returned an element")
 
@@ -159,16 +177,12 @@ def _note_known(calls: _Set, read: int, new: Sequence[Frozen]) -> None:
 
 
 def _lost(calls: _Set) -> Iterator[Finding]:
-    """Yield a violation for each last read that lacks a known element."""
+    """Yield a violation if the last read lacks a known element."""
     invoked = calls.found.invoked
     latest = max(invoked[read] for read in calls.reads)
     last = [read for read in calls.reads if invoked[read] == latest]
-    absence = partial(calls.absence, "lost")
     if lost := calls.missing(last[0], {each for read in last for each in calls.elements(read)}):
-        yield absence(last[0], lost)
-    for read in calls.reads:
-        if read in calls.found.final and (lost := calls.missing(read, set(calls.elements(read)))):
-            yield absence(read, lost)
+        yield calls.absence("lost", last[0], lost)
 
 
 def _stale(calls: _Set) -> Finding | None:
