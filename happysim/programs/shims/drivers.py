@@ -122,6 +122,8 @@ def _interceptor(name: str, library: str) -> Any:
     _in_libc(name, count)
 
     def call(*args: int) -> int:
+        if is_emulated:
+            libpq.set_error_aside()
         if is_emulated and (loop := _served_loop()) and libpq.is_emulated(name, args):
             made, args = libpq.Call(loop, name, args), ()
             return made.run()

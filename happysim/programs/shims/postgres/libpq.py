@@ -66,6 +66,15 @@ class _Caught(threading.local):
 
 
 _caught = _Caught()
+_raise_pending = ctypes.pythonapi["PyErr_Occurred"]
+
+
+def set_error_aside() -> None:
+    """Take the exception that a driver has set before it called libpq: no Python runs with it."""
+    try:
+        _raise_pending()
+    except BaseException as error:
+        _caught.error = _caught.error or error
 
 
 def raise_caught() -> None:
@@ -137,7 +146,7 @@ class Call:
         except (Gone, Exception) as error:
             if not isinstance(error, Gone) and self.loop.refused is None:
                 self.loop.refused = rejection(self.loop.start.name, error)
-            _caught.error = error
+            _caught.error = _caught.error or error
             ctypes.set_errno(errno.EIO)
         return -1
 

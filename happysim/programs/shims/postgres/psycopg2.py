@@ -10,7 +10,7 @@ import sys
 import weakref
 from collections.abc import Callable
 from functools import cache, partial, update_wrapper
-from typing import Any
+from typing import Any, cast
 
 from happysim.programs.heap.fingerprint import Opaque, tell_by
 from happysim.programs.shims.postgres import libpq
@@ -79,11 +79,27 @@ def _locked(around: Around, real: Any, owner: Any, args: Any, how: dict[str, Any
         libpq.raise_caught()
 
 
-def _connect(around: Around, real: Any, dsn: str, *args: Any, **how: Any) -> Any:
+@cache
+def _closing_itself(kind: type) -> type:
+    """psycopg2 closes a lost connection even while an exception is set. A finalizer saves that."""
+
+    def finalize(connection: Any) -> None:
+        getattr(super(made, connection), "__del__", int)()
+        if not _base("connection").closed.__get__(connection):
+            _base("connection").close(connection)
+
+    made: Any = type(kind.__name__, (kind,), {"__del__": finalize, "__module__": kind.__module__})
+    return cast(type, made)
+
+
+def _connect(
+    around: Around, real: Any, dsn: str, connection_factory: Any = None, **how: Any
+) -> Any:
     extensions = sys.modules["psycopg2.extensions"]
     dsn = extensions.make_dsn(dsn, **libpq.overrides(extensions.parse_dsn(dsn)))
+    kind = connection_factory or _base("connection")
     try:
-        made = real(dsn, *args, **how)
+        made = real(dsn, _closing_itself(kind) if isinstance(kind, type) else kind, **how)
     finally:
         libpq.raise_caught()
     around.at_end.append(partial(_close, weakref.ref(made)))

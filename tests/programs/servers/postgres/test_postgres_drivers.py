@@ -300,6 +300,27 @@ def test_two_threads_can_share_a_connection_of_psycopg2():
     assert found == {(None, ("ab",)), (None, ("ba",))}
 
 
+def raise_through_psycopg2():
+    class Unreadable(io.StringIO):
+        def write(self, text):
+            raise KeyError
+
+    def fail():
+        psycopg2.connect(URL).cursor().execute("insert into log default values; select 1 / 0")
+
+    with suppress(psycopg2.DataError):
+        fail()
+    with suppress(ZeroDivisionError):
+        [psycopg2.connect(URL), 1 / 0]
+    with closing(psycopg2.connect(URL)) as db, suppress(KeyError):
+        db.cursor().copy_expert("copy wallet to stdout", Unreadable())
+    return "survived"
+
+
+def test_psycopg2_may_close_a_connection_while_an_exception_is_set():
+    assert outcomes(raise_through_psycopg2) == {("survived",)}
+
+
 # -- fingerprints --------------------------------------------------------------------------------
 
 
