@@ -47,7 +47,8 @@ def property_of(module: ModuleType, kind: Any, as_workers: bool, fixed: bool) ->
         if as_workers:
             workers = [program(name, module.worker, name, fixed) for name in module.WORKERS]
             return World.of(server(kind, "db", module.setup), *workers, faults=faults)
-        main = program("main", module.main, fixed, preemptions=int("two lines" in shows))
+        options = {"preemptions": int("two lines" in shows), "droppable": ["worker"]}
+        main = program("main", module.main, fixed, **options)
         return World.of(*[server(kind, "db")] if kind else [], main, faults=faults)
 
     @quiescent(scenario)

@@ -55,6 +55,7 @@ class Start:
     is_plain: bool = False
     preemptions: int = 0
     cancellable: tuple[str, ...] = ()
+    droppable: tuple[str, ...] = ()
     reorders_timers: bool = True
     real_clocks: RealClocks | None = None
     # Of a real server: its `Machine`. `main` then runs a function against one of its states.

@@ -48,6 +48,7 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     daemon: bool = False,
     preemptions: int = 0,
     cancellable: Sequence[str] = (),
+    droppable: Sequence[str] = (),
     reorder_timers: bool = True,
     real_clocks: bool = False,
     shutdown_after: float | tuple[float, float] | None = None,
@@ -114,6 +115,9 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
             default is the tasks that your code created, those in which a server or a task group
             runs your coroutine, and the requests of an ASGI app. That excludes the main task, a
             library's own tasks, and the inner tasks of `shield` and `wait_for`.
+        droppable: The names of the functions inside which `Faults(drops=...)` may lose a request to
+            a real server, or its reply. The default is everywhere. Use it to spare the code that
+            sets a test up and checks its result.
         reorder_timers: Whether timers that are due together may fire in any order. If False, they
             fire in the order in which they were set.
         real_clocks: Whether the clocks start at the real time of this call, and never return the
@@ -136,10 +140,9 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     for option, value in counts.items():
         if (type(value) is not int or value < 0) and (option, value) != ("overlaps", math.inf):
             raise ProtocolError(f"{where}: {option}={value!r}; expected an integer of at least 0")
-    if isinstance(cancellable, str) or not all(type(each) is str for each in cancellable):
-        raise ProtocolError(
-            f'{where}: cancellable={cancellable!r}; expected a list, such as ["fetch"]'
-        )
+    for option, names in ("cancellable", cancellable), ("droppable", droppable):
+        if isinstance(names, str) or not all(type(each) is str for each in names):
+            raise ProtocolError(f'{where}: {option}={names!r}; expected a list, such as ["fetch"]')
     least, most = (round(each * US_PER_S) for each in seconds_pair(latency, f"{where}, latency"))
     slow = slow if isinstance(slow, Mapping) else {EVERYWHERE: slow} if slow else {}
     longer = {
@@ -174,6 +177,7 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
         is_plain=not inspect.iscoroutinefunction(main),
         preemptions=preemptions,
         cancellable=tuple(cancellable),
+        droppable=tuple(droppable),
         reorders_timers=reorder_timers,
         real_clocks=surrounded(None, _real_clocks) if real_clocks else None,
     )

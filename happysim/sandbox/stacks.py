@@ -156,17 +156,26 @@ def remembering(values: Generator[Any, None, None]) -> Generator[Any, None, None
             yield each
 
 
+def is_collecting(frame: FrameType, inner: FrameType) -> bool:
+    """Return whether `frame` calls `list` or the like on the generator that runs in `inner`."""
+    site = _sites(frame.f_code).get(frame.f_lasti) if is_supported() else None
+    if site is None or site.name not in _CALLS:
+        return False
+    if type(callee := _callee(frame, site)) is not type or callee not in _COLLECTIONS:
+        return False
+    (argument,) = _slots(frame, site.alive + 2, site.alive + 3)
+    return type(argument) is types.GeneratorType and argument.gi_frame is inner
+
+
 def _is_clear(frame: FrameType, site: _Site, inner: FrameType) -> bool:
     """Return whether the C code between `frame` and `inner`, if any, has no state of its own."""
     if site.name in _CALLS:
         # A call from Python to Python has taken its operands off the stack.
         if 0 <= _top(frame) <= site.alive:
             return True
-        callee = _callee(frame, site)
-        if inner.f_code is remembering.__code__ and type(callee) is type and callee in _COLLECTIONS:
-            (argument,) = _slots(frame, site.alive + 2, site.alive + 3)
-            return type(argument) is types.GeneratorType and argument.gi_frame is inner
-        return _is_stateless(callee, frame, inner)
+        if inner.f_code is remembering.__code__ and is_collecting(frame, inner):
+            return True
+        return _is_stateless(_callee(frame, site), frame, inner)
     if site.name == "FOR_ITER":
         (iterator,) = _slots(frame, site.alive - 1, site.alive)
         return type(iterator) in _GENERATORS or not is_in_c(type(iterator))

@@ -55,6 +55,8 @@ class ServerEndpoint(Endpoint):
     has_asked = is_owed = subscribes = was_polled = False
     # Whether its server may hold state for it, and how many requests await their replies.
     has_session, unanswered = False, 0
+    # Whether its last request came from outside the functions that `droppable` names.
+    is_spared = False
     decoder: tls.Decoder | None = None
 
     @property
@@ -130,6 +132,8 @@ class ServerEndpoint(Endpoint):
         self.subscribes = self.subscribes or machine.kind.subscribes(request)
         self.has_session = self.has_session or machine.kind.opens_session(request)
         self.unanswered += not self.has_session
+        if names := self.network.loop.start.droppable:
+            self.is_spared = not any(each.f_code.co_name in names for each in callers())
         line = _line(self.network.loop)
         self.network.send(Packet(packets.DATA, self.far, packed(self.handshake, request), line))
 

@@ -90,18 +90,31 @@ class ServedChange(PausingChange):
         self._take_over(name, step)
         for reply in step.sent:
             flying = [each.packet for each in self.timeline.events]
-            if not self._is_busy and reply in flying and self._is_alone(reply):
+            is_due = not self._is_busy and reply in flying and not self._may_drop(reply)
+            if is_due and self.is_alone(reply):
                 self.happen(flying.index(reply))
 
-    def _is_alone(self, reply: Packet) -> bool:
-        """Return whether nothing can happen to the receiver of `reply` before it arrives."""
+    def _may_drop(self, reply: Packet) -> bool:
+        return self._has("drops") and reply.end not in self.programs[reply.end.client].waits.spared
+
+    def is_alone(self, reply: Packet) -> bool:
+        """Return whether other events commute with the arrival and with the loss of `reply`.
+
+        A reply to a blocked thread only makes that thread's wake-up pending, which is an event too.
+        """
         name = reply.end.client
         start, local = self.states[name].start, self.programs[name]
         may_crash = self._has("crashes") and name in start.faults.crashable
         may_stall = self._has("pauses") and local.waits.reads_clock
-        if may_crash or may_stall or start.cuts or start.cancels or not local.waits.has_one_source:
+        if may_crash or may_stall or start.cuts or start.cancels or self._has("partitions"):
             return False
-        if self._has("drops") or self._has("partitions") or self.is_paused(name):
+        on_link = [each for each in self._packets() if each.end in (reply.end, reply.end.other)]
+        is_pipelined = any(_is_request(each, start) for each in on_link)
+        if self.is_paused(name) or (is_pipelined and self._may_drop(reply)):
+            return False
+        if reply.end in local.waits.blocked:
+            return next(each for each in on_link if each.end == reply.end) == reply
+        if not local.waits.has_one_source:
             return False
         rivals = [self.timeline.event(at).packet for at in self.timeline.enabled(name)]
         flying = [e for e in self._packets() if e.end.client == name and e.end != reply.end.other]
@@ -219,11 +232,28 @@ class ServedSystem(PausingSystem):
             self._check_rest(moment)
             faults = [*self._faults(moment)]
             return [*[(ENDS, ServedChange.rest)] * bool(faults), *faults]
-        return super()._options(moment)
+        options = super()._options(moment)
+        return (self._of_lone_reply(moment, options) if self.faults.drops else []) or options
+
+    def _of_lone_reply(self, moment: Moment, options: list[Any]) -> list[Any]:
+        """Return the arrival and the loss of a reply that commutes with all other `options`."""
+        if any(each.is_busy for each in moment.programs):
+            return []
+        of_packets = [each for each in options if each[1] in (Change.happen, Change.drop)]
+        change = ServedChange(self.states, moment, Picks.__new__(Picks))  # It takes no step.
+        for _, _, at in of_packets:
+            packet = moment.timeline.event(at).packet
+            is_reply = packet and packet.end.server in self._servers and not packet.end.serves
+            if is_reply and change.is_alone(packet):
+                return [each for each in of_packets if each[2] == at]
+        return []
 
     def _faults_of_packet(
         self, moment: Moment, packet: Packet, text: str, at: int
     ) -> Iterator[Any]:
+        client = moment.programs[self._world.names.index(packet.end.client)]
+        if packet.end._replace(serves=False) in client.waits.spared:
+            return
         if packet.end.owner not in self._servers:
             yield from super()._faults_of_packet(moment, packet, text, at)
         else:
@@ -253,6 +283,11 @@ class ServedSystem(PausingSystem):
 
     def assumptions(self) -> list[str]:
         found = super().assumptions()
+        found += [
+            f"program {name} lost requests and replies only inside {', '.join(names)}"
+            for name in self.states
+            if (names := self._start(name).droppable)
+        ]
         for name, each in self._servers.items():
             least, most = each.start.latency
             found.append(

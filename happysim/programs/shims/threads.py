@@ -7,8 +7,9 @@ import concurrent.futures.thread
 import queue
 import sys
 import threading
-from collections.abc import Callable
-from concurrent.futures import Future
+from collections.abc import Callable, Generator
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import closing
 from functools import partial
 from typing import Any
 
@@ -16,10 +17,11 @@ from happysim.programs.errors import is_assertion
 from happysim.programs.frames import is_aside
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
 from happysim.programs.threads.executor import WORKERS
+from happysim.programs.threads.locks import unswitched
 from happysim.programs.threads.switching import Threads
 from happysim.programs.threads.thread import Wait
 from happysim.sandbox.intercept import here, surrounded
-from happysim.sandbox.stacks import remembering
+from happysim.sandbox.stacks import is_collecting, remembering
 
 _WORKERS_TO_JOIN: Any = vars(concurrent.futures.thread)["_threads_queues"]
 
@@ -163,6 +165,36 @@ def _adopt(around: Around, pool: Any) -> None:
     vars(pool).update(fresh)
 
 
+def _map(around: Around, real: Any, pool: Any, function: Any, *items: Any, **how: Any) -> Any:
+    """Submit all jobs in one step, unless code runs in between or may tell the workers apart."""
+    is_plain = all(type(each) in (list, tuple, range) for each in items)
+    if is_plain and not around.loop.keeps_workers and type(pool) is ThreadPoolExecutor:
+        results = unswitched(real, pool, function, *items, **how)
+        around.locks.switch()
+    else:
+        results = real(pool, function, *items, **how)
+    return remembering(_results(around, results))
+
+
+def _results(around: Around, results: Any) -> Generator[Any, None, None]:
+    """Yield `results`. If `list` collects them, no code runs in between, so none needs a switch."""
+    with closing(results):
+        while True:
+            is_collected = is_collecting(sys._getframe(2), sys._getframe(1))
+            found = unswitched(_next, results) if is_collected else _next(results)
+            if not found:
+                break
+            yield found.pop()
+    if is_collected:
+        around.locks.switch()
+
+
+def _next(results: Any) -> list[Any]:
+    for each in results:
+        return [each]
+    return []
+
+
 def _set_exception(around: Around, real: Any, future: Any, exception: Any) -> None:
     if is_assertion(exception):
         around.loop.threads.failed.append(future)
@@ -222,8 +254,8 @@ STAND_INS: dict[str, Callable[..., Any]] = {
     "threading:active_count": lambda around, real: len(_enumerate(around, real)),
     "concurrent.futures.thread:ThreadPoolExecutor.__init__": _executor,
     "concurrent.futures.thread:ThreadPoolExecutor.submit": _submit,
-    "concurrent.futures:Executor.map": lambda around, real, *a, **k: remembering(real(*a, **k)),
     "concurrent.futures.thread:ThreadPoolExecutor.shutdown": _shutdown,
+    "concurrent.futures:Executor.map": _map,
     "concurrent.futures:Future.__init__": _number,
     "concurrent.futures:Future.set_exception": _set_exception,
     "concurrent.futures._base:_AcquireFutures.__init__": _lock_order,

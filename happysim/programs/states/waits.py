@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 from happysim.programs.clock import CLOCK_WORDS, EXACTLY
 from happysim.programs.frames import frames_of, package_of
 from happysim.programs.net.server_link import ServerEndpoint
+from happysim.programs.packets import End
 from happysim.programs.threads.thread import ProgramThread
 
 
@@ -24,16 +25,20 @@ class Waits(NamedTuple):
     is_concurrent: bool = False
     # Whether its code may read a clock, and so notice a pause.
     reads_clock: bool = False
+    # Its connections to servers on which a thread is blocked, and those that `drops` spares.
+    blocked: frozenset[End] = frozenset()
+    spared: frozenset[End] = frozenset()
 
 
 def waits_of(loop: Any, keys: list[int]) -> Waits:
     """Describe the pending events `keys` of `loop`."""
     drivers = {name for each in loop.start.servers.values() for name in each.kind.drivers}
     ends = loop.network.ends.values()
-    links = [each for each in ends if type(each) is ServerEndpoint]
+    links = [each for each in ends if isinstance(each, ServerEndpoint)]
     is_owed = any(each.is_owed for each in links)
     pending = [loop.pending[key] for key in keys]
     sources = len(loop.network.bound) + len(ends) - sum(not each.expects_data for each in links)
+    awaited = [getattr(each.is_ready, "__self__", None) for each in loop.threads.all]
     return Waits(
         tuple(held.title if type(held) is ProgramThread else "" for _, held in pending),
         tuple(
@@ -42,6 +47,8 @@ def waits_of(loop: Any, keys: list[int]) -> Waits:
         sources == 1,
         len(loop.threads.all) > 1 or sum(not each.done() for each in loop.tasks) > 1,
         loop.clock.looks == EXACTLY or not CLOCK_WORDS.isdisjoint(loop.words),
+        frozenset(each.far.other for each in links if each in awaited and each.reader is None),
+        frozenset(each.far.other for each in links if each.is_spared),
     )
 
 

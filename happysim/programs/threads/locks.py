@@ -195,11 +195,18 @@ def _has_item(items: deque[Any], waiting: list[int], number: int) -> bool:
     return number in waiting[: len(items)]
 
 
+def unswitched(function: Callable[..., Any], /, *args: Any, **how: Any) -> Any:
+    """Call `function`, whose locks no other code can see. So they only block."""
+    return function(*args, **how)
+
+
 def is_called_by_user(frame: FrameType | None) -> bool:
     """Return whether the user's code, or a library's, has called the primitive in `frame`."""
     while frame is not None:
         module = frame.f_globals.get("__name__", "")
         if module in _TRANSPARENT and frame.f_code.co_qualname in _INNER:
+            return False
+        if frame.f_code is unswitched.__code__:
             return False
         if module not in _TRANSPARENT and not module.startswith("happysim."):
             return is_followed(module)

@@ -48,6 +48,7 @@ union all select relname, is_write, text from pg_class c, (
         )) from pg_attribute, pg_type t
         where t.oid = atttypid and t.oid > 16383 and attrelid > 16383 and typtype = 'd'
 ) found(owner, is_write, text) where c.oid = owner
+union select proname, false, 'volatile' from pg_proc where provolatile = 'v'
 union all select '', false, tgfoid::regproc::text from pg_trigger
     where tginitdeferred and not tgisinternal
 union all select '', false, array_to_string(setconfig, ';') from pg_db_role_setting

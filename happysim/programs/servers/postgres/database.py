@@ -20,7 +20,7 @@ from happysim.programs.servers.postgres.backend import Rest
 from happysim.programs.servers.postgres.catalog import Catalog
 from happysim.programs.servers.postgres.cluster import Cluster
 from happysim.programs.servers.postgres.session import DEADLOCK, IDLE, SLEEP, Saved, Session
-from happysim.programs.servers.postgres.sql_text import BEGIN, Isolation, isolation_in, traits_of
+from happysim.programs.servers.postgres.sql_text import BEGIN, CONSTANT, SELECT, Isolation, isolation_in, traits_of
 
 _GRANTED = "granted"
 _FIRST_USER_OID = 16384
@@ -38,6 +38,8 @@ _NOTES = {
 class Kind(enum.Enum):
     """How an input bears on other sessions. All but the last have neither waited nor failed."""
 
+    # It reads no table, in a transaction that has its snapshot already.
+    NOTHING = enum.auto()
     # It takes no snapshot and no lock, and releases none: BEGIN, or the end of an idle session.
     PRIVATE = enum.auto()
     # It has read or prepared, or ended a transaction that has done nothing else.
@@ -177,6 +179,7 @@ class Database:
         kinds = b"".join(kind for kind, _ in found)
         if wire.CALL in kinds:
             raise ServerError("large objects and fast-path calls are not supported; use bytea")
+        prepared = dict(session.prepared)
         sql, values = session.statements_in(found)
         traits = traits_of(
             sql, values, self.catalog.used_by(self.recent_ddl + sql) + self.recent_ddl
@@ -205,11 +208,17 @@ class Database:
             outcome.reads_clock |= session.is_timed
         if backend.rest is Rest.LOCKED and has_locks:  # It may become part of a deadlock.
             outcome.reads_clock = session.is_wait_timed = True
+        had_snapshot, is_open = session.has_snapshot, backend.status == wire.IN_TRANSACTION
+        is_kept = is_open and not _ends_transaction(said)
+        session.has_snapshot = is_kept and (had_snapshot or bool(SELECT.match(sql)))
+        is_unnamed = backend.is_synced and prepared == session.prepared
         has_failed = any(kind == wire.ERROR for kind, _ in said)
         if session.is_waiting or session.listens or self.recent_ddl or has_failed:
             outcome.kind = Kind.OTHER
         elif was_idle and BEGIN.fullmatch(sql) and kinds == wire.QUERY:
             outcome.kind = Kind.PRIVATE
+        elif is_read and had_snapshot and is_unnamed and CONSTANT.match(sql):
+            outcome.kind = Kind.NOTHING
         elif session.is_reader or (is_read and not _ends_transaction(said)):
             outcome.kind = Kind.READ
         else:

@@ -330,6 +330,8 @@ class Postgres(Engine):
             is_gone = session and session.is_reader and session not in database.sessions
             if is_gone and passes and not database.has_waited and given.end not in had_state:
                 continue
+            if kind is Kind.NOTHING and not outcome.reads_clock:
+                continue
             if kind is not Kind.PRIVATE and kind not in passes:
                 readers = [x for x in held if x is not session and Kind.READ in dict(held[x])]
                 ordered += sorted(ascii(held.pop(each)) for each in readers)

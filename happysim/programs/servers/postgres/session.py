@@ -56,6 +56,7 @@ class Session:
         self.is_closed = self.has_temporary = self.has_ddl = self.is_granted = False
         # Whether it has only read since it was opened; whether its transaction has an exact time.
         self.is_reader, self.is_timed = True, False
+        self.has_snapshot = False
         # The requests that have arrived while it waits, and what the current one may do.
         self.backlog: list[bytes] = []
         self.traits: Traits | None = None

@@ -44,10 +44,10 @@ _SHARED_DDL = re.compile(
 )
 _DEFINITION = re.compile(r"\bcreate\s+(or\s+replace\s+)?(function|procedure|view)\b", _FLAGS)
 BEGIN = re.compile(r"\s*(begin|start\s+transaction)[a-z\s,]*;?\s*", _FLAGS)
-_READ = re.compile(r"\s*(select|show|commit|rollback)\b[^;]*;?\s*", _FLAGS)
-_CALL = re.compile(r"(\b\w++|\")\s*\(|\b(for|into|to|chain)\b", _FLAGS)
-_PURE = {"count", "sum", "min", "max", "avg", "coalesce", "exists", "in", "any", "and", "or", "not"}
-_PURE |= {"select", "from", "where", "on", "join", "cast", "lower", "upper", "version"}
+SELECT = re.compile(r"\s*select\b", _FLAGS)
+CONSTANT = re.compile(r"\s*(select|show)\b(?!.*\b(from|table)\b)", _FLAGS)
+_READ = re.compile(r"\s*(select|show|commit|rollback|savepoint|release)\b[^;]*;?\s*", _FLAGS)
+_NOT_READ = re.compile(r"\b(for|into|chain|prepared)\b", _FLAGS)
 
 _OUTSIDE = "it would act outside the private server"
 _DIFFERS = "its result differs between runs; remove it from the code under test"
@@ -133,9 +133,8 @@ def traits_of(sql: str, values: str, definitions: str) -> Traits:
 
 
 def _is_read(sql: str) -> bool:
-    """Return whether `sql` surely writes nothing and locks no row."""
-    calls = (name.lower() for name, _ in _CALL.findall(sql))
-    return bool(BEGIN.fullmatch(sql) or (_READ.fullmatch(sql) and _PURE.issuperset(calls)))
+    """Return whether `sql` surely writes nothing and locks no row, if it calls no volatile code."""
+    return bool(BEGIN.fullmatch(sql) or (_READ.fullmatch(sql) and not _NOT_READ.search(sql)))
 
 
 def _reject(text: str, patterns: list[tuple[re.Pattern[str], str]]) -> None:
