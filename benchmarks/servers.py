@@ -35,7 +35,7 @@ def cpu_seconds() -> float:
         with suppress(OSError):
             waiting += Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
             fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-            ticks += sum(map(int, fields[11:15])) * (pid != waiting[0])
+            ticks += sum(map(int, fields[13 if pid == waiting[0] else 11 : 15]))
     return time.process_time() + ticks / os.sysconf("SC_CLK_TCK")
 
 

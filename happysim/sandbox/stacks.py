@@ -167,6 +167,17 @@ def is_collecting(frame: FrameType, inner: FrameType) -> bool:
     return type(argument) is types.GeneratorType and argument.gi_frame is inner
 
 
+def collects_next(frame: FrameType) -> bool:
+    """Return whether `frame` passes the result of its current call to `list` or the like."""
+    sites = _sites(frame.f_code) if is_supported() else {}
+    site = sites.get(frame.f_lasti)
+    if site is None or site.name not in _CALLS:
+        return False
+    after = next((sites[at] for at in sorted(sites) if sites[at].offset > site.offset), site)
+    is_unary = after.name in _CALLS and after.alive == site.alive - 2
+    return is_unary and type(callee := _callee(frame, after)) is type and callee in _COLLECTIONS
+
+
 def _is_clear(frame: FrameType, site: _Site, inner: FrameType) -> bool:
     """Return whether the C code between `frame` and `inner`, if any, has no state of its own."""
     if site.name in _CALLS:

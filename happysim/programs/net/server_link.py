@@ -57,6 +57,8 @@ class ServerEndpoint(Endpoint):
     has_session, unanswered = False, 0
     # Whether its last request came from outside the functions that `droppable` names.
     is_spared = False
+    # Whether that request belongs to a framework's own handshake, which is no choice either.
+    is_prompt = False
     decoder: tls.Decoder | None = None
 
     @property

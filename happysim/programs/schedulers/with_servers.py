@@ -233,18 +233,19 @@ class ServedSystem(PausingSystem):
             faults = [*self._faults(moment)]
             return [*[(ENDS, ServedChange.rest)] * bool(faults), *faults]
         options = super()._options(moment)
-        return (self._of_lone_reply(moment, options) if self.faults.drops else []) or options
+        return self._independent(moment, options) or options
 
-    def _of_lone_reply(self, moment: Moment, options: list[Any]) -> list[Any]:
-        """Return the arrival and the loss of a reply that commutes with all other `options`."""
-        if any(each.is_busy for each in moment.programs):
+    def _independent(self, moment: Moment, options: list[Any]) -> list[Any]:
+        """Return the arrival and the loss of a packet that commutes with all other `options`."""
+        prompt = [end for each in moment.programs for end in each.waits.prompt]
+        if not (prompt or self.faults.drops) or any(each.is_busy for each in moment.programs):
             return []
         of_packets = [each for each in options if each[1] in (Change.happen, Change.drop)]
         change = ServedChange(self.states, moment, Picks.__new__(Picks))  # It takes no step.
         for _, _, at in of_packets:
             packet = moment.timeline.event(at).packet
             is_reply = packet and packet.end.server in self._servers and not packet.end.serves
-            if is_reply and change.is_alone(packet):
+            if packet and (change.is_alone(packet) if is_reply else packet.end in prompt):
                 return [each for each in of_packets if each[2] == at]
         return []
 

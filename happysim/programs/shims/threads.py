@@ -11,6 +11,7 @@ from collections.abc import Callable, Generator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing
 from functools import partial
+from itertools import pairwise
 from typing import Any
 
 from happysim.programs.errors import is_assertion
@@ -21,7 +22,7 @@ from happysim.programs.threads.locks import unswitched
 from happysim.programs.threads.switching import Threads
 from happysim.programs.threads.thread import Wait
 from happysim.sandbox.intercept import here, surrounded
-from happysim.sandbox.stacks import is_collecting, remembering
+from happysim.sandbox.stacks import collects_next, is_collecting, remembering
 
 _WORKERS_TO_JOIN: Any = vars(concurrent.futures.thread)["_threads_queues"]
 
@@ -169,11 +170,19 @@ def _map(around: Around, real: Any, pool: Any, function: Any, *items: Any, **how
     """Submit all jobs in one step, unless code runs in between or may tell the workers apart."""
     is_plain = all(type(each) in (list, tuple, range) for each in items)
     if is_plain and not around.loop.keeps_workers and type(pool) is ThreadPoolExecutor:
+        threads, count = around.loop.threads, len(around.loop.threads.all)
         results = unswitched(real, pool, function, *items, **how)
-        around.locks.switch()
+        for earlier, later in pairwise(threads.all[count:]):  # They are symmetric.
+            later.is_ready = partial(_has_begun, threads, earlier.face)
+        if not collects_next(sys._getframe(2)):
+            around.locks.switch()
     else:
         results = real(pool, function, *items, **how)
     return remembering(_results(around, results))
+
+
+def _has_begun(threads: Threads, face: Any) -> bool:
+    return (thread := threads.of(face)) is None or thread.strand.has_started
 
 
 def _results(around: Around, results: Any) -> Generator[Any, None, None]:

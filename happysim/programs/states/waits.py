@@ -28,6 +28,8 @@ class Waits(NamedTuple):
     # Its connections to servers on which a thread is blocked, and those that `drops` spares.
     blocked: frozenset[End] = frozenset()
     spared: frozenset[End] = frozenset()
+    # The server's ends of the connections whose next request is served before all else.
+    prompt: frozenset[End] = frozenset()
 
 
 def waits_of(loop: Any, keys: list[int]) -> Waits:
@@ -48,7 +50,8 @@ def waits_of(loop: Any, keys: list[int]) -> Waits:
         len(loop.threads.all) > 1 or sum(not each.done() for each in loop.tasks) > 1,
         loop.clock.looks == EXACTLY or not CLOCK_WORDS.isdisjoint(loop.words),
         frozenset(each.far.other for each in links if each in awaited and each.reader is None),
-        frozenset(each.far.other for each in links if each.is_spared),
+        frozenset(each.far.other for each in links if each.is_spared or each.is_prompt),
+        frozenset(each.far for each in links if each.is_prompt),
     )
 
 

@@ -20,7 +20,14 @@ from happysim.programs.servers.postgres.backend import Rest
 from happysim.programs.servers.postgres.catalog import Catalog
 from happysim.programs.servers.postgres.cluster import Cluster
 from happysim.programs.servers.postgres.session import DEADLOCK, IDLE, SLEEP, Saved, Session
-from happysim.programs.servers.postgres.sql_text import BEGIN, CONSTANT, SELECT, Isolation, isolation_in, traits_of
+from happysim.programs.servers.postgres.sql_text import (
+    BEGIN,
+    CONSTANT,
+    SELECT,
+    Isolation,
+    isolation_in,
+    traits_of,
+)
 
 _GRANTED = "granted"
 _FIRST_USER_OID = 16384
@@ -208,22 +215,26 @@ class Database:
             outcome.reads_clock |= session.is_timed
         if backend.rest is Rest.LOCKED and has_locks:  # It may become part of a deadlock.
             outcome.reads_clock = session.is_wait_timed = True
-        had_snapshot, is_open = session.has_snapshot, backend.status == wire.IN_TRANSACTION
-        is_kept = is_open and not _ends_transaction(said)
-        session.has_snapshot = is_kept and (had_snapshot or bool(SELECT.match(sql)))
-        is_unnamed = backend.is_synced and prepared == session.prepared
+        outcome.kind = self._kind(session, sql, said, is_read, was_open)
+        if was_idle and outcome.kind is Kind.READ and BEGIN.fullmatch(sql) and kinds == wire.QUERY:
+            outcome.kind = Kind.PRIVATE
+        if outcome.kind is Kind.NOTHING and (prepared != session.prepared or not backend.is_synced):
+            outcome.kind = Kind.READ
+
+    def _kind(
+        self, session: Session, sql: str, said: list[wire.Message], is_read: bool, was_open: bool
+    ) -> Kind:
+        had_snapshot, has_ended = session.has_snapshot, _ends_transaction(said)
+        is_inside = session.backend.status == wire.IN_TRANSACTION and not has_ended
+        session.has_snapshot = is_inside and (had_snapshot or bool(SELECT.match(sql)))
         has_failed = any(kind == wire.ERROR for kind, _ in said)
         if session.is_waiting or session.listens or self.recent_ddl or has_failed:
-            outcome.kind = Kind.OTHER
-        elif was_idle and BEGIN.fullmatch(sql) and kinds == wire.QUERY:
-            outcome.kind = Kind.PRIVATE
-        elif is_read and had_snapshot and is_unnamed and CONSTANT.match(sql):
-            outcome.kind = Kind.NOTHING
-        elif session.is_reader or (is_read and not _ends_transaction(said)):
-            outcome.kind = Kind.READ
-        else:
-            is_inside = was_open and backend.status != wire.IDLE and not _ends_transaction(said)
-            outcome.kind = Kind.WRITE if is_inside else Kind.COMMIT
+            return Kind.OTHER
+        if is_read and had_snapshot and CONSTANT.match(sql):
+            return Kind.NOTHING
+        if session.is_reader or (is_read and not has_ended):
+            return Kind.READ
+        return Kind.WRITE if was_open and is_inside else Kind.COMMIT
 
     # -- what a backend says ---------------------------------------------------------------------
 

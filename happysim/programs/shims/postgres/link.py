@@ -6,6 +6,7 @@ parameters and from the bytes since the last request began, so a link hashes the
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from hashlib import blake2b
 from typing import Any
@@ -18,6 +19,14 @@ from happysim.programs.net.server_link import ServerEndpoint
 from happysim.programs.shims.stand_in import stand_in
 
 _NO_KEY = wire.message(wire.KEY, bytes(8))
+# Not 0, because a fingerprint leaves out attributes that are false.
+_OVER = -1
+_VERSION = b"select pg_catalog.version()"
+_INTRODUCTION = re.compile(
+    rb"select (pg_catalog.version|current_schema)\(\)|show [a-z_ ]+|(BEGIN|ROLLBACK);?"
+    rb'|(SAVEPOINT|RELEASE) "_pg3_1"'
+    rb"|\s*SELECT\s+(typname AS name|t.oid, typarray)[^;]+pg_type[^;]+;?\s*"
+)
 _BEGUN = wire.joined([(wire.COMPLETE, b"BEGIN\0"), (wire.READY, wire.IN_TRANSACTION)])
 
 
@@ -50,6 +59,8 @@ class Link(ServerEndpoint):
     # Those since the last request, and those before it, which a driver may not have parsed yet.
     notifications = earlier_notifications = ()  # type: tuple[bytes, ...]
     is_ready = False
+    # How many more requests may belong to SQLAlchemy's introduction.
+    introductions = 16
     # Whether the next request is the driver's own BEGIN, and that BEGIN until a statement follows.
     begins, deferred = False, b""
     # For the drivers' shims: steps since the last request, requests in this call, and so on.
@@ -108,9 +119,23 @@ class Link(ServerEndpoint):
             self.deferred = wire.DEFERRED + data[1:]
             self.hear(packets.DATA, _BEGUN)
         elif found:
+            self._follow_introduction(found)
             deferred, self.deferred = self.deferred, b""
             super()._put(deferred + wire.joined(self._with_reminders(found)))
         return len(data)
+
+    def _follow_introduction(self, found: list[wire.Message]) -> None:
+        """Notice the queries by which SQLAlchemy gets to know a server. They read no user table."""
+        texts = self._statements_in(found) if self.introductions > 0 else []
+        is_known = bool(texts) and all(map(_INTRODUCTION.fullmatch, texts))
+        self.is_prompt = is_known and (self.is_prompt or texts == [_VERSION])
+        self.introductions = self.introductions - 1 if is_known else _OVER
+
+    def _statements_in(self, found: list[wire.Message]) -> list[bytes]:
+        texts = [body[:-1] for kind, body in found if kind == wire.QUERY]
+        texts += [Parse.of(body).sql for kind, body in found if kind == wire.PARSE]
+        bound = (body.split(b"\0", 2)[1] for kind, body in found if kind == wire.BIND)
+        return texts or [self.statements.get(name, Parse(name, b"")).sql for name in bound]
 
     def expect_begin(self) -> None:
         """Note that a driver may now send BEGIN, and then a statement at once.
