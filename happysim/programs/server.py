@@ -8,7 +8,8 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from happysim.errors import HappysimError, ProtocolError, ScenarioError
+from happysim.content.freeze import freeze
+from happysim.errors import FreezeError, HappysimError, ProtocolError, ScenarioError
 from happysim.programs.config import US_PER_S, RealClocks, Start, in_one_world
 from happysim.programs.engine import Engine
 from happysim.programs.errors import StartAgain
@@ -142,7 +143,11 @@ def server(
     def prepare(machine: Machine, state: State) -> State:
         state = state if before is None else before(machine, state)
         try:
-            return state if setup is None else _run(start, state, setup, ())[1]
+            return (
+                state
+                if setup is None
+                else _run(start, state, _isolation(start, state, setup, ()))[1]
+            )
         except HappysimError:
             raise
         except Exception as error:
@@ -158,7 +163,7 @@ def server(
         is_app=True,
         ownership=Ownership.of(caller),
     )
-    vars(made)["happysim_start"] = replace(start, main=partial(_result, start))
+    vars(made)["happysim_start"] = replace(start, main=partial(_result, start, {}))
     return made
 
 
@@ -173,19 +178,33 @@ async def _no_code() -> None:
     """A server runs no Python code."""
 
 
-def _result(of: Start, state: State, function: Any, arguments: tuple[Any, ...]) -> Any:
-    return _run(of, state, function, arguments)[0]
+def _result(
+    of: Start, known: dict[Any, Isolation], state: State, function: Any, arguments: tuple[Any, ...]
+) -> Any:
+    """`known` has the last isolation, which is slow to make."""
+    key = function, state.now, repr(arguments)
+    try:
+        freeze(arguments)
+    except FreezeError:  # Its `repr` may not show what it holds.
+        known.pop(key, None)
+    if key not in known:
+        known.clear()
+        known[key] = _isolation(of, state, function, arguments)
+    return _run(of, state, known[key])[0]
 
 
-def _run(of: Start, state: State, function: Any, arguments: tuple[Any, ...]) -> tuple[Any, State]:
-    """Run `function` as a program against `state`. Return its result and the next state."""
+def _isolation(of: Start, state: State, function: Any, arguments: tuple[Any, ...]) -> Isolation:
     helper = replace(
         program("setup", function, *arguments, latency=0).happysim_start,
         name=_HELPER,
         real_clocks=RealClocks(state.now * 1000, 0),
     )
-    helper, served = in_one_world([helper, replace(of, latency=(0, 0))])
-    isolation = Isolation(helper)
+    return Isolation(in_one_world([helper, replace(of, latency=(0, 0))])[0])
+
+
+def _run(of: Start, state: State, isolation: Isolation) -> tuple[Any, State]:
+    """Run a program against `state`. Return its result and the next state."""
+    served = in_one_world([isolation.start, replace(of, latency=(0, 0))])[1]
     while True:
         run = ServedRun([Running(isolation, TURNS_MAX)], 0, [served], state)
         try:

@@ -26,10 +26,12 @@ create sequence spare;
 NAMES = ("ann", "bob", "cy")
 
 
-def world_of(*workers: Any, setup: Any = WALLETS, faults: Faults | None = None) -> World:
+def world_of(
+    *workers: Any, setup: Any = WALLETS, faults: Faults | None = None, **how: Any
+) -> World:
     """Return a world with a program for each worker: a function, or one with its arguments."""
     calls = (each if isinstance(each, tuple) else (each,) for each in workers)
-    programs = (program(name, *call) for name, call in zip(NAMES, calls, strict=False))
+    programs = (program(name, *call, **how) for name, call in zip(NAMES, calls, strict=False))
     return World.of(postgres_server("db", setup=setup), *programs, faults=faults)
 
 

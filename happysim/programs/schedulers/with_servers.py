@@ -98,10 +98,7 @@ class ServedChange(PausingChange):
         return self._has("drops") and reply.end not in self.programs[reply.end.client].waits.spared
 
     def is_alone(self, reply: Packet) -> bool:
-        """Return whether other events commute with the arrival and with the loss of `reply`.
-
-        A reply to a blocked thread only makes that thread's wake-up pending, which is an event too.
-        """
+        """Return whether other events commute with the arrival and with the loss of `reply`."""
         name = reply.end.client
         start, local = self.states[name].start, self.programs[name]
         may_crash = self._has("crashes") and name in start.faults.crashable
@@ -112,8 +109,6 @@ class ServedChange(PausingChange):
         is_pipelined = any(_is_request(each, start) for each in on_link)
         if self.is_paused(name) or (is_pipelined and self._may_drop(reply)):
             return False
-        if reply.end in local.waits.blocked:
-            return next(each for each in on_link if each.end == reply.end) == reply
         if not local.waits.has_one_source:
             return False
         rivals = [self.timeline.event(at).packet for at in self.timeline.enabled(name)]

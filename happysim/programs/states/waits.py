@@ -25,8 +25,7 @@ class Waits(NamedTuple):
     is_concurrent: bool = False
     # Whether its code may read a clock, and so notice a pause.
     reads_clock: bool = False
-    # Its connections to servers on which a thread is blocked, and those that `drops` spares.
-    blocked: frozenset[End] = frozenset()
+    # Its connections to servers that `drops` spares.
     spared: frozenset[End] = frozenset()
     # The server's ends of the connections whose next request is served before all else.
     prompt: frozenset[End] = frozenset()
@@ -40,7 +39,6 @@ def waits_of(loop: Any, keys: list[int]) -> Waits:
     is_owed = any(each.is_owed for each in links)
     pending = [loop.pending[key] for key in keys]
     sources = len(loop.network.bound) + len(ends) - sum(not each.expects_data for each in links)
-    awaited = [getattr(each.is_ready, "__self__", None) for each in loop.threads.all]
     return Waits(
         tuple(held.title if type(held) is ProgramThread else "" for _, held in pending),
         tuple(
@@ -49,7 +47,6 @@ def waits_of(loop: Any, keys: list[int]) -> Waits:
         sources == 1,
         len(loop.threads.all) > 1 or sum(not each.done() for each in loop.tasks) > 1,
         loop.clock.looks == EXACTLY or not CLOCK_WORDS.isdisjoint(loop.words),
-        frozenset(each.far.other for each in links if each in awaited and each.reader is None),
         frozenset(each.far.other for each in links if each.is_spared or each.is_prompt),
         frozenset(each.far for each in links if each.is_prompt),
     )

@@ -2,6 +2,7 @@
 
 import datetime as dt
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from decimal import Decimal
 from uuid import UUID
@@ -132,6 +133,31 @@ def test_a_crash_rolls_back_and_releases_advisory_locks():
 def test_a_commit_whose_reply_is_lost_has_taken_effect():
     found = outcomes((run, "begin", logs("a"), "commit"), sql=LOG, faults=Faults(drops=1))
     assert found == {(None, ("a",)), ("lost", (None,)), ("lost", ("a",))}
+
+
+def test_droppable_spares_the_requests_of_other_functions():
+    def pay():
+        return run(logs("paid"))
+
+    def main():
+        return run(logs("before")), pay(), run(LOG)
+
+    found = outcomes(main, faults=Faults(drops=1), droppable=["pay"])
+    ends = (None, "before paid"), ("lost", "before paid"), ("lost", "before")
+    assert found == {((None, *each),) for each in ends}
+
+
+def test_threads_of_a_map_handle_their_replies_in_any_order():
+    def main():
+        seen = []
+        with ThreadPoolExecutor(2) as pool:
+            list(
+                pool.map(lambda who: seen.append((who, run("select nextval('spare')"))), ["a", "b"])
+            )
+        return tuple(seen)
+
+    orders = [(("a", one), ("b", other)) for one, other in ((1, 2), (2, 1))]
+    assert outcomes(main) == {(each[::step],) for each in orders for step in (1, -1)}
 
 
 @pytest.mark.slow
