@@ -8,9 +8,7 @@ from __future__ import annotations
 
 import gc
 import sys
-import weakref
-from collections.abc import Callable
-from functools import partial
+from functools import partial, partialmethod
 from typing import Any
 
 from happysim.programs.heap.fingerprint import Opaque, tell_by
@@ -41,15 +39,11 @@ def _connection_made(around: Around, real: Any, protocol: Any, transport: Any) -
     real(protocol, transport)
 
 
-def _connected(around: Around, real: Any, connection: Any, *args: Any, **how: Any) -> None:
-    real(connection, *args, **how)
-    around.at_end.append(partial(_abandon, weakref.ref(connection)))
-
-
-def _abandon(reference: Callable[[], Any]) -> None:
-    """Keep the finalizer of a discarded run's connection from warning that it was not closed."""
-    if (connection := reference()) is not None:
-        connection._aborted = True
+def _finalize(connection: Any, real: Any) -> None:
+    """A discarded run leaves connections open, which is no reason to warn."""
+    loop = getattr(getattr(getattr(connection, "_loop", None), "network", None), "loop", None)
+    if loop is None or (loop.is_entered and not loop.is_over):
+        real(connection)
 
 
 def _unique_name(around: Around, real: Any, connection: Any, prefix: str) -> str:
@@ -127,7 +121,7 @@ def install() -> None:
         return
     module, connection = sys.modules[_PROTOCOL], sys.modules["asyncpg.connection"].Connection
     served(module.Protocol, "connection_made", _connection_made)
-    served(connection, "__init__", _connected)
+    connection.__del__ = partialmethod(_finalize, connection.__del__)
     served(connection, "_get_unique_id", _unique_name)
     kinds = {f"{x.__module__}.{x.__name__}": x for x in object.__subclasses__()}
     # Each coroutine keeps its variables in an object of a class of its own.
