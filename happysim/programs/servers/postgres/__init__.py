@@ -9,7 +9,8 @@ Each entry imports only those before it:
 - `catalog`: the schema, and how the rows are saved and loaded.
 - `session`: one connection's state and timeouts.
 - `database`: runs inputs, and keeps track of the sessions that wait.
-- `engine`: snapshots, identity and the `Engine` interface.
+- `snapshots`: the identity of a state.
+- `engine`: the `Engine` interface, and going back to a snapshot.
 - `script`: a setup that is given as SQL.
 
 The drivers' side is `shims/postgres/`.

@@ -48,21 +48,23 @@ class Backend:
         self._poll.register(link, select.POLLIN)
         self._unsent, self._partial = memoryview(startup), bytearray()
         self._heard: list[wire.Message] = []
-        # How many `READY` messages complete the request, or None if it ends without one.
-        self._owed: int | None = 1
+        # How many `READY` messages are to come, and whether the last of them ends the request.
+        self._owed, self._ends = 1, True
         self.pid, self.status, self.is_held = 0, wire.IDLE, False
         # Whether all that was sent has been answered by `READY`.
         self.is_synced = True
         # The custom settings that it has ever had: PostgreSQL cannot remove one.
         self.custom_settings: frozenset[str] = frozenset()
+        # The seed of its random generator, until it draws a value.
+        self.seed: float | None = None
         self.rest = Rest.READING
         self.greeting = self._run()
         self.pid = int.from_bytes(dict(self.greeting).get(wire.KEY, b"")[:4])
 
     def send(self, request: bytes, kinds: bytes) -> list[wire.Message]:
         """Run `request`, whose messages have `kinds`, and return what it says until it rests."""
-        ends = kinds[-1:] in (wire.QUERY, wire.SYNC)
-        self._owed = kinds.count(wire.QUERY) + kinds.count(wire.SYNC) if ends else None
+        self._ends = kinds[-1:] in (wire.QUERY, wire.SYNC, wire.COPY_DONE, wire.COPY_FAIL)
+        self._owed = kinds.count(wire.QUERY) + kinds.count(wire.SYNC) or 1
         self._unsent, self.is_synced = memoryview(bytes(self._unsent) + request), False
         return self.resume()
 
@@ -102,8 +104,8 @@ class Backend:
             if self._is_readable(pause):
                 if not self._read():
                     return Rest.ENDED
-                if self._owed == 0:
-                    self._owed = None
+                if self.is_synced and self._ends:
+                    self._ends = False
                     return Rest.READING
                 continue
             # A signal or a write of ours has marked it as running before the call returned.
@@ -136,8 +138,8 @@ class Backend:
         self._heard += found
         for kind, body in found:
             if kind == wire.READY:
-                self.status, self._owed = body, self._owed and self._owed - 1
-                self.is_synced = not self._owed
+                self.status, self._owed = body, self._owed - 1
+                self.is_synced = self._ends and self._owed <= 0
         return bool(data)
 
     # -- our own statements ----------------------------------------------------------------------
@@ -153,17 +155,17 @@ class Backend:
         request = first + wire.execution(name, values) + wire.message(wire.SYNC)
         return rows_of(self.send(request, wire.SYNC))
 
-    def abort(self) -> list[wire.Message]:
-        """Roll back as a disconnection would, and forget the session's state. It must not wait."""
-        request = wire.query(_FORGET)
+    def abort(self, is_plain: bool) -> list[wire.Message]:
+        """Roll back as a disconnection would. Unless `is_plain`, forget the session's state too."""
+        request = b"" if is_plain else wire.query(_FORGET)
         if self.status != wire.IDLE or not self.is_synced:
             request = wire.query(b"rollback") + request
         kinds = wire.QUERY * len(list(wire.messages(request)))
         if not self.is_synced:
             # Without an error first, the Sync would commit. CopyFail is ignored outside COPY.
             failure = (wire.COPY_FAIL, b"\0"), (wire.EXECUTE, b"happysim\0\0\0\0\0")
-            self.send(wire.joined([*failure, (wire.SYNC, b"")]), wire.FLUSH)
-        return self.send(request, kinds)
+            self.send(wire.joined([*failure, (wire.SYNC, b"")]), wire.FLUSH)  # It may answer twice.
+        return self.send(request, kinds) if request else []
 
     def close(self) -> None:
         """Disconnect. A backend that waits goes on waiting."""

@@ -11,7 +11,20 @@ from __future__ import annotations
 NEW_TYPE, DDL, TEMPORARY = b"HS001", b"HS002", b"HS003"
 # A unique value was drawn; `random()` was called; a sleep begins, for so many microseconds.
 UNIQUE, RANDOM, SLEEP = b"HS004", b"HS005", b"HS006"
-CODES = frozenset({NEW_TYPE, DDL, TEMPORARY, UNIQUE, RANDOM, SLEEP})
+# DDL outside the schema `public`, which `UNDO` does not undo.
+LASTING = b"HS007"
+CODES = frozenset({NEW_TYPE, DDL, TEMPORARY, UNIQUE, RANDOM, SLEEP, LASTING})
+
+UNDO = b"""do $$ declare made record; begin
+    for made in select type, identity from pg_depend, pg_identify_object(classid, objid, 0)
+        where refclassid = 'pg_namespace'::regclass and refobjid = 2200 loop
+        execute format('drop %s if exists %s cascade', made.type, made.identity);
+    end loop;
+end $$"""
+_IS_UNDONE = """(object_type in ('trigger', 'policy', 'rule')
+    or schema_name in ('public', 'pg_temp') and object_type in (
+        'table', 'table column', 'table constraint', 'index', 'sequence', 'view',
+        'materialized view', 'function', 'procedure', 'type')) is true"""
 
 # In single-user mode, a statement ends at a semicolon and an empty line.
 SCRIPT = f"""
@@ -69,6 +82,8 @@ create function pg_catalog.pg_current_xact_id() returns xid8 language sql as $$
 
 create function happysim.on_ddl() returns event_trigger security definer language plpgsql as $$
 declare made record; begin
+    if exists (select from pg_event_trigger_ddl_commands() where not {_IS_UNDONE})
+    then raise info sqlstate '{LASTING.decode()}'; end if;
     for made in select * from pg_event_trigger_ddl_commands() loop
         raise info using errcode = case
             when made.schema_name = 'pg_temp' then '{TEMPORARY.decode()}'
@@ -91,6 +106,8 @@ end $$;
 create function happysim.on_drop() returns event_trigger language plpgsql as $$ begin
     if exists (select from pg_event_trigger_dropped_objects() where original and not is_temporary)
     then raise info sqlstate '{DDL.decode()}'; end if;
+    if exists (select from pg_event_trigger_dropped_objects() where original and not {_IS_UNDONE})
+    then raise info sqlstate '{LASTING.decode()}'; end if;
 end $$;
 
 create function happysim.session(custom text[]) returns setof text language plpgsql as $$

@@ -144,8 +144,8 @@ class Catalog:
         return not control.ask(b"select from pg_lock_status() where mode = 'AccessExclusiveLock'"
             b" and locktype = 'relation'")  # fmt: skip
 
-    def load(self, control: Backend, contents: Contents, stale: list[int]) -> None:
-        """Restore the parts of `contents` that have the positions `stale`."""
+    def load(self, control: Backend, contents: Contents, stale: list[int]) -> Contents:
+        """Restore the parts of `contents` that have the positions `stale`. Return the `marks`."""
         count = len(self._tables)
         emptied = {self._tables[at].name for at in stale if at < count}
         size = 0
@@ -173,7 +173,8 @@ class Catalog:
             for at in stale
             if at >= count
         ]
-        control.ask(b";".join(statements))
+        rows = control.ask(b";".join([*statements, b"execute marks"]))
+        return tuple(each or b"" for (each,) in rows[-len(contents) :])
 
     def lines(self, contents: Contents) -> tuple[str, ...]:
         """Return the rows of the small tables, each as a line."""

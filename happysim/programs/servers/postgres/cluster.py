@@ -65,6 +65,8 @@ class Cluster:
     """`control` is our own backend, for which no trigger or foreign key is in force."""
 
     control: Backend
+    # Whether it has changes that only `restart` undoes.
+    needs_restart: bool
 
     def __init__(self, executable: str) -> None:
         self._executable = executable
@@ -107,6 +109,7 @@ class Cluster:
     def restart(self) -> None:
         """Start on the files of a new cluster, which resets OIDs, roles and all else."""
         self._disconnect()
+        self.needs_restart = False
         self.server.halt()
         self._restore_files(_IMAGES[self._executable])
         settings = [f"--{each}" for each in _SETTINGS.split()]
@@ -193,10 +196,10 @@ class Cluster:
         backend.close()
         return [(kind, bytes(8) if kind == wire.KEY else body) for kind, body in backend.greeting]
 
-    def release(self, backend: Backend, is_reusable: bool = True) -> None:
+    def release(self, backend: Backend, is_reusable: bool = True, is_plain: bool = False) -> None:
         """Roll back and forget all that `backend` has. It must not be waiting."""
         if backend.rest is not Rest.ENDED:
-            found = backend.abort()
+            found = backend.abort(is_plain)
             if backend.rest is not Rest.ENDED:  # An idle timeout may have been due.
                 rows_of(found)
         if backend.rest is Rest.ENDED or backend not in self._startups or not is_reusable:
@@ -215,6 +218,7 @@ class Cluster:
         while self._spares:
             self._drop(self._spares.pop()[1])
         self._startups.clear()
+        self.needs_restart = True
 
     def _disconnect(self) -> None:
         while self._backends:

@@ -173,16 +173,15 @@ class Database:
 
     def _release(self, session: Session) -> None:
         self.sessions.remove(session)
-        self.cluster.release(session.backend, is_reusable=not session.due(IDLE, 0))
+        is_plain = session.is_reader and not (session.may_have_state or session.has_prepared)
+        self.cluster.release(session.backend, not session.due(IDLE, 0), is_plain)
 
     def _run(self, session: Session, request: bytes) -> None:
         backend, outcome = session.backend, self.outcome
         found = [each for each in wire.messages(request) if each[0] != wire.REMINDER]
         was_idle = session.is_idle
-        if found[0][0] == wire.DEFERRED:
-            begin = found.pop(0)[1][:-1]
-            self.isolation = max(self.isolation, isolation_in(begin.decode()))
-            backend.ask(begin)
+        begin = [(wire.QUERY, found.pop(0)[1])] if found[0][0] == wire.DEFERRED else []
+        self.isolation = max(self.isolation, isolation_in(begin[0][1].decode() if begin else ""))
         kinds = b"".join(kind for kind, _ in found)
         if wire.CALL in kinds:
             raise ServerError("large objects and fast-path calls are not supported; use bytea")
@@ -193,7 +192,7 @@ class Database:
         )
         session.note(traits)
         self.isolation = max(self.isolation, traits.isolation)
-        was_open = backend.status != wire.IDLE
+        was_open = backend.status != wire.IDLE or bool(begin)
         if traits.reads_clock and not was_idle and not session.is_timed:
             outcome.untimed = session
         self.keeps_time |= traits.reads_clock
@@ -202,7 +201,9 @@ class Database:
         has_portal = any(kind == wire.BIND and body[0] for kind, body in found)
         is_read = (traits.is_read and not has_portal) or not kinds.strip(_PREPARES)
         session.is_reader &= is_read
-        said = backend.send(wire.joined(found), kinds)
+        said = backend.send(wire.joined(begin + found), wire.QUERY * len(begin) + kinds)
+        if begin:  # The client has had its reply.
+            said = said[said.index((wire.READY, wire.IN_TRANSACTION)) + 1 :]
         if traits.changes_cluster:
             outcome.reports.add(bootstrap.DDL)
             session.has_ddl = True
@@ -267,10 +268,13 @@ class Database:
         self._reply(session, shown)
 
     def _report(self, session: Session, code: bytes) -> None:
+        if code in _NOTES:
+            session.backend.seed = None
         if code in _NOTES and code not in self.outcome.reports:
             self.draws[session.end.client] += 1
             self.outcome.notes.append(_NOTES[code])
         self.outcome.reports.add(code)
+        self.cluster.needs_restart |= code == bootstrap.LASTING
         session.has_temporary |= code == bootstrap.TEMPORARY
         session.has_ddl |= code in (bootstrap.DDL, bootstrap.NEW_TYPE)
 
@@ -342,22 +346,22 @@ class Database:
 
     def drop_sessions(self) -> bool:
         """End all sessions and roll them back. Return False if the server has to be restarted."""
+        self.outcome = Outcome()
         for session in self.sessions:
             for _ in range(_INTERRUPTS_MAX):
-                if session.is_waiting:
-                    said = session.backend.resume(interrupts=True)
-                    codes = {
-                        wire.fields_of(body)[b"C"] for kind, body in said if kind == wire.NOTICE
-                    }
-                    has_ddl = session.has_ddl or not codes.isdisjoint(
-                        (bootstrap.DDL, bootstrap.NEW_TYPE)
-                    )
-                    self.has_new_schema |= has_ddl
-        if self.has_new_schema or any(each.is_waiting for each in self.sessions):
+                if session.is_waiting:  # If it has got its lock, it may even commit.
+                    self._reports_in(session, session.backend.resume(interrupts=True))
+                    self.has_new_schema |= session.has_ddl
+        if any(each.is_waiting for each in self.sessions):
             return False
         for session in list(self.sessions):
             self._release(session)
         return True
+
+    def _reports_in(self, session: Session, said: list[wire.Message]) -> None:
+        for code in (wire.fields_of(body)[b"C"] for kind, body in said if kind == wire.NOTICE):
+            if code in bootstrap.CODES:
+                self._report(session, code)
 
 
 def _ends_transaction(said: list[wire.Message]) -> bool:

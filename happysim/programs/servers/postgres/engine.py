@@ -1,19 +1,15 @@
-"""`Postgres`: the `Engine`. It identifies the states of the database, and goes back to them.
+"""`Postgres`: the `Engine`. It takes snapshots of the database, and goes back to them.
 
-Whenever no transaction is open, the state is a `Snapshot`: the schema, the rows, the sequences and
-what the sessions keep. It is loaded again before the next input, so states with equal snapshots are
-equal down to their pages. Any other state is the last snapshot with the inputs since then.
-
-A schema is identified by the inputs that made it. To undo DDL, the server restarts on the files of
-a new cluster and repeats these inputs. That also gives each new type the same OID in every run.
+A snapshot is loaded again before the next input, so states with equal snapshots are equal down to
+their pages. To undo DDL, all objects are dropped, and the inputs that made the wanted schema are
+repeated. If that is not enough, the server restarts on the files of a new cluster. It also restarts
+before a type is created, so that the type has the same OID in every run.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import dataclass, field
-from hashlib import blake2b
-from typing import Any, NamedTuple
+from typing import Any
 
 from happysim.programs.engine import Effect, Engine, Event, Handshake, ServerError, Survey
 from happysim.programs.net import postgres_wire as wire
@@ -24,7 +20,13 @@ from happysim.programs.servers.postgres.catalog import Catalog, Contents, future
 from happysim.programs.servers.postgres.cluster import Cluster, find_postgres
 from happysim.programs.servers.postgres.database import Database, Kind, Outcome
 from happysim.programs.servers.postgres.session import Saved, Session
-from happysim.programs.servers.postgres.sql_text import Isolation
+from happysim.programs.servers.postgres.snapshots import (
+    Input,
+    Logged,
+    Schema,
+    Snapshot,
+    identity_of,
+)
 from happysim.programs.servers.postgres.values import decoded, encoded
 
 _ENDS_REQUEST = (wire.QUERY, wire.SYNC, wire.FLUSH, wire.TERMINATE, wire.CALL)
@@ -38,65 +40,7 @@ _LATE_NOW = (
     "in the first transaction that asked PostgreSQL for the time, now() was the time of that "
     "statement, and not of BEGIN"
 )
-# By isolation level: the inputs of other sessions that a read commutes with. It leaves its snapshot
-# from REPEATABLE READ on, and predicate locks under SERIALIZABLE.
-_PASSES = {
-    Isolation.READ_COMMITTED: (Kind.READ, Kind.WRITE, Kind.COMMIT),
-    Isolation.REPEATABLE_READ: (Kind.READ, Kind.WRITE),
-    Isolation.SERIALIZABLE: (),
-}
 _OF_QUERIES = {b"default_transaction_read_only": b"on", b"timezone": b"UTC", b"datestyle": b"ISO"}
-
-
-class _Input(NamedTuple):
-    """A `request`; without one, the closing of `end`; or else an `event`."""
-
-    now: int
-    end: End | None = None
-    startup: bytes = b""
-    request: bytes = b""
-    event: Event | None = None
-    # Whether a transaction that it begins has to count as beginning at an exact time.
-    is_timed: bool = False
-
-
-class _Logged(NamedTuple):
-    given: _Input
-    outcome: Outcome
-    began: bool
-
-
-@dataclass(frozen=True, eq=False)
-class _Schema:
-    """The result of `inputs` on the snapshot `before`, or else the schema of a new cluster."""
-
-    identity: bytes
-    catalog: Catalog
-    before: Snapshot | None = None
-    inputs: tuple[_Input, ...] = ()
-
-
-@dataclass(eq=False)
-class Snapshot:
-    """A state in which no transaction is open."""
-
-    schema: _Schema
-    contents: Contents
-    sessions: tuple[Saved, ...] = ()
-    draws: tuple[tuple[str, int], ...] = ()
-    keeps_time: bool = False
-    isolation: Isolation = Isolation.READ_COMMITTED
-    identity: bytes = field(init=False)
-
-    def __post_init__(self) -> None:
-        flags = self.keeps_time and not self.schema.catalog.has_times, self.isolation
-        self.identity = _hashed(
-            self.schema.identity, self.contents, self.sessions, self.draws, flags
-        )
-
-
-def _hashed(*parts: object) -> bytes:
-    return blake2b(ascii(parts).encode(), digest_size=16).digest()
 
 
 class Postgres(Engine):
@@ -116,14 +60,14 @@ class Postgres(Engine):
         try:
             catalog = Catalog(self._cluster.control)
             self._database = Database(self._cluster, catalog)
-            self._adopt(_Schema(b"", catalog))
+            self._adopt(Schema(b"", catalog))
             self._base = self._empty = Snapshot(
                 self._schema, catalog.contents(self._cluster.control)
             )
         except BaseException:
             self.stop()
             raise
-        self._log: list[_Logged] = []
+        self._log: list[Logged] = []
         # Whether the server is in the state `_base`, but has not loaded it yet.
         self._is_settled = True
         # Whether the next OID is the one that a restart and a replay would give.
@@ -179,15 +123,15 @@ class Postgres(Engine):
         return self._greetings[startup]
 
     def send(self, now: int, end: End, handshake: Handshake, request: bytes, pick: int) -> Effect:
-        return self._effect(_Input(now, end, handshake[-1] if handshake else b"", request))
+        return self._effect(Input(now, end, handshake[-1] if handshake else b"", request))
 
     def close(self, now: int, end: End) -> Effect:
-        return self._effect(_Input(now, end))
+        return self._effect(Input(now, end))
 
     def fire(self, now: int, event: Event) -> Effect:
-        return self._effect(_Input(now, event=event))
+        return self._effect(Input(now, event=event))
 
-    def _effect(self, given: _Input) -> Effect:
+    def _effect(self, given: Input) -> Effect:
         outcome, replies = self._apply(given), list[tuple[End, bytes]]()
         for end, data in outcome.replies:
             if data and replies and replies[-1][0] == end:
@@ -196,10 +140,11 @@ class Postgres(Engine):
                 replies.append((end, data))
         return Effect(tuple(replies), outcome.reads_clock, notes=(_ATOMIC, *outcome.notes))
 
-    def _apply(self, given: _Input) -> Outcome:
+    def _apply(self, given: Input) -> Outcome:
         self._load_if_settled()
         database = self._database
         outcome = database.begin_input(given.now)
+        latest, self._latest = self._latest, ()
         began = given.end is not None and (not (was := database.find(given.end)) or was.is_idle)
         if given.event is not None:
             database.fire(given.event)
@@ -210,7 +155,9 @@ class Postgres(Engine):
             database.close(given.end)
         if given.is_timed and outcome.session:
             outcome.session.is_timed = outcome.reads_clock = True
-        self._log.append(_Logged(given, outcome, began))
+        if outcome.kind in (Kind.NOTHING, Kind.PRIVATE, Kind.READ) and not database.has_waited:
+            self._latest = latest
+        self._log.append(Logged(given, outcome, began))
         if outcome.untimed is not None:
             outcome = self._repeat(self._begun_at(outcome.untimed, given.now))
             outcome.notes.append(_LATE_NOW)
@@ -220,14 +167,14 @@ class Postgres(Engine):
             self._settle()
         return outcome
 
-    def _begun_at(self, session: Session, now: int) -> list[_Input]:
+    def _begun_at(self, session: Session, now: int) -> list[Input]:
         """Return the inputs since the snapshot, with `session`'s transaction begun at `now`."""
         inputs = [each.given for each in self._log]
         at = max(at for at, x in enumerate(self._log) if x.began and x.outcome.session is session)
         inputs[at] = inputs[at]._replace(now=now, is_timed=True)
         return inputs
 
-    def _repeat(self, inputs: list[_Input], restarts: bool = False) -> Outcome:
+    def _repeat(self, inputs: list[Input], restarts: bool = False) -> Outcome:
         self._go_to(self._base, restarts)
         return [*map(self._apply, inputs)][-1]
 
@@ -244,17 +191,26 @@ class Postgres(Engine):
             sessions += [saved] * (saved != Saved(each.end, each.startup))
         if database.has_new_schema:
             inputs = tuple(each.given for each in self._log)
-            self._adopt(_Schema(self._history(), Catalog(control), self._base, inputs))
+            has_types = any(bootstrap.NEW_TYPE in each.outcome.reports for each in self._log)
+            self._adopt(
+                Schema(
+                    identity_of(self._base, self._log, database),
+                    Catalog(control),
+                    self._base,
+                    inputs,
+                    has_types,
+                )
+            )
         elif any(each.outcome.reports for each in self._log):
             self._has_first_oids = False
         catalog, draws = self._schema.catalog, tuple(sorted(database.draws.items()))
-        is_intact = catalog.marks(control) == self._marks
+        is_intact = self._latest_marks() == self._marks
         contents = self._loaded if is_intact else catalog.contents(control)
         flags = database.keeps_time, database.isolation
         self._base = Snapshot(self._schema, contents, tuple(sessions), draws, *flags)
         self._log, self._is_settled = [], True
 
-    def _adopt(self, schema: _Schema) -> None:
+    def _adopt(self, schema: Schema) -> None:
         """Note that the server has `schema`, and rows in an unknown layout."""
         self._schema, self._database.catalog = schema, schema.catalog
         self._database.has_new_schema = False
@@ -262,18 +218,25 @@ class Postgres(Engine):
         # The contents that were loaded last, and their marks.
         self._loaded: Contents = ()
         self._marks: Contents = ()
+        # The current marks, unless something may have been written since they were read.
+        self._latest: Contents = ()
+
+    def _latest_marks(self) -> Contents:
+        self._latest = self._latest or self._schema.catalog.marks(self._cluster.control)
+        return self._latest
 
     def _load_if_settled(self) -> None:
         if self._is_settled:
             self._go_to(self._base)
 
     def _go_to(self, snapshot: Snapshot, restarts: bool = False) -> None:
-        is_usable = not restarts and snapshot.schema.identity == self._schema.identity
         self._has_first_oids &= not self._log
-        if not (is_usable and self._database.drop_sessions()):
-            self._rebuild(snapshot.schema)
+        restarts = restarts or not self._database.drop_sessions()
+        is_same = snapshot.schema.identity == self._schema.identity
+        if restarts or self._database.has_new_schema or not is_same:
+            self._rebuild(snapshot.schema, restarts or self._cluster.needs_restart)
         control, catalog = self._cluster.control, self._schema.catalog
-        marks = catalog.marks(control) if self._marks else ()
+        marks = self._marks and self._latest_marks()
         stale = [
             at
             for at, part in enumerate(snapshot.contents)
@@ -281,8 +244,8 @@ class Postgres(Engine):
         ]
         if stale:
             self._has_first_oids &= not marks
-            catalog.load(control, snapshot.contents, stale)
-            self._loaded, self._marks = snapshot.contents, catalog.marks(control)
+            self._loaded = snapshot.contents
+            self._marks = self._latest = catalog.load(control, snapshot.contents, stale)
         now, database = self._database.now, Database(self._cluster, catalog)
         database.now, database.draws = now, Counter(dict(snapshot.draws))
         database.keeps_time, database.isolation = snapshot.keeps_time, snapshot.isolation
@@ -290,18 +253,22 @@ class Postgres(Engine):
         for each in snapshot.sessions:
             database.open(each)
 
-    def _rebuild(self, schema: _Schema) -> None:
+    def _rebuild(self, schema: Schema, restarts: bool) -> None:
         chain, now = [], self._database.now
         while schema.before is not None:
-            chain.append((schema.before, schema.inputs))
+            chain.append((schema, schema.before))
             schema = schema.before.schema
-        self._cluster.restart()
+        if restarts or any(each.has_types for each, _ in chain):
+            self._cluster.restart()
+            self._has_first_oids = True
+        else:
+            self._cluster.control.ask(bootstrap.UNDO)
+            self._has_first_oids = False
         self._database, self._log = Database(self._cluster, schema.catalog), []
         self._adopt(schema)
-        self._has_first_oids = True
-        for before, inputs in reversed(chain):
+        for link, before in reversed(chain):
             self._go_to(before)
-            for each in inputs:
+            for each in link.inputs:
                 self._apply(each)
         self._database.drop_sessions()
         self._database.now = now
@@ -313,34 +280,7 @@ class Postgres(Engine):
         self._database.begin_input(now)
         self._go_to(snapshot or self._empty)
 
-    # -- identity ----------------------------------------------------------------------------------
-
-    def _history(self) -> bytes:
-        """Return the identity of the snapshot and the inputs since, in a canonical order.
-
-        An input that commutes with later ones counts as coming just before the first that it does
-        not commute with. A session that has only read, and has ended, leaves no trace.
-        """
-        database, ordered = self._database, []
-        passes = _PASSES[database.isolation]
-        had_state = {each.end for each in self._base.sessions}
-        held: dict[Session | None, list[tuple[Kind, _Input]]] = {}
-        for given, outcome, _ in self._log:
-            session, kind = outcome.session, outcome.kind
-            is_gone = session and session.is_reader and session not in database.sessions
-            if is_gone and passes and not database.has_waited and given.end not in had_state:
-                continue
-            if kind is Kind.NOTHING and not outcome.reads_clock:
-                continue
-            if kind is not Kind.PRIVATE and kind not in passes:
-                readers = [x for x in held if x is not session and Kind.READ in dict(held[x])]
-                ordered += sorted(ascii(held.pop(each)) for each in readers)
-            entry = kind, given if outcome.reads_clock else given._replace(now=0)
-            held.setdefault(session, []).append(entry)
-            if kind is not Kind.PRIVATE and not (kind is Kind.READ and passes):
-                ordered.append(ascii(held.pop(session)))
-        rest = sorted(map(ascii, held.values())), database.keeps_time, database.isolation
-        return _hashed(self._base.identity, ordered, *rest, database.events())
+    # -- looking -----------------------------------------------------------------------------------
 
     def survey(self) -> Survey:
         database, catalog, contents = self._database, self._schema.catalog, self._base.contents
@@ -348,7 +288,7 @@ class Postgres(Engine):
             self._load_if_settled()
             database = self._database
         if self._log:
-            identity = self._history()
+            identity = identity_of(self._base, self._log, database)
             ends = tuple(sorted(each.end for each in database.sessions if not each.is_closed))
             has_written = any(x.outcome.kind in (Kind.COMMIT, Kind.OTHER) for x in self._log)
             is_readable = catalog.has_times and has_written and not database.has_new_schema

@@ -56,7 +56,7 @@ class Session:
         self.is_closed = self.has_temporary = self.has_ddl = self.is_granted = False
         # Whether it has only read since it was opened; whether its transaction has an exact time.
         self.is_reader, self.is_timed = True, False
-        self.has_snapshot = False
+        self.has_snapshot, self.has_prepared = False, bool(saved.prepared)
         # The requests that have arrived while it waits, and what the current one may do.
         self.backlog: list[bytes] = []
         self.traits: Traits | None = None
@@ -72,6 +72,9 @@ class Session:
         if self.backend not in _DEFAULTS:
             _DEFAULTS[self.backend] = self._shown()
         self.timeouts = _DEFAULTS[self.backend]
+        if seed == self.backend.seed and not (saved.script or saved.prepared):
+            return
+        self.backend.seed = seed
         request = wire.query(b";".join([b"select pg_catalog.setseed(%r)" % seed, *saved.script]))
         if saved.prepared:
             parses = [(wire.PARSE, each.body()) for each in saved.prepared]
@@ -108,6 +111,7 @@ class Session:
             elif kind == wire.PARSE:
                 statement = Parse.of(body)
                 self.prepared[statement.name] = statement
+                self.has_prepared |= bool(statement.name)
                 texts.append(statement.sql)
             elif kind == wire.BIND:
                 name, row, _ = Bind.of(body)

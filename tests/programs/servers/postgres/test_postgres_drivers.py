@@ -15,6 +15,7 @@ import pytest
 
 from happysim import World, check, no_deadlock, program
 from happysim.programs.errors import ProgramError
+from properties.sizes import sized
 from tests.support.postgres import URL, needs_postgres, outcomes, world_of
 
 asyncpg = pytest.importorskip("asyncpg")
@@ -78,7 +79,7 @@ WITH_ENGINES = [(by_engine, each) for each in ENGINES]
 WITH_ENGINES += [(by_async_engine, each) for each in ASYNC_ENGINES]
 
 
-@pytest.mark.parametrize("deposit", DRIVERS)
+@pytest.mark.parametrize("deposit", sized(DRIVERS[:3], DRIVERS))
 def test_a_lost_update_is_found_with_each_driver(deposit):
     worker = deposit, URL, ""
     assert outcomes(worker, worker, sql=COINS) == {(None, None, (10,)), (None, None, (20,))}

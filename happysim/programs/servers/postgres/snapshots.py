@@ -1,0 +1,107 @@
+"""The states of a database: snapshots, the inputs between them, and their identity.
+
+Whenever no transaction is open, the state is a `Snapshot`: the schema, the rows, the sequences and
+what the sessions keep. Any other state is the last snapshot with the inputs since then. A schema is
+identified by the inputs that made it.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from hashlib import blake2b
+from typing import NamedTuple
+
+from happysim.programs.engine import Event
+from happysim.programs.packets import End
+from happysim.programs.servers.postgres.catalog import Catalog, Contents
+from happysim.programs.servers.postgres.database import Database, Kind, Outcome
+from happysim.programs.servers.postgres.session import Saved, Session
+from happysim.programs.servers.postgres.sql_text import Isolation
+
+# By isolation level: the inputs of other sessions that a read commutes with. It leaves its snapshot
+# from REPEATABLE READ on, and predicate locks under SERIALIZABLE.
+_PASSES = {
+    Isolation.READ_COMMITTED: (Kind.READ, Kind.WRITE, Kind.COMMIT),
+    Isolation.REPEATABLE_READ: (Kind.READ, Kind.WRITE),
+    Isolation.SERIALIZABLE: (),
+}
+
+
+class Input(NamedTuple):
+    """A `request`; without one, the closing of `end`; or else an `event`."""
+
+    now: int
+    end: End | None = None
+    startup: bytes = b""
+    request: bytes = b""
+    event: Event | None = None
+    # Whether a transaction that it begins has to count as beginning at an exact time.
+    is_timed: bool = False
+
+
+class Logged(NamedTuple):
+    given: Input
+    outcome: Outcome
+    began: bool
+
+
+@dataclass(frozen=True, eq=False)
+class Schema:
+    """The result of `inputs` on the snapshot `before`, or else the schema of a new cluster."""
+
+    identity: bytes
+    catalog: Catalog
+    before: Snapshot | None = None
+    inputs: tuple[Input, ...] = ()
+    has_types: bool = False
+
+
+@dataclass(eq=False)
+class Snapshot:
+    """A state in which no transaction is open."""
+
+    schema: Schema
+    contents: Contents
+    sessions: tuple[Saved, ...] = ()
+    draws: tuple[tuple[str, int], ...] = ()
+    keeps_time: bool = False
+    isolation: Isolation = Isolation.READ_COMMITTED
+    identity: bytes = field(init=False)
+
+    def __post_init__(self) -> None:
+        flags = self.keeps_time and not self.schema.catalog.has_times, self.isolation
+        self.identity = _hashed(
+            self.schema.identity, self.contents, self.sessions, self.draws, flags
+        )
+
+
+def _hashed(*parts: object) -> bytes:
+    return blake2b(ascii(parts).encode(), digest_size=16).digest()
+
+
+def identity_of(base: Snapshot, log: list[Logged], database: Database) -> bytes:
+    """Return the identity of `base` and the inputs since, which are put in a canonical order.
+
+    An input that commutes with later ones counts as coming just before the first that it does
+    not commute with. A session that has only read, and has ended, leaves no trace.
+    """
+    ordered = []
+    passes = _PASSES[database.isolation]
+    had_state = {each.end for each in base.sessions}
+    held: dict[Session | None, list[tuple[Kind, Input]]] = {}
+    for given, outcome, _ in log:
+        session, kind = outcome.session, outcome.kind
+        is_gone = session and session.is_reader and session not in database.sessions
+        if is_gone and passes and not database.has_waited and given.end not in had_state:
+            continue
+        if kind is Kind.NOTHING and not outcome.reads_clock:
+            continue
+        if kind is not Kind.PRIVATE and kind not in passes:
+            readers = [x for x in held if x is not session and Kind.READ in dict(held[x])]
+            ordered += sorted(ascii(held.pop(each)) for each in readers)
+        entry = kind, given if outcome.reads_clock else given._replace(now=0)
+        held.setdefault(session, []).append(entry)
+        if kind is not Kind.PRIVATE and not (kind is Kind.READ and passes):
+            ordered.append(ascii(held.pop(session)))
+    rest = sorted(map(ascii, held.values())), database.keeps_time, database.isolation
+    return _hashed(base.identity, ordered, *rest, database.events())
