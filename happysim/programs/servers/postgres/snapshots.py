@@ -40,6 +40,8 @@ class Input(NamedTuple):
 
 
 class Logged(NamedTuple):
+    """`began` is true if the input has found its session between two transactions."""
+
     given: Input
     outcome: Outcome
     began: bool
