@@ -18,7 +18,7 @@ APART |= {"logging", "loguru", "structlog", "rich", "pydantic_core", "annotated_
 _FRAMEWORKS = {"aiohttp", "aiosqlite", "anyio", "attr", "attrs", "fastapi", "h11", "httpcore"}
 _FRAMEWORKS |= {"httpx", "multidict", "numpy", "pandas", "pydantic", "redis", "sqlalchemy"}
 _FRAMEWORKS |= {"starlette", "uvicorn", "uvloop", "websockets", "yarl", "greenlet", "sqlmodel"}
-_FRAMEWORKS |= {"asyncpg", "psycopg", "psycopg2", "psycopg_binary", "psycopg_c"}
+_FRAMEWORKS |= {"asyncpg", "psycopg", "psycopg2", "psycopg_binary", "psycopg_c", "psycopg_pool"}
 # These are too large to search for nothing.
 _WITHOUT_GENERATORS = {"numpy", "pandas", "pydantic", "sqlalchemy"}
 # By module name: its generators, each with a name.

@@ -159,6 +159,8 @@ class Threads:
             thread = self.all[-1]
             self._hand_over(thread, thread.strand.close)
             self.all.remove(thread)
+            if thread.number:  # It may never have begun, and a finalizer may ask if it is alive.
+                vars(thread.face)["_is_stopped"] = True
 
     # -- called by the scheduler -----------------------------------------------------------------
 

@@ -49,6 +49,7 @@ class Postgres(Engine):
     title, function, port = "PostgreSQL", "postgres_server", 5432
     variable, url = "DATABASE_URL", "postgresql://postgres@{name}/postgres"
     drivers = frozenset({"asyncpg", "pg8000", "psycopg", "psycopg2"})
+    cached = ("psycopg_pool.base:BasePool._num_pool",)
     advice = (
         "Install version 15 or later with `apt install postgresql` or `dnf install "
         "postgresql-server`, or put the folder with `postgres` and `initdb` on the PATH"
