@@ -35,7 +35,7 @@ class ServedRun(RandomRun):
         self.states = {each.name: first or each.server.initial(self._origin) for each in servers}
         # The events that are in the agenda, each at the number of its packet.
         self._events: list[tuple[str, Event]] = []
-        if any(each.survey.events for each in self.states.values()):
+        if any(each.survey.events or each.survey.leases for each in self.states.values()):
             self.clock(False)
 
     def finish(self) -> None:

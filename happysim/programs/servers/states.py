@@ -82,7 +82,7 @@ class ServerStates(States):
     def step(self, local: Any, happened: tuple[Any, ...], scheduler: Scheduler) -> Step:
         kind, what = happened[:2]
         if kind == BEGIN:
-            if self.initial.survey.events:
+            if self.initial.survey.events or self.initial.survey.leases:
                 scheduler.clock(False)  # Its deadlines count from now, not from the first reading.
             return self._step(local, self.initial, [])
         given = Input(event=local.events[what]) if kind == DUE else input_of(what)

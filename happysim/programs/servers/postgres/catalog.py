@@ -56,6 +56,7 @@ order by 1, 2, 3"""
 _HAS_TIMES = b"""select from pg_attribute where attrelid > 16383
     and atttypid in (1082, 1083, 1114, 1184, 1266, 3908, 3910, 3912) limit 1"""
 _TIMESTAMP = re.compile(rb"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d(?:\.\d+)?")
+HOUR_US = 3600 * 10**6
 _LINES_MAX, _LINE_MAX, _TEXT_ARRAY = 30, 100, 1009
 
 # For each table its rows, as an array of their texts; then each sequence's arguments for `setval`.
@@ -186,11 +187,14 @@ class Catalog:
         )
 
 
-def future_times(contents: Contents, now: int) -> tuple[int, ...]:
-    """Return the timestamps in `contents` that are later than `now`."""
+def leases_in(contents: Contents, now: int) -> tuple[int, ...]:
+    """Return the future timestamps in `contents`.
+
+    If all are past, one may be a heartbeat whose timeout only a query knows. That gets an hour.
+    """
     found = set()
     for text in {each for rows in contents for each in _TIMESTAMP.findall(rows)}:
         with suppress(ValueError):  # It only looks like one.
             since = dt.datetime.fromisoformat(text.decode()) - dt.datetime(1970, 1, 1)
             found.add(since // dt.timedelta(microseconds=1))
-    return tuple(sorted(each for each in found if each > now))
+    return tuple(sorted(each for each in found if each > now)) or (now + HOUR_US,) * bool(found)

@@ -16,7 +16,7 @@ from happysim.programs.net import postgres_wire as wire
 from happysim.programs.packets import End
 from happysim.programs.servers.postgres import bootstrap, captions
 from happysim.programs.servers.postgres.backend import Rest, rows_of
-from happysim.programs.servers.postgres.catalog import Catalog, Contents, future_times
+from happysim.programs.servers.postgres.catalog import HOUR_US, Catalog, Contents, leases_in
 from happysim.programs.servers.postgres.cluster import Cluster, find_postgres
 from happysim.programs.servers.postgres.database import Database, Kind, Outcome
 from happysim.programs.servers.postgres.session import Saved, Session
@@ -297,7 +297,9 @@ class Postgres(Engine):
                 contents = catalog.contents(self._cluster.control)
         else:
             identity, ends = self._base.identity, tuple(each.end for each in self._base.sessions)
-        leases = future_times(contents, database.now) if catalog.has_times else ()
+        leases = leases_in(contents, database.now) if catalog.has_times else ()
+        if database.keeps_time and not leases:  # A time may be stored as a number.
+            leases = (database.now + HOUR_US,)
         return Survey(identity, ends, database.events(), leases, catalog.lines(contents))
 
     def query(self, sql: str, *parameters: Any) -> list[tuple[Any, ...]]:

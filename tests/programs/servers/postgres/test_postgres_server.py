@@ -118,6 +118,14 @@ def test_the_first_now_in_an_open_transaction_is_not_stale():
     assert outcomes(worker) == {(("00:00:05", 5),)}
 
 
+BEAT = "create table beat as select now() as at"
+IS_STALE = "select at < now() - interval '30 s' from beat"
+
+
+def test_time_counts_from_the_setup_that_has_stored_it():
+    assert outcomes((run, 31, IS_STALE), setup=BEAT) == {(True,)}
+
+
 # -- faults --------------------------------------------------------------------------------------
 
 
@@ -176,6 +184,12 @@ def test_a_pause_outlasts_a_lease_in_a_column():
     holds = run, take, "select until > now() from lease"
     assert outcomes(holds, setup=setup) == {(True,)}
     assert outcomes(holds, setup=setup, faults=Faults(pauses=1)) == {(True,), (False,)}
+
+
+@pytest.mark.slow
+def test_a_pause_outlasts_a_heartbeat_whose_timeout_only_the_query_knows():
+    found = outcomes((run, 1, IS_STALE), setup=BEAT, faults=Faults(pauses=1))
+    assert found == {(True,), (False,)}
 
 
 # -- randomness ----------------------------------------------------------------------------------
