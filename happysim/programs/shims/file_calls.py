@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import builtins
+import copy
 import importlib
 import importlib.util
 import inspect
@@ -127,7 +128,8 @@ def _call(
     except IsReal:
         error: Exception | None = None
     except (OSError, NotEmulated) as raised:
-        error = raised
+        # A copy, because its traceback would make a cycle that delays the callers' finalizers.
+        error = copy.copy(raised)
     if isinstance(error, NotEmulated):
         around.loop.refuse(*error.args)
     if isinstance(error, OSError):

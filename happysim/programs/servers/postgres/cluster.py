@@ -198,10 +198,9 @@ class Cluster:
 
     def release(self, backend: Backend, is_reusable: bool = True, is_plain: bool = False) -> None:
         """Roll back and forget all that `backend` has. It must not be waiting."""
-        if backend.rest is not Rest.ENDED:
-            found = backend.abort(is_plain)
-            if backend.rest is not Rest.ENDED:  # An idle timeout may have been due.
-                rows_of(found)
+        found = [] if backend.rest is Rest.ENDED else backend.abort(is_plain)
+        if backend.rest is not Rest.ENDED:  # An idle timeout may have been due.
+            rows_of(found)
         if backend.rest is Rest.ENDED or backend not in self._startups or not is_reusable:
             self._drop(backend)
             return

@@ -31,8 +31,9 @@ from happysim.programs.servers.postgres.sql_text import (
 
 _GRANTED = "granted"
 _FIRST_USER_OID = 16384
-_NUMBERED = re.compile(rb"(transaction|relation|database|speculative token) \d+|\(\d+,\d+\)")
-_DEADLOCK_CODE, _LOCK_CODE, _NOT_YET_CODE = b"40P01", b"55P03", b"55000"
+_NUMBERED = re.compile(rb"(transaction|pivot|relation|database|token) \d+|\(\d+,\d+\)")
+# The details of a conflict, a deadlock, a lock timeout and a cancellation have such numbers.
+_NUMBERED_CODES, _NOT_YET_CODE = (b"40001", b"40P01", b"55P03", b"57014"), b"55000"
 _PREPARES = wire.PARSE + wire.DESCRIBE + wire.FLUSH + wire.SYNC
 # A waiting request is interrupted so often, before the whole server is restarted instead.
 _INTERRUPTS_MAX = 4
@@ -300,7 +301,7 @@ class Database:
                 "currval() and lastval() are supported only in the transaction that has called "
                 "nextval(); use INSERT ... RETURNING"
             )
-        if fields.get(b"C") in (_DEADLOCK_CODE, _LOCK_CODE):
+        if fields.get(b"C") in _NUMBERED_CODES:
             body = _NUMBERED.sub(lambda match: re.sub(rb"\d+", b"0", match[0]), body)
             body = re.sub(rb"(?<=rocess )\d+", lambda pid: b"%d" % pids.get(int(pid[0]), 0), body)
         return re.sub(rb"pg_temp_\d+", b"pg_temp", body) if fields else body

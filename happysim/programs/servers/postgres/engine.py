@@ -55,6 +55,12 @@ class Postgres(Engine):
         "postgresql-server`, or put the folder with `postgres` and `initdb` on the PATH"
     )
 
+    # The contents that were loaded last, and their marks.
+    _loaded: Contents
+    _marks: Contents
+    # The current marks, unless something may have been written since they were read.
+    _latest: Contents
+
     def __init__(self) -> None:
         self._cluster = Cluster(str(self.find()))
         self._greetings: dict[bytes, list[wire.Message]] = {}
@@ -216,11 +222,7 @@ class Postgres(Engine):
         self._schema, self._database.catalog = schema, schema.catalog
         self._database.has_new_schema = False
         schema.catalog.prepare(self._cluster.control)
-        # The contents that were loaded last, and their marks.
-        self._loaded: Contents = ()
-        self._marks: Contents = ()
-        # The current marks, unless something may have been written since they were read.
-        self._latest: Contents = ()
+        self._loaded = self._marks = self._latest = ()
 
     def _latest_marks(self) -> Contents:
         self._latest = self._latest or self._schema.catalog.marks(self._cluster.control)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import sys
 import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator
 from functools import partial
 from typing import Any
 
@@ -30,7 +30,7 @@ _BAD, _FIRST_ERROR = 1, 5
 # -- waiting -------------------------------------------------------------------------------------
 
 
-def _steps(around: Around, steps: Any, descriptor: int | None) -> Iterator[Any]:
+def _steps(around: Around, steps: Any, descriptor: int | None) -> Generator[Any, None, Any]:
     """Drive the generator `steps`, and yield each link on which it has to wait for data."""
     ready = None
     try:

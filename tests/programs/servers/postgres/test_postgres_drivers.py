@@ -20,6 +20,7 @@ from tests.support.postgres import URL, needs_postgres, outcomes, world_of
 
 asyncpg = pytest.importorskip("asyncpg")
 psycopg = pytest.importorskip("psycopg")
+psycopg_pool = pytest.importorskip("psycopg_pool")
 psycopg2 = pytest.importorskip("psycopg2")
 sqlalchemy = pytest.importorskip("sqlalchemy")
 create_async_engine = pytest.importorskip("sqlalchemy.ext.asyncio").create_async_engine
@@ -96,6 +97,27 @@ def test_a_row_lock_prevents_the_lost_update(worker):
 @pytest.mark.parametrize("worker", WITH_ENGINES)
 def test_an_engine_from_import_time_works(worker):
     assert outcomes((*worker, ""), sql=COINS) == {(None, (10,))}
+
+
+async def by_async_pool():
+    async with psycopg_pool.AsyncConnectionPool(URL, min_size=1, num_workers=1, open=False) as pool:
+        await pool.wait()
+        async with pool.connection() as db:
+            await db.execute(WRITE.format(10))
+
+
+def by_pool():
+    with (
+        psycopg_pool.ConnectionPool(URL, min_size=1, num_workers=1) as pool,
+        pool.connection() as db,
+    ):
+        db.execute(WRITE.format(10))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("worker", [by_pool, by_async_pool])
+def test_psycopgs_own_pools_work(worker):
+    assert outcomes(worker, sql=COINS) == {(None, (10,))}
 
 
 # -- no real connection --------------------------------------------------------------------------
