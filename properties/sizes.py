@@ -1,8 +1,8 @@
 """Two sizes of a sample or a bound: `make test` takes the small one, and all else the full one.
 
-The property is the same at both. The small sample of a scenario still reaches all that is `reachable`
-in it, and catches each variant that must break in it.
-Some exhaustive searches of SWIM, leader election and Paxos have a tighter bound in the small one.
+The property is the same at both. The small sample of a scenario still reaches all that is
+`reachable` in it, and catches each variant that must break in it. Some exhaustive searches of SWIM,
+leader election and Paxos have a tighter bound in the small one.
 """
 
 import os

@@ -13,7 +13,7 @@ from typing import Any, ClassVar
 from happysim.errors import ExternalError, ProtocolError, ScenarioError
 from happysim.external.child import ASKS_MAX, Exchange, answer
 from happysim.external.pipes import Launch
-from happysim.external.protocol import VERSION, Object, body_of, encode, result_of
+from happysim.external.protocol import VERSION, Object, body_of, encode, results_in
 from happysim.external.steps import Steps
 from happysim.model.external_control import THIS_THREAD
 from happysim.model.host import Host, picks_text
@@ -238,7 +238,8 @@ class _Step:
             if not host._site.is_client(dest):
                 host.send(dest, body)
             elif isinstance(body, dict) and type(body.get("in_reply_to")) is int:
-                host.respond(result_of(body.get("value")), Operation(dest, body["in_reply_to"]))
+                for result in results_in(body):
+                    host.respond(result, Operation(dest, body["in_reply_to"]))
             else:
                 return (
                     f'sent the client {dest} a body without "in_reply_to", the msg_id of its call'

@@ -10,6 +10,10 @@ import re
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
+from happysim.model.commands import InvalidRequest
+
+# The error codes that Maelstrom's protocol defines as definite: the operation had no effect.
+_DEFINITE_ERRORS = (1, 10, 11, 12, 14, 20, 21, 22, 30)
 VERSION = 1
 # Timer names become part of a step's text, which has to be parsed again.
 _TIMER_NAME = re.compile(r"[\w.:/-]+", re.ASCII)
@@ -68,11 +72,20 @@ def body_of(message: Any) -> Any:
     return _plain(message) if dataclasses.is_dataclass(message) else message
 
 
-def result_of(value: Any) -> Any:
+def results_in(body: Object) -> list[Any]:
+    """Return the result of the response `body`, or none if it leaves the call indeterminate."""
+    if body.get("type") != "error":
+        return [_result_of(body.get("value"))]
+    if body.get("code") not in _DEFINITE_ERRORS:
+        return []
+    return [InvalidRequest(f"error {body['code']}", str(body.get("text", "")))]
+
+
+def _result_of(value: Any) -> Any:
     """Return a JSON value as an immutable result: a list as a tuple, an object as its pairs."""
     if isinstance(value, dict):
-        return tuple((key, result_of(each)) for key, each in value.items())
-    return tuple(map(result_of, value)) if isinstance(value, list) else value
+        return tuple((key, _result_of(each)) for key, each in value.items())
+    return tuple(map(_result_of, value)) if isinstance(value, list) else value
 
 
 def _plain(value: Any) -> Any:

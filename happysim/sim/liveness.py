@@ -117,4 +117,7 @@ def _in_full(simulation: Simulation, seconds: float, said: str) -> str:
     parts = [f"{' '.join(down)} down" if down else "", f"{' '.join(still)} paused" if still else ""]
     left = ", ".join(each for each in parts if each)
     with_ = f", with {left}" if left else ""
-    return f"{said or 'liveness violated'}; still unmet {seconds:g} s after the last fault{with_}"
+    when = f"{seconds:g} s after the last fault{with_}"
+    if not seconds:
+        when = f"when the run ended{with_}; calm= adds a fault-free period"
+    return f"{said or 'liveness violated'}; still unmet {when}"

@@ -123,7 +123,7 @@ def simulated(  # noqa: PLR0913 - each is a keyword that a user sets alone
         until: The simulated duration of each run in seconds.
         faults: The faults to inject in each run, each made by `at` or `randomly`.
         calm: The seconds of a fault-free period after `until`, in which `eventually` properties
-            must become true.
+            must become true. With None, nothing is healed, and they must be true at `until`.
         core: The nodes that are healed for the fault-free period: `"quorum"`, a majority of the
             nodes of each protocol, or `"all"`. Faults of the other nodes stay in force.
         keep_going: If false, the first run that violates a property is the last. If true, all runs

@@ -38,7 +38,8 @@ def simulate(
         until: The simulated duration in seconds.
         faults: The faults to inject, each made by `at` or `randomly`.
         calm: The seconds of a fault-free period after `until`, in which `eventually` properties
-            must become true. A majority of each protocol's nodes is healed for it.
+            must become true. A majority of each protocol's nodes is healed for it. With None,
+            nothing is healed, and they must be true at `until`.
         trace: Whether to record every step, with its time, in `schedule`.
 
     Raises:

@@ -272,7 +272,7 @@ def swarm(  # noqa: PLR0913 - each is a keyword that a user sets alone
         runs: The number of runs.
         until: The seconds of each run during which faults are injected.
         calm: The seconds of a fault-free period after `until`, in which `eventually` properties
-            must become true.
+            must become true. With None, nothing is healed, and they must be true at `until`.
         faults: More faults to inject in every run, each made by `at` or `randomly`.
         menu: The faults to draw from, as `(name, fault)` pairs. The default is `Crash(down_max=1)`,
             `Pause()`, `Clog()`, `Echo()`, `Partition()` and `Partition(one_way=True)`.

@@ -108,6 +108,18 @@ def register(start, kind):
         say(dest=event["src"], body={"in_reply_to": body["msg_id"], **result})
 
 
+def failing(start, code, takes_effect):
+    """A register that answers every write with an error of Maelstrom's."""
+    value = None
+    while True:
+        event = yield {"key": [value]}
+        body, result = event["body"], {"value": value}
+        if body["type"] == "write":
+            value = body["value"] if takes_effect == "yes" else value
+            result = {"type": "error", "code": int(code), "text": "no"}
+        say(dest=event["src"], body={"in_reply_to": body["msg_id"], **result})
+
+
 def echo(start):
     while True:
         event = yield {"key": 0}

@@ -150,6 +150,22 @@ def test_scripts_call_an_external_node(kind: str, holds: bool) -> None:
     assert simulate(store, prop).world.history.calls[-1].result == (1, "x")
 
 
+@pytest.mark.parametrize(
+    ("code", "takes_effect", "holds"),
+    [("11", "no", True), ("11", "yes", False), ("13", "no", True), ("13", "yes", True)],
+)
+def test_a_definite_error_has_no_effect_and_another_may(code, takes_effect, holds) -> None:
+    def client() -> Any:
+        yield call("n", Write(1), timeout=1)
+        yield call("n", Read())
+
+    def store() -> World:
+        return World.of(node("n", "failing", code, takes_effect), Script("c", client))
+
+    verdict = check(linearizable(store, Register()))
+    assert (verdict.holds, verdict.broken) == (holds, not holds)
+
+
 class Asker(Node):
     got: Any = None
 

@@ -7,6 +7,7 @@ import pytest
 from happysim import (
     Broken,
     Crash,
+    Node,
     Partition,
     Pause,
     ScenarioError,
@@ -144,3 +145,9 @@ def test_known_limit_a_plain_leader_that_hears_nobody_leads_for_ever(
     leaders = [each.name for each in simulation.world.nodes() if each.role is Role.LEADER]
     assert leaders == (["n2"] if plain else ["n3"])
     assert simulation.world["n1"].commit_index == committed
+
+
+def test_without_a_calm_period_the_reason_says_that_the_run_ended() -> None:
+    never = eventually(lambda: World.of(Node("n")))(lambda world: False)
+    verdict = check(never, by=simulated(seed=1, until=12))
+    assert "still unmet when the run ended; calm= adds a fault-free period" in verdict.reason
