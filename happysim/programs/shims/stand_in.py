@@ -26,7 +26,7 @@ def stand_in(owner: Any, name: str, instead: Callable[..., Any]) -> None:
             return instead(around, real, *args, **how)
         except Exception as error:
             reject_if_accident(around.loop, error)
-            has_entered = error.__traceback__ and error.__traceback__.tb_next
+            has_entered = bool(error.__traceback__ and error.__traceback__.tb_next)
             if type(error) is TypeError and not has_entered and _accepts(real, args, how):
                 what = f"calls {name}() with arguments that are not emulated"
                 around.loop.refuse(what, "omit them, or report this as a happysim issue")

@@ -6,6 +6,8 @@ import asyncio
 import os
 import shutil
 import tempfile
+import weakref
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -109,3 +111,17 @@ def test_the_stand_ins_of_programs_make_no_difference_to_a_handler(tmp_path) -> 
         World.of(Writer("writer", str(tmp_path / "made")))
     with pytest.raises(HandlerRaised, match="in on_start"):
         World.of(Writer("reader", str(tmp_path / "made"), "r"))
+
+
+def test_a_failed_file_call_does_not_delay_the_finalizers_of_its_callers() -> None:
+    class Held:
+        pass
+
+    def main() -> bool:
+        reference = weakref.ref(held := Held())
+        with suppress(OSError):
+            (lambda held: Path("no such file").stat())(held)
+        del held
+        return reference() is None
+
+    assert run_programs(program("ann", main))["ann"]
