@@ -117,10 +117,13 @@ def test_a_failed_file_call_does_not_delay_the_finalizers_of_its_callers() -> No
     class Held:
         pass
 
+    def look(held: Held) -> None:
+        Path("no such file").stat()
+
     def main() -> bool:
         reference = weakref.ref(held := Held())
         with suppress(OSError):
-            (lambda held: Path("no such file").stat())(held)
+            look(held)
         del held
         return reference() is None
 
