@@ -9,6 +9,7 @@ Layout: System V ABI, chapters 4 and 5 (ELF64, little-endian).
 
 from __future__ import annotations
 
+import ctypes
 import os
 import platform
 import struct
@@ -22,6 +23,7 @@ from happysim.programs.engine import ServerError
 Code = Callable[[int], bytes]
 
 _CODE_AT, _FUNCTION_BYTES, _DATA_AT, _DYNAMIC_AT, _FILE_BYTES = 0x400, 0x80, 0xC00, 0xF00, 0x1000
+_CLOEXEC = 1
 _TIMEVAL = struct.Struct("<qq")
 # The largest page size. The writable segment is the same page of the file, mapped again.
 _ALIGN = 0x10000
@@ -106,6 +108,14 @@ def unsupported() -> str:
     )
 
 
+def _file_in_memory() -> int:
+    """Call the C library, because portable builds of Python lack `os.memfd_create`."""
+    descriptor: int = ctypes.CDLL(None, use_errno=True).memfd_create(b"happysim-clock", _CLOEXEC)
+    if descriptor < 0:
+        raise ServerError(f"no virtual clock for a server: {os.strerror(ctypes.get_errno())}")
+    return descriptor
+
+
 def beyond_the_shell(descriptor: int) -> int:
     """Move `descriptor` past 9, because a shell script may redirect any number up to that."""
     lower = []
@@ -125,7 +135,7 @@ class VirtualClock:
             raise ServerError(why)
         machine, functions = MACHINES[platform.machine()]
         # Unlike a temporary folder, memory is never mounted `noexec`.
-        self.descriptor, self.now = beyond_the_shell(os.memfd_create("happysim-clock")), -1
+        self.descriptor, self.now = beyond_the_shell(_file_in_memory()), -1
         functions = {**functions, **(more or {}).get(platform.machine(), {})}
         os.pwrite(self.descriptor, library(machine, functions), 0)
 

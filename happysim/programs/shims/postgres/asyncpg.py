@@ -130,6 +130,7 @@ def install() -> None:
         rules |= {f"{cython}.coroutine": _of_coroutine, f"{cython}.coroutine_wrapper": _held}
     rules |= {f"{_PROTOCOL}.{x}": _held for x in ("ConnectionSettings", "DataCodecConfig", "Codec")}
     rules |= {f"asyncpg.pgproto.pgproto.{each}": _nothing for each in ("ReadBuffer", "WriteBuffer")}
+    rules["builtins.iterable_coroutine"] = _of_coroutine  # as Cython 0.29 names it
     record = sys.modules["asyncpg"].Record
     rules |= {
         f"{_PROTOCOL}.BaseProtocol": _of_protocol,

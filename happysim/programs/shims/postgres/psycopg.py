@@ -60,7 +60,8 @@ def _seconds(steps: Any, how: dict[str, Any]) -> float | None:
     """Return the timeout. Before version 3.3, `notifies` has to wake up to look at the clock."""
     has_timeout = hasattr(sys.modules["psycopg.errors"], "_WaitTimeout")
     is_polled = not has_timeout and steps.__name__ == "notifies"
-    return how.get("interval") if is_polled else how.get("timeout")
+    # It ends only once its deadline has passed, so virtual time has to move.
+    return max(how["interval"], 1e-6) if is_polled else how.get("timeout")
 
 
 def _time_out() -> None:

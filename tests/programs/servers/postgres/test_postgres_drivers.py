@@ -278,7 +278,9 @@ async def asyncpg_listens():
     await db.add_listener("jobs", lambda *said: heard.put_nowait(said[3]))
     with suppress(TimeoutError):
         async with asyncio.timeout(5):
-            return await heard.get()
+            heard.put_nowait(await heard.get())
+    await db.close()
+    return None if heard.empty() else heard.get_nowait()
 
 
 @pytest.mark.parametrize("listen", [psycopg_listens, psycopg2_listens, asyncpg_listens])
@@ -290,7 +292,9 @@ async def asyncpg_gives_up():
     db = await asyncpg.connect(URL)
     with suppress(TimeoutError):
         await db.execute("select pg_sleep(60)", timeout=1)
-    return await db.fetchval("select 1"), round(time.monotonic())
+    one = await db.fetchval("select 1")
+    await db.close()
+    return one, round(time.monotonic())
 
 
 async def psycopg_gives_up():
