@@ -305,7 +305,7 @@ class _Guard:
             slot = writable_slot(library, address)
             made = ctypes.cast(_interceptor(name, file), ctypes.c_void_p).value or 0
             self._slots.append((slot, slot.value, made))
-            if file.startswith("libpq") and name in ("connect", "getaddrinfo", "freeaddrinfo"):
+            if file.startswith("libpq") and name in ("connect", "getaddrinfo"):
                 self._of_libpq.append(self._slots[-1])
             if self._depth:
                 slot.value = made

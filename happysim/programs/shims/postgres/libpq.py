@@ -26,10 +26,11 @@ from happysim.programs.shims.postgres.link import Link, server_of
 from happysim.programs.shims.postgres.versions import KNOWN, check_version
 from happysim.programs.threads.strand import Gone
 from happysim.programs.threads.thread import Wait
+from happysim.sandbox.elf_imports import IS_SUPPORTED
 
 # By C function: its number of arguments.
 CALLS = {"socket": 3, "connect": 3, "send": 4, "recv": 4, "poll": 3, "close": 1, "getaddrinfo": 4}
-CALLS |= {"freeaddrinfo": 1, "getsockopt": 5, "setsockopt": 5, "getsockname": 3}
+CALLS |= {"getsockopt": 5, "setsockopt": 5, "getsockname": 3}
 CALLS |= {"fcntl": 3, "fcntl64": 3}
 # Options that would make libpq insist on what the private server does not do, and their variables.
 OVERRIDES = {
@@ -42,19 +43,18 @@ _FIRST_DESCRIPTOR = 1 << 30
 _F_SETFL = 4
 _POLL = struct.Struct("ihh")
 _UNIX = int(getattr(socket, "AF_UNIX", 1)).to_bytes(2, "little")
-_ADDRESS_BYTES, _HOST_AT = 110, b"/happysim/"
+_ADDRESS_BYTES, _SERVER_AT = 110, b"/happysim/"
+_LIBC: Any = ctypes.CDLL(None) if IS_SUPPORTED else None
 _GOODBYE = wire.message(wire.TERMINATE)
 
 
 class _AddressInfo(ctypes.Structure):
     _fields_ = (
         *((name, ctypes.c_int) for name in ("flags", "family", "type", "protocol", "length")),
-        *((name, ctypes.c_char_p) for name in ("address", "name", "next")),
+        *((name, ctypes.c_void_p) for name in ("address", "name", "next")),
     )
 
 
-# By host: its result of `getaddrinfo`, which is never freed.
-_RESOLVED: dict[bytes, _AddressInfo] = {}
 # The path of the socket to which libpq is led outside programs, while there is one.
 RELAYS: list[str] = []
 
@@ -99,22 +99,24 @@ def _address(path: bytes) -> bytes:
     return (_UNIX + path)[: _ADDRESS_BYTES - 1].ljust(_ADDRESS_BYTES, b"\0")
 
 
-def _resolve(args: tuple[int, ...]) -> None:
-    """Answer `getaddrinfo` with a Unix socket whose path names the host."""
-    host = ctypes.string_at(args[0]) if args[0] else b""
-    if host not in _RESOLVED:
-        family, address = int.from_bytes(_UNIX, "little"), _address(_HOST_AT + host)
-        _RESOLVED[host] = _AddressInfo(0, family, socket.SOCK_STREAM, 0, len(address), address)
-    ctypes.c_size_t.from_address(args[3]).value = ctypes.addressof(_RESOLVED[host])
+def _resolve(args: tuple[int, ...], number: int) -> int:
+    """Answer `getaddrinfo` with a Unix socket whose path ends with `number`.
+
+    The C library allocates the answer, because libpq may free it when nothing is intercepted.
+    """
+    hints = _AddressInfo(socket.AI_NUMERICHOST, socket.AF_INET6, socket.SOCK_STREAM)
+    failure: int = _LIBC.getaddrinfo(b"::1", None, ctypes.byref(hints), ctypes.c_void_p(args[3]))
+    if not failure:
+        made = _AddressInfo.from_address(ctypes.c_size_t.from_address(args[3]).value)
+        made.family, made.protocol = int.from_bytes(_UNIX, "little"), 0
+        ctypes.memmove(made.address, _address(b"%b%d" % (_SERVER_AT, number)), made.length)
+    return failure
 
 
 def redirect(name: str, args: tuple[int, ...], real: Callable[..., int]) -> int | None:
     """Answer a call outside any program, so that it leads to `RELAYS`. Return None for others."""
-    if name == "freeaddrinfo" and args[0] in map(ctypes.addressof, _RESOLVED.values()):
-        return 0
     if RELAYS and name == "getaddrinfo":
-        _resolve(args)
-        return 0
+        return _resolve(args, 0)
     if RELAYS and name == "connect":
         address = ctypes.create_string_buffer(_address(os.fsencode(RELAYS[-1])))
         return real(args[0], ctypes.addressof(address), _ADDRESS_BYTES)
@@ -123,8 +125,6 @@ def redirect(name: str, args: tuple[int, ...], real: Callable[..., int]) -> int 
 
 def is_emulated(name: str, args: tuple[int, ...]) -> bool:
     """Return False for a call on what libpq has got outside the program."""
-    if name == "freeaddrinfo":
-        return False
     descriptor = ctypes.c_int.from_address(args[0]) if name == "poll" else ctypes.c_int(args[0])
     return name in ("socket", "getaddrinfo") or descriptor.value >= _FIRST_DESCRIPTOR
 
@@ -159,8 +159,9 @@ class Call:
     def _wait(self, is_ready: Callable[[], object], seconds: float | None = None) -> None:
         self.loop.threads.wait(is_ready, seconds, Wait.TURN)
 
-    def _getaddrinfo(self) -> None:
-        _resolve(self.args)
+    def _getaddrinfo(self) -> int:
+        host = ctypes.string_at(self.args[0]).decode(errors="replace") if self.args[0] else None
+        return _resolve(self.args, [*self.loop.start.servers].index(server_of(self.loop, host)))
 
     def _socket(self) -> int:
         for package in KNOWN.keys() & map(package_of, callers()):
@@ -175,9 +176,10 @@ class Call:
 
     def _connect(self) -> None:
         address = ctypes.string_at(self.args[1], ctypes.c_uint(self.args[2]).value)
-        host = address.partition(_HOST_AT)[2].partition(b"\0")[0].decode(errors="replace")
+        number = address.partition(_SERVER_AT)[2].partition(b"\0")[0]
+        by_number = {b"%d" % at: name for at, name in enumerate(self.loop.start.servers)}
         endpoint = self._endpoint()
-        self.loop.network.connect_server(endpoint, server_of(self.loop, host))
+        self.loop.network.connect_server(endpoint, server_of(self.loop, by_number.get(number)))
         Link.of(endpoint)
 
     def _getsockname(self) -> None:

@@ -310,7 +310,7 @@ def test_a_cancel_request_interrupts_the_statement(worker):
         time.monotonic()
         return await worker()
 
-    assert outcomes(timed) == {((1, 1),)}
+    assert outcomes(timed, allows_history=True) == {((1, 1),)}
 
 
 def share_a_connection():
