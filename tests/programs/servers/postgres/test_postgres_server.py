@@ -59,6 +59,7 @@ def test_either_waiter_may_get_a_released_lock():
     assert outcomes(holds, first, second) == {(None, None, "23505"), (None, "23505", None)}
 
 
+@pytest.mark.slow
 def test_row_locks_are_granted_in_the_order_of_postgresqls_queue():
     holds = run, "begin", LOCK.format(1), 3, "commit"
     waiters = ((run, at, "begin", LOCK.format(1), logs(at), "commit") for at in (1, 2))
@@ -155,6 +156,7 @@ def test_droppable_spares_the_requests_of_other_functions():
     assert found == {((None, *each),) for each in ends}
 
 
+@pytest.mark.slow
 def test_threads_of_a_map_handle_their_replies_in_any_order():
     def main():
         seen = []
@@ -211,6 +213,7 @@ def test_the_random_functions_of_extensions_are_repeatable():
     assert len(ann) == 36 + 40
 
 
+@pytest.mark.slow
 def test_random_is_repeatable_and_rules_out_holds():
     worker = run, "select 1", "select random()"
     verdict, found = explored(worker, worker, read=lambda world: world["ann"].result)
