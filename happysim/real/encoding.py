@@ -15,6 +15,7 @@ import enum
 import sys
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Iterable
+from functools import cache
 from typing import Any
 
 from happysim.content.freeze import Frozen, freeze, thaw
@@ -67,6 +68,8 @@ class Encoding:
             if layouts is not None and (layout := layout_of(kind)) is not None:
                 layouts[name] = layout
             parts = frozen[1:]
+            if _is_flag(kind):
+                return [name, {"flags": _flag_names(kind, parts[0])}]
             return [name, *[x if type(x) in _AS_IS else self.written(x, layouts) for x in parts]]
         if type(frozen) is bytes:
             return {"bytes": base64.b64encode(frozen).decode()}
@@ -109,6 +112,12 @@ class Encoding:
                 return data
             case ["bytearray", {"bytes": str(text)}]:
                 return bytearray, base64.b64decode(text, validate=True)
+            case [str(name), {"flags": [int(bits), *names]}] if _is_flag(self._class(name)):
+                flag: Any = self._class(name)
+                for each in names:
+                    _check_member(flag, [str(each)])
+                    bits |= flag[str(each)].value
+                return flag, bits
             case [str(name), *rest] if name != "bytearray":
                 kind = self._class(name)
                 parts = [x if type(x) in _AS_IS else self.read(x, layouts) for x in rest]
@@ -160,6 +169,22 @@ class Encoding:
             )
         self._plain[name] = found
         return found
+
+
+@cache
+def _is_flag(kind: type) -> bool:
+    return issubclass(kind, enum.Flag) and not hasattr(kind, "__freeze__")
+
+
+def _flag_names(kind: Any, bits: int) -> list[int | str]:
+    """Return the bits that have no name, and then the names of the others."""
+    names = []
+    # Single bits come first, because a name such as ALL may gain members.
+    for name, member in sorted(kind.__members__.items(), key=lambda x: x[1].value.bit_count()):
+        if member.value > 0 and bits & member.value == member.value:
+            names.append(name)
+            bits &= ~member.value
+    return [bits, *names]
 
 
 def _check_member(kind: type, parts: list[Frozen]) -> None:

@@ -69,6 +69,7 @@ class RealNode:
         names, durable = self._kind.happysim_fields, process.disk.names
         fields = dict(zip(names, process.made_with, strict=True))
         if self._storage is not None:
+            self._storage.claim(self.name, self._kind)
             fields |= self._storage.read(self._kind.__name__, (*durable, *FIELDS))
         self._replays = Replays(self.name, fields)
         vars(self.node).update({name: thaw(each) for name, each in fields.items()}, name=self.name)

@@ -73,11 +73,13 @@ def spawn(  # noqa: PLR0913
         renamed: Conversions of stored fields, as `{"Class.old_name": "new_name"}`, for dataclasses,
             named tuples and node classes. A new name of None drops the stored values. The files
             are converted when the node starts, once. Fields cannot swap names in one start.
+            `{"class:Old": "New"}` lets a node class take over the files of another, which a
+            subclass may always do, and `{"node:old": "new"}` does so for a renamed node.
 
     Raises:
         SpawnError: An argument is invalid. Entering the block raises it if an address is taken, or
-            if a node's files are in use, damaged, not writable, or hold fields that its classes no
-            longer have.
+            if a node's files are in use, damaged, not writable, another node's, or hold fields that
+            its classes no longer have.
     """
     processes = _processes(nodes)
     here = list(processes) if only is None else [only] if isinstance(only, str) else list(only)
@@ -124,7 +126,9 @@ def _processes(given: tuple[Any, ...]) -> dict[str, NodeProcess]:
 
 def _checked(renamed: Any) -> Mapping[str, str | None]:
     if not isinstance(renamed, Mapping) or not all(
-        isinstance(old, str) and old.count(".") == 1 and isinstance(new, str | None)
+        isinstance(old, str)
+        and (old.count(".") == 1 or old.startswith(("node:", "class:")))
+        and isinstance(new, str | None)
         for old, new in renamed.items()
     ):
         raise SpawnError(f'spawn: renamed={renamed!r}; write {{"Class.old_field": "new_field"}}')

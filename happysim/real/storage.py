@@ -37,6 +37,8 @@ from happysim.real.rows import DamageError, Stored, chained, read_format_1, read
 _FORMAT = 2
 # Among the layouts, the entries of `renamed` that the node has ever started with.
 _RENAMED = "renamed"
+# Likewise, the name of the node and of its class.
+_NODE = "node"
 _SLACK_BYTES = 1 << 18
 # SQLITE_ERROR is how a query fails if the schema is damaged.
 _DAMAGE_CODES = (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_ERROR)
@@ -61,6 +63,7 @@ class Storage:
         self._layouts: Layouts = {}
         self._room = 0
         self._renames: list[str] = []
+        self._node: Layouts = {}
         with self._explained():
             make_folder(path.absolute().parent)
             self._check_files()
@@ -117,9 +120,28 @@ class Storage:
             run(f"PRAGMA {each}")
         return stored
 
+    def claim(self, name: str, kind: type) -> None:
+        """Raise `SpawnError` if the files are another node's. Older files do not say whose."""
+        self._node = {_NODE: (name, kind.__name__)}
+        old_name, old_kind = self._stored.layouts.get(_NODE, self._node[_NODE])
+        renamed, bases = self._encoding.renamed, [each.__name__ for each in kind.__mro__]
+        if name not in (old_name, renamed.get(f"node:{old_name}")):
+            raise SpawnError(
+                f"{self.path} belongs to the node {old_name}, not to {name}. Restore the files of "
+                f"{name}. Only if the node was renamed and {old_name} never runs again, pass "
+                f'spawn(..., renamed={{"node:{old_name}": "{name}"}})'
+            )
+        if old_kind not in bases and renamed.get(f"class:{old_kind}") not in bases:
+            raise SpawnError(
+                f"{self.path} belongs to a node of class {old_kind}, but {name} has the class "
+                f"{kind.__name__}. Use another folder. Only if the class was renamed or replaced, "
+                f'pass spawn(..., renamed={{"class:{old_kind}": "{kind.__name__}"}})'
+            )
+
     def read(self, owner: str, names: Collection[str]) -> dict[str, Frozen]:
         """Return the stored values of the durable fields `names` of the node class `owner`."""
         (fields, layouts, _), self._stored = self._stored, Stored({}, {}, [])
+        is_anonymous = layouts.pop(_NODE, None) is None
         try:
             self._note_renames(owner, fields, names, layouts)
             fields = by_current_name(owner, fields, names, self._encoding.renamed)
@@ -128,8 +150,10 @@ class Storage:
                 thaw(value)
         except Exception as error:
             why = error if isinstance(error, ValueError) else repr(error)
+            caution = ". First make sure that no other node class wrote this file" * is_anonymous
             raise SpawnError(
                 f"{self.path} is intact, but does not fit the classes of this program: {why}"
+                f"{caution}"
             ) from error
         return found
 
@@ -147,6 +171,7 @@ class Storage:
     def rewrite(self, fields: dict[str, Frozen]) -> None:
         """Replace all that is stored by `fields`. Raises as `write` does."""
         layouts: Layouts = {_RENAMED: self._renames} if self._renames else {}
+        layouts |= self._node
         edits = [Edit((name,), None, None, (value,)) for name, value in fields.items()]
         data = self._encoded(edits, layouts)
         with self._explained():

@@ -39,7 +39,7 @@ def run(folder: Any, *writes: Any, node: Any = None, **options: Any) -> Any:
         async with spawn(node or Box("box"), folder=folder, **options) as nodes:
             for each in writes:
                 await nodes.call("box", Write(each))
-            return nodes["box"]
+            return nodes[node.name if node else "box"]
 
     return asyncio.run(main())
 
@@ -173,3 +173,29 @@ def test_a_state_machine_of_a_plain_class_is_explained() -> None:
 
     with pytest.raises(HappysimError, match=r"machine=.*dataclass"):
         spawn(*[RaftNode(name, machine=Total()) for name in "ab"])
+
+
+def test_flags_are_stored_by_name(tmp_path: Any) -> None:
+    old = globals()["Right"] = enum.Flag("Right", "READ WRITE")
+    run(tmp_path, old.READ, old.READ | old.WRITE, old(0))
+    new = globals()["Right"] = enum.Flag("Right", "ADMIN READ WRITE")
+    assert run(tmp_path).values == [new.READ, new.READ | new.WRITE, new(0)]
+    assert Encoding().read([f"{__name__}:Right", 2]) == freeze(new.READ)
+    globals()["Right"] = enum.Flag("Right", "ADMIN WRITE")
+    with pytest.raises(SpawnError, match=r"Right\.READ"):
+        run(tmp_path)
+
+
+def test_files_belong_to_one_node_and_class(tmp_path: Any) -> None:
+    class Crate(Box): ...
+
+    run(tmp_path, 1)
+    assert run(tmp_path, node=Crate("box")).values == [1]
+    with pytest.raises(SpawnError, match="node of class Crate"):
+        run(tmp_path)
+    assert run(tmp_path, renamed={"class:Crate": "Box"}).values == [1]
+    for each in [*tmp_path.iterdir()]:
+        each.rename(each.with_stem("other"))
+    with pytest.raises(SpawnError, match="belongs to the node box"):
+        run(tmp_path, node=Box("other"))
+    assert run(tmp_path, node=Box("other"), renamed={"node:box": "other"}).values == [1]
