@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 from happysim.histories.calls.cells import simplified, with_types
 from happysim.histories.calls.events import calls_of_events
 from happysim.histories.calls.keys import with_keys
+from happysim.histories.calls.names import kinds_of
 from happysim.histories.calls.operations import TimedCall, in_lanes, operations_of
 from happysim.histories.calls.outcomes import with_outcomes
 from happysim.histories.calls.transactions import (
@@ -23,6 +24,7 @@ from happysim.histories.calls.transactions import (
     with_operations,
 )
 from happysim.histories.calls.whole_calls import SPAN, calls_of_wholes
+from happysim.histories.fields.answers import doubt_failures, read_absences, use_synonyms
 from happysim.histories.fields.numbers import Numbers
 from happysim.histories.fields.records import records_of
 from happysim.histories.fields.statuses import ignored_outcome, possible_outcomes
@@ -51,6 +53,7 @@ class Contents(NamedTuple):
     records: Records
     are_transactions: bool
     are_events: bool
+    maybe_absent: tuple[str, ...] = ()  # results and errors that may mean "nothing found"
 
 
 class FileHistory:
@@ -179,6 +182,7 @@ def contents_of(table: Table, reading: Reading, limits: Limits) -> Contents:
     """Interpret a parsed file, which is not changed. Raises `FileError` or `LimitReached`."""
     with without_collecting():
         records = records_of(table, reading.columns, limits)
+        maybe_absent = _standardize(records, reading)
         names, are_transactions = records.columns.keys(), has_transactions(records)
         are_events = len(names & set(SPAN)) < 2
         numbers = Numbers.of(records) if table.is_text else Numbers()
@@ -202,7 +206,24 @@ def contents_of(table: Table, reading: Reading, limits: Limits) -> Contents:
             )
         found = simplified(found, reading)
         limits.check()
-        return Contents(found, records, are_transactions, are_events)
+        return Contents(found, records, are_transactions, are_events, maybe_absent)
+
+
+def _standardize(records: Records, reading: Reading) -> tuple[str, ...]:
+    """Rewrite the words of client libraries, and return the texts that may mean nil."""
+    if reading.operations is None:
+        use_synonyms(records)
+    maybe_absent: tuple[str, ...] = ()
+    if reading.absent or not (records.is_jepsen or reading.operations):
+        kinds, latest = kinds_of(records.column("op")), dict[Any, str]()
+        if "" in kinds:  # a completion need not repeat the operation
+            for row, client in enumerate(records.column("client")):
+                kinds[row] = latest[client] = kinds[row] or latest.get(client, "")
+        reads = [kind in ("read", "dequeue") for kind in kinds]
+        maybe_absent = read_absences(records, reading, reads)
+    if not records.is_jepsen:
+        doubt_failures(records)
+    return maybe_absent
 
 
 def _one_by_one(calls: Sequence[TimedCall], way: int) -> list[TimedCall]:

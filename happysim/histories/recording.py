@@ -36,6 +36,14 @@ class FileError(HistoryError):
         return made
 
 
+class NoAnswer(FileError):
+    """A call does not say whether it succeeded."""
+
+
+class NoOperation(FileError):
+    """A call has no operation."""
+
+
 class TooLarge(FileError):
     """A file exceeds the limit on size or on nesting."""
 
@@ -51,6 +59,7 @@ class Reading:
         loose: Whether `"4"`, `4.0` and `4` are one value, as are `:a` and `"a"`.
         operations: The user's own operations.
         plain_names: Whether keywords become strings, provided that no two values become equal.
+        absent: The results and errors which mean that a read or a dequeue found nothing.
     """
 
     columns: Mapping[str, str] = field(default_factory=dict)
@@ -59,6 +68,7 @@ class Reading:
     loose: bool = False
     operations: Operations | None = None
     plain_names: bool = False
+    absent: Sequence[str] | None = None
 
 
 @dataclass
@@ -171,7 +181,15 @@ class Recording:
     @cached_property
     def clock(self) -> tuple[float, ...]:
         """The time of each place in the order of events, never decreasing; empty if unknown."""
-        return tuple(accumulate((float(time) * self.scale for time in self.times), max))
+        return tuple(float(time) * self.scale for time in self._latest)
+
+    def elapsed(self, place: int) -> float:
+        """Return the time since the first event, without the rounding of `clock`."""
+        return float(self._latest[place] - self._latest[0]) * self.scale
+
+    @cached_property
+    def _latest(self) -> list[Any]:
+        return [*accumulate(self.times, max)]
 
     def only(self, rows: Sequence[int]) -> Recording:
         """Return the recording of the calls in `rows`."""

@@ -9,7 +9,16 @@ from typing import Any, NamedTuple
 from happysim.content.freeze import freeze
 from happysim.histories.calls.names import ATTEMPTS, READS, STANDARD, plain_operation
 from happysim.histories.fields.outcomes import NO, YES, word_of
-from happysim.histories.recording import OK, FileError, Operations, Recording, mapped, shown
+from happysim.histories.recording import (
+    OK,
+    FileError,
+    NoAnswer,
+    NoOperation,
+    Operations,
+    Recording,
+    mapped,
+    shown,
+)
 from happysim.spec.objects import Append, Cas, Delete, Get, Put, PutIf, Read, Write
 from happysim.spec.queue_and_lock import Acquire, Dequeue, Enqueue, Release
 from happysim.worlds.events import lanes_of
@@ -73,7 +82,7 @@ def check_operations(found: Recording, also: Sequence[str] = ()) -> None:
     if unknown := kinds.difference(STANDARD):
         row = min(map(found.kinds.index, unknown))
         if not found.kinds[row]:
-            raise FileError.at(found.lines[row], "the call has no operation")
+            raise NoOperation.at(found.lines[row], "the call has no operation")
         hint = "for your own operations, pass --model module:Object, with a class for each"
         if found.kinds[row] in _KAFKA:
             hint = "Jepsen's kafka workload is not supported"
@@ -109,9 +118,12 @@ def _standard(found: Recording, also: Sequence[str] = ()) -> tuple[list[Any], li
         has_flags = found.has_results and any(
             type(found.results[row]) is int and found.results[row] != values[row] for row in rows
         )
+        # If no release has a result, then returning is how a release succeeds.
+        is_void = all(found.results[row] is None for row in rows if kinds[row] == "release")
         for row in rows:
             if found.returned[row] is not None:
-                results[row] = _succeeded(found, row, has_flags)
+                is_done = is_void and kinds[row] == "release"
+                results[row] = is_done or _succeeded(found, row, has_flags)
     makers = _makers(has_keys=found.keys is not None or "append" in present)
     keys = found.keys or [None] * len(kinds)
     return [makers[kind](k, v) for kind, k, v in zip(kinds, keys, values, strict=True)], results
@@ -162,7 +174,7 @@ def _succeeded(found: Recording, row: int, has_flags: bool) -> bool:
         return word in YES
     if is_ok or (is_echo and found.has_results and result is not None):
         return True
-    raise FileError.at(
+    raise NoAnswer.at(
         found.lines[row],
         f"the result of {str(found.names[row])!r} is {shown(result)}, which does not say "
         "whether it succeeded; write true or false",

@@ -16,6 +16,8 @@ _WORDS = {
     INFO: "info unknown timeout timed_out timedout crash crashed error indeterminate",
 }
 OUTCOMES = {word: outcome for outcome, words in _WORDS.items() for word in words.split()}
+# Only in a column of statuses: as a result, these may be the answers of a user's model.
+STATUSES = OUTCOMES | {"committed": OK, "rolled_back": FAIL}
 YES = frozenset({"true", "yes", "y", "1", "1.0"})
 NO = frozenset({"false", "no", "n", "0", "0.0"})
 # An error that does not say whether the call took effect.
@@ -36,7 +38,7 @@ def word_of(cell: Any) -> str:
 
 def outcomes_of(cells: Sequence[Any], lines: Sequence[int], blank: str | None = None) -> list[str]:
     """Return the outcome that each cell names; `blank` for an empty one, if that is allowed."""
-    known = OUTCOMES if blank is None else OUTCOMES | {"": blank}
+    known = STATUSES if blank is None else STATUSES | {"": blank}
     made = mapped(lambda cell: known.get(word_of(cell)), cells)
     if None in made:
         row = made.index(None)
@@ -62,7 +64,7 @@ def outcome_of_error(cell: Any) -> str | None:
 def outcome_of_flag(cell: Any) -> str | None:
     """Return the outcome for a cell of an `ok` column; None for an empty cell."""
     word = word_of(cell)
-    if word in YES or OUTCOMES.get(word) == OK or re.fullmatch(r"2\d\d", word):
+    if word in YES or STATUSES.get(word) == OK or re.fullmatch(r"2\d\d", word):
         return OK
     return UNCLEAR if word in NO else outcome_of_error(cell)
 

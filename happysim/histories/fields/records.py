@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 
 from happysim.histories.fields.columns import FIELDS, field_of, fields_of, plain_name
-from happysim.histories.fields.outcomes import OUTCOMES, word_of
+from happysim.histories.fields.outcomes import STATUSES, word_of
 from happysim.histories.fields.statuses import find_statuses
 from happysim.histories.recording import FAIL, INFO, INVOKE, OK, FileError, Records, Table
 from happysim.spec.linearizability.limits import Limits
@@ -79,7 +79,7 @@ def _reconsider_kind(records: Records) -> None:
     words = set(map(word_of, set(records.columns["kind"]))) - {""}
     if words and words <= {"true", "false", "yes", "no"}:
         records.rename("kind", "ok")
-    elif words and "op" not in records.columns and words.isdisjoint(OUTCOMES):
+    elif words and "op" not in records.columns and words.isdisjoint(STATUSES):
         records.rename("kind", "op")
 
 

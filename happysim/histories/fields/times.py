@@ -28,6 +28,8 @@ _EPOCH_SECONDS = 10**9, 10**10  # from the year 2001 to 2286
 _SIMPLE = re.compile(r"\d{1,40}(?:\.\d{1,40})?")
 _WITH_UNIT = re.compile(r"(.*\d)\s*([a-zµμ]+)", re.IGNORECASE)
 _NO_TIME = {"", "-", "--", "nil", "null", "none", "n/a", "#n/a", "nan", "nat"}
+# What Go and .NET write for a time that was never set.
+_ZERO_TIME = re.compile(r"0001-01-01[T ]00:00:00[.0]*(?:Z| ?\+00:?00(?: UTC)?)?")
 _FLOAT_DIGITS, _DIGITS_MAX = 15, 40
 
 
@@ -107,6 +109,8 @@ def _converted(kind: Callable[[str], Any], cells: list[str]) -> list[Any]:
 
 def _text(cell: Any) -> str:
     text = str(cell.value if isinstance(cell, Tagged) else cell).strip()
+    if text.startswith("0001-01-01") and _ZERO_TIME.fullmatch(text):
+        return ""
     if text.isascii() and text[:1].isdecimal():
         return text
     text = plain_letters(text)

@@ -50,8 +50,9 @@ def time_at(recording: Recording, place: int | None) -> str:
     """The time of a place in the order of events, as text; empty where it has none."""
     if place is None or not recording.clock:
         return ""
-    time, first = recording.clock[place], beginning(recording)
-    return f"+{time - first:.6g}" if first else f"{time:.6g}"
+    if beginning(recording):
+        return f"+{recording.elapsed(place):.6g}"
+    return f"{recording.clock[place]:.6g}"
 
 
 def beginning(recording: Recording) -> float:

@@ -159,6 +159,19 @@ def _add_reading(group: Any) -> None:
         "strings (default: strict)",
     )
     group.add_argument(
+        "--absent",
+        action="append",
+        metavar="TEXT",
+        help="a result or error which means that a read or dequeue found nothing; repeatable; "
+        "empty for none (default: errors such as 'key not found', and (nil) in a table)",
+    )
+    group.add_argument(
+        "--add-results",
+        choices=("new", "old", "ignored"),
+        help="whether the result of an add is the counter's new or old value, or is not checked; "
+        "by default the file is rejected if reading it as the new value changes the verdict",
+    )
+    group.add_argument(
         "--nil-reads",
         choices=("empty", "any"),
         help="whether a read of nil saw an empty register (default) or matches any value, as in "

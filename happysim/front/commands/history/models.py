@@ -16,6 +16,12 @@ from happysim.front.commands.history.transactions import TRANSACTIONS, judge_tra
 from happysim.front.commands.history.workloads import judge_workload
 from happysim.front.discovery.property_files import import_file
 from happysim.front.options import UsageError
+from happysim.histories.check.locks import (
+    OWNED_LOCK,
+    OwnedLock,
+    with_owners,
+    without_foreign_refusals,
+)
 from happysim.histories.check.models import MODELS, model_name, model_of, without_nil_reads
 from happysim.histories.check.registers import Registers, calls_of_registers
 from happysim.histories.check.workloads import WORKLOADS, workload_of
@@ -25,7 +31,7 @@ from happysim.spec.linearizability.limits import Limits
 from happysim.spec.objects import SequentialObject, as_object
 
 _REGISTERS = "registers"
-NAMES = (*MODELS, *WORKLOADS, *TRANSACTIONS, _REGISTERS)
+NAMES = (*MODELS, OWNED_LOCK, *WORKLOADS, *TRANSACTIONS, _REGISTERS)
 # The names that Knossos, Elle and Maelstrom use.
 ALIASES = {
     "cas-register": "cas", "lin-kv": "cas", "mutex": "lock", "fifo-queue": "queue",
@@ -63,14 +69,20 @@ def judge_contents(
         found, object = FileHistory.of(recording, own.operations), own.object
     elif name == _REGISTERS:
         found, object = calls_of_registers(recording, limits), Registers(options.initial)
+    elif name == OWNED_LOCK:
+        found = FileHistory.of(recording)
+        model_name("lock", found)
+        found, object = with_owners(found), OwnedLock()
     else:
         found = FileHistory.of(recording)
         name = model_name(name, found)
         object = model_of(name, found, options.initial)
+        if name == "lock":
+            found = without_foreign_refusals(found)
     limits.check()
     made = judge_calls(found, object, options, limits)
     made.model = name
-    if own is None and name not in ("queue", "lock"):
+    if own is None and name not in ("queue", "lock", OWNED_LOCK):
         made.initial = repr(getattr(object, "default", object.initial))
     return made
 

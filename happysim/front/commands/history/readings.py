@@ -13,14 +13,28 @@ from typing import Any, NamedTuple
 
 from happysim.front.commands.history.judged import Judged
 from happysim.front.commands.history.models import OwnModel, judge_contents
+from happysim.front.commands.history.workloads import COUNTERS
 from happysim.histories.calls.cells import has_lookalikes
+from happysim.histories.check.adds import has_add_results
+from happysim.histories.check.locks import OWNED_LOCK
 from happysim.histories.check.models import without_nil_reads
-from happysim.histories.fields.records import possible_keys
+from happysim.histories.fields.outcomes import NO, YES, word_of
+from happysim.histories.fields.records import ignored_headings, possible_keys
 from happysim.histories.fields.statuses import ignored_outcome, possible_outcomes
 from happysim.histories.files import Contents, contents_of
-from happysim.histories.recording import FAIL, INFO, FileError, Reading, Table
+from happysim.histories.recording import (
+    FAIL,
+    INFO,
+    FileError,
+    NoAnswer,
+    NoOperation,
+    Reading,
+    Table,
+)
 from happysim.spec.linearizability.limits import LimitReached, Limits
 from happysim.spec.objects import UnknownOperation
+
+_TEXTS_SHOWN = 5
 
 
 class _Alternative(NamedTuple):
@@ -43,6 +57,7 @@ def reading_of(options: argparse.Namespace, own: OwnModel | None) -> Reading:
         options.errors,
         options.values == "loose",
         own and own.operations,
+        absent=options.absent,
     )
 
 
@@ -51,7 +66,16 @@ def judge_table(
 ) -> tuple[Contents, Judged]:
     """Read and check a parsed file. Raises `FileError` if it is ambiguous, or `LimitReached`."""
     contents = contents_of(table, reading_of(options, own), limits)
-    judged = judge_contents(contents, own, options, limits)
+    try:
+        judged = judge_contents(contents, own, options, limits)
+    except (NoAnswer, NoOperation) as error:
+        raise FileError.at(error.line or 1, error.detail + _hint(error, contents)) from None
+    if judged.model == "queue" and judged.holds is False:
+        names = table.columns[contents.records.headings["op"]]
+        if "pop" in map(word_of, set(names)):
+            judged.notes.append(
+                "pop is read as a FIFO dequeue; a stack needs --model module:Object"
+            )
     outcomes = possible_outcomes(contents.records)
     judged.notes += [ignored_outcome(*each) for each in outcomes.items()]
     for each in () if judged.holds is None else _alternatives(contents, judged, options, outcomes):
@@ -76,10 +100,49 @@ def judge_table(
     return contents, judged
 
 
+def _hint(error: FileError, contents: Contents) -> str:
+    """Return advice that names an ignored column with what `error` misses, if there is one."""
+    for heading in ignored_headings(contents.records):
+        cells = set(contents.records.table.columns.get(heading, ())) - {None, ""}
+        if isinstance(error, NoAnswer) and cells and set(map(word_of, cells)) <= YES | NO:
+            return f", or pass --column {shlex.quote(f'result={heading}')}"
+        if isinstance(error, NoOperation) and any(str(x).startswith(("(", "[")) for x in cells):
+            return (
+                f"; if {heading!r} holds transactions, pass --column "
+                f'{shlex.quote(f"value={heading}")}, and write each as [["w", "x", 1], ...]'
+            )
+    return "; name its column with --column op=NAME" * isinstance(error, NoOperation)
+
+
+def _of_answers(
+    contents: Contents, judged: Judged, options: argparse.Namespace
+) -> Iterator[_Alternative]:
+    """Yield the other meanings that the results of calls may have."""
+    if texts := contents.maybe_absent:
+        yield _Alternative(
+            f"{texts[0]!r} may mean that nothing was found",
+            {"absent": [*(options.absent or ()), *texts]},
+            " ".join(f"--absent {shlex.quote(each)}" for each in texts[:_TEXTS_SHOWN]),
+            "--absent=",
+        )
+    if not judged.holds:
+        return
+    if judged.model == "lock" and options.model is None:
+        cause = "the model lock has no owner, so any client may release it"
+        yield _Alternative(cause, {"model": OWNED_LOCK}, f"--model {OWNED_LOCK}")
+    is_counter = judged.model in COUNTERS
+    if is_counter and options.add_results is None and has_add_results(contents.recording):
+        cause = "the result of an add may be the counter's new value"
+        yield _Alternative(
+            cause, {"add_results": "new"}, "--add-results new", "--add-results ignored"
+        )
+
+
 def _alternatives(
     contents: Contents, judged: Judged, options: argparse.Namespace, outcomes: dict[str, str | None]
 ) -> Iterator[_Alternative]:
     found = contents.recording
+    yield from _of_answers(contents, judged, options)
     for heading, field in outcomes.items():
         if field is not None and field not in contents.records.named:
             yield _Alternative(

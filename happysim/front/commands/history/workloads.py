@@ -5,9 +5,10 @@ from __future__ import annotations
 import argparse
 from functools import cache, partial
 
-from happysim.front.commands.history.consistency import LINEARIZABLE
+from happysim.front.commands.history.consistency import LINEARIZABLE, judge_calls
 from happysim.front.commands.history.judged import Judged, Proof
 from happysim.front.options import UsageError
+from happysim.histories.check.adds import FetchingCounter, adds_of
 from happysim.histories.check.minimize import WrongPart
 from happysim.histories.check.workloads import check_workload
 from happysim.histories.check.workloads.finding import Finding, Settings
@@ -15,7 +16,7 @@ from happysim.histories.files import FileHistory
 from happysim.histories.recording import FAIL, Recording
 from happysim.spec.linearizability.limits import Limits
 
-_SETS, _COUNTERS = ("set", "set-full", "broadcast"), ("counter", "pn-counter")
+_SETS, COUNTERS = ("set", "set-full", "broadcast"), ("counter", "pn-counter")
 
 
 def judge_workload(
@@ -26,12 +27,18 @@ def judge_workload(
     if is_strict and (name not in _SETS or options.contract.lower() not in LINEARIZABLE):
         takes = "only --contract linearizable" if name in _SETS else "no --contract"
         raise UsageError(f"the {name} workload takes {takes}")
-    if options.initial is not None and (name not in _COUNTERS or type(options.initial) is not int):
+    if options.initial is not None and (name not in COUNTERS or type(options.initial) is not int):
         raise UsageError("--initial takes the value of a register, or a whole number for a counter")
     if is_strict and name == "set":
         name = "set-full"
-    total = options.initial if name in _COUNTERS else options.total
+    total = options.initial if name in COUNTERS else options.total
     finding = check_workload(name, found, Settings(limits, is_strict, total, options.overdrafts))
+    if name in COUNTERS and options.add_results in ("new", "old") and finding.holds is not False:
+        counter = FetchingCounter(total or 0, options.add_results == "new")
+        adds = judge_calls(adds_of(found), counter, options, limits)
+        if not adds.holds:
+            adds.model = name
+            return adds
     text = {True: "valid", False: "invalid", None: "unknown"}[finding.holds]
     made = Judged(
         finding.holds,

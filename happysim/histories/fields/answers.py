@@ -1,0 +1,105 @@
+"""Rewrites what client libraries log into the standard operations, outcomes and results."""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+from happysim.histories.fields.columns import plain_name
+from happysim.histories.fields.outcomes import OUTCOMES, outcome_of_error, word_of
+from happysim.histories.fields.records import ignored_headings
+from happysim.histories.recording import INVOKE, OK, Reading, Records, mapped
+
+# These are not standard names, because users' own models have operations that are called so.
+_STEPS = dict.fromkeys(("incr", "increment", "inc", "incrby"), 1)
+_STEPS |= dict.fromkeys(("decr", "decrement", "dec", "decrby"), -1)
+_SYNONYMS = {"push": "enqueue", "pop": "dequeue", "sadd": "add", "smembers": "read"}
+_SYNONYMS |= dict.fromkeys(_STEPS, "add")
+_ABSENT = re.compile(
+    r"(?:err(?:or)?_)?(?:(?:key_)?(?:not_?found|does_not_exist)|no_such_key|key_error|(?:redis_)?nil)"
+    r"(?:_error|_exception)?"
+)
+_MAYBE_ABSENT = re.compile(
+    r"not.?found|no.?such|n.t.?exist|no.?(?:rows?|node|value|data|item|message|key)|empty|missing"
+    r"|absent|nothing|undefined|enoent|key.?error|\bnil\b|^\W*(?:null|none)\W*$",
+    re.IGNORECASE,
+)
+_NO_RESPONSE = re.compile(
+    r"time.?out|timed.?out|deadline|reset|broken|closed|lost|eof|disconnect|cancel|unavailable",
+    re.IGNORECASE,
+)
+
+
+def use_synonyms(records: Records) -> None:
+    """Replace names such as `incr` and `push`. An increment without an amount adds 1."""
+    names = records.column("op")
+    if not any(word_of(each) in _SYNONYMS for each in set(names)):
+        return
+    words = mapped(word_of, names)
+    records.columns["op"] = [_SYNONYMS.get(*each) for each in zip(words, names, strict=True)]
+    # An ignored column may have the amounts.
+    if "value" not in records.columns and ignored_headings(records):
+        return
+    is_text = records.table.is_text
+    values = ["" if is_text and each is None else each for each in records.column("value")]
+    for row, step in enumerate(map(_STEPS.get, words)):
+        value = values[row]
+        if step and value in (None, ""):
+            values[row] = str(step) if is_text else step
+        elif step == -1 and type(value) is int:
+            values[row] = -value
+        elif step == -1 and isinstance(value, str):
+            values[row] = value[1:] if value.startswith("-") else f"-{value}"
+    records.columns["value"] = values
+
+
+def doubt_failures(records: Records) -> None:
+    """Make `failed` an unspecific error if the call only got no response."""
+    if not {"kind", "error"} <= records.columns.keys():
+        return
+    kinds, errors = [*records.columns["kind"]], [*records.columns["error"]]
+    for row, error in enumerate(errors):
+        if error and word_of(kinds[row]).startswith("fail") and _NO_RESPONSE.search(str(error)):
+            kinds[row], errors[row] = OK, "error"
+    records.columns |= {"kind": kinds, "error": errors}
+
+
+def read_absences(records: Records, reading: Reading, reads: list[bool]) -> tuple[str, ...]:
+    """Make the `reads` that found nothing return nil. Return other texts that may mean so."""
+    result = "result" if "result" in records.columns else "value"
+    blank, unclear = "" if records.table.is_text else None, list[str]()
+    for field in ("error", result):
+        cells = records.column(field)
+        texts = {x for x in set(cells) if isinstance(x, str) and x and not x.isdecimal()}
+        absent = {x for x in texts if str(x) in (reading.absent or ())}
+        if reading.absent is None or any(reading.absent):
+            texts = {*filter(_MAYBE_ABSENT.search, texts)}
+            if field == "error":
+                texts = {*filter(outcome_of_error, texts)}
+            elif texts:
+                texts = _unwritten(texts, records, reads)
+            is_clear = field == "error" or records.table.is_text
+            absent |= {x for x in texts if is_clear and _ABSENT.fullmatch(plain_name(x))}
+            if others := texts - absent:
+                read = {x for x, is_read in zip(cells, reads, strict=True) if is_read}
+                unclear += sorted(map(str, others & read))
+        if absent:
+            rows = [row for row, cell in enumerate(cells) if reads[row] and cell in absent]
+            _set(records, rows, {result: blank, "error": blank, "kind": OK, "ok": OK})
+    return tuple(unclear)
+
+
+def _unwritten(texts: set[str], records: Records, reads: list[bool]) -> set[str]:
+    columns = (records.columns.get(name, ()) for name in ("value", "update"))
+    written = "\n".join(str(x) for each in columns for row, x in enumerate(each) if not reads[row])
+    return {each for each in texts if each not in written}
+
+
+def _set(records: Records, rows: list[int], cells: dict[str, Any]) -> None:
+    kinds = records.column("kind")
+    ended = [row for row in rows if OUTCOMES.get(word_of(kinds[row])) != INVOKE]
+    for field in cells.keys() & records.columns.keys():
+        column = records.columns[field] = [*records.columns[field]]
+        for row in ended:
+            if not isinstance(column[row], tuple):  # a [key value] pair
+                column[row] = cells[field]
