@@ -7,6 +7,10 @@ class Unexplored(str):
     """Says that a search has left out behaviour which the code can have."""
 
 
+class Unhandled(Unexplored):
+    """Says that an exception ended a task or a callback, and was only logged."""
+
+
 class Sampled(str):
     """Says that a random draw had too many outcomes to try them all."""
 

@@ -19,6 +19,7 @@ from weakref import ref
 
 from happysim.errors import HappysimError
 from happysim.model.raised import Stack
+from happysim.model.unexplored import Unhandled
 from happysim.programs.blame import own_error, rejection
 from happysim.programs.config import Start
 from happysim.programs.errors import ProgramError, is_assertion
@@ -223,11 +224,8 @@ class Loop(TimedLoop):
         elif not self.is_over and not isinstance(error, asyncio.CancelledError):
             self.logged.append(logged_stack(message, error, self, task))
             if is_noted:
-                name = type(error).__name__
-                self.note(
-                    f"program {self.start.name} raised {name} in a task or callback that was "
-                    "never awaited"
-                )
+                what = f"program {self.start.name} raised {type(error).__name__}"
+                self.note(Unhandled(f"{what} in a task or callback that was never awaited"))
 
     # -- a loop that a plain function runs -------------------------------------------------------
 

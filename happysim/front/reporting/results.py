@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from happysim.errors import HappysimError
 from happysim.model.raised import is_deadlock
-from happysim.model.unexplored import Unexplored
+from happysim.model.unexplored import Unexplored, Unhandled
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Unknown, Verdict
@@ -71,7 +71,9 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
         passes = prop.scenario.bounds.unknown_passes and prop.sort is not Sort.REACHABLE
         # A scenario can allow a partial search, but not one that has checked nothing.
         if not passes or report.stopped == "interrupt" or not (report.worlds or report.runs):
-            return PropertyResult(prop, verdict, ResultStatus.UNDECIDED, str(verdict))
+            logged = (note for note in report.held_fixed if isinstance(note, Unhandled))
+            text = "; ".join((str(verdict), *logged))
+            return PropertyResult(prop, verdict, ResultStatus.UNDECIDED, text)
     said = f"{verdict}, {report.assumption}" if report.assumption else str(verdict)
     said = "; ".join((said, *report.held_fixed))
     if report.warnings:
