@@ -11,6 +11,7 @@ import math
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from happysim.model.unexplored import Unexplored
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, Start, microseconds, seconds
 from happysim.programs.packets import End, Packet
@@ -138,7 +139,9 @@ class PausingSystem(System):
 
     def __init__(self, starts: Sequence[Start], renumbers: bool = False) -> None:
         super().__init__(starts, renumbers)
-        self._world, self._longest = starts[0], 0
+        self._world = starts[0]
+        # The longest pause of each state that offered one.
+        self._longest: set[int] = set()
 
     def _options(self, moment: Moment) -> list[Any]:
         found = super()._options(moment)
@@ -177,7 +180,7 @@ class PausingSystem(System):
             local = programs[name]
             if not local.is_up or not (bounds := self._bounds(moment, programs, event)):
                 continue
-            self._longest = max(self._longest, bounds[1])
+            self._longest.add(bounds[1])
             found.setdefault(name, (f"pause {name}", PausingChange.pause, name, *bounds))
             if event.packet is None:
                 is_of_one = bool(local.waits.threads[event.place])
@@ -218,11 +221,15 @@ class PausingSystem(System):
 
     def assumptions(self) -> list[str]:
         found = super().assumptions()
-        if "pauses" in self._spent:
-            found.append(
-                f"pauses lasted up to {seconds(self._longest)}; set Faults(pause_max=...) for "
-                "longer ones"
+        if "pauses" in self._spent and self.faults.pause_max is not None:
+            found.append(f"pauses lasted up to {seconds(max(self._longest))}")
+        elif "pauses" in self._spent:
+            text = (
+                "pauses only outlasted the deadlines that were pending when they began, in some "
+                f"states only up to {seconds(min(self._longest))}; set Faults(pause_max=...) to "
+                "try one length everywhere"
             )
+            found.append(Unexplored(text))
         return found
 
 
