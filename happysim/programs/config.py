@@ -24,6 +24,8 @@ class Remarks:
 
     fixed: set[str] = field(default_factory=set)
     gaps: set[str] = field(default_factory=set)
+    # Pairs of a program and a fact about it. Some facts make a gap only together.
+    facts: set[tuple[str, str]] = field(default_factory=set)
 
 
 class RealClocks(NamedTuple):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import re
 import sys
 import traceback
@@ -12,12 +13,14 @@ from typing import Any
 
 from happysim.model.raised import Line, Place, Stack
 from happysim.sandbox.ownership import Owner, Ownership
-from happysim.sandbox.refusal import is_free
+from happysim.sandbox.refusal import is_free, is_free_module
 
 # Python 3.11 is slow to look up a member of an enum.
 _USER, _LIBRARY = Owner.USER, Owner.LIBRARY
 # So many exceptions of a chain, and of a group, are shown.
 _CAUSES_MAX = 5
+# The module that calls into a program.
+_RUNNER = "happysim.programs.states.instance"
 _BELOW_DRIVERS = sys.stdlib_module_names | {"happysim", "anyio"}
 
 
@@ -77,16 +80,21 @@ def own_frame(task: asyncio.Task[Any]) -> FrameType | None:
 def callers() -> Iterator[FrameType]:
     """The frames of the program that lead to this call, the innermost first."""
     frame: FrameType | None = sys._getframe(1)
-    while (
-        frame is not None and frame.f_globals.get("__name__") != "happysim.programs.states.instance"
-    ):
+    while frame is not None and frame.f_globals.get("__name__") != _RUNNER:
         yield frame
         frame = frame.f_back
 
 
 def is_aside() -> bool:
     """True where a call is no part of the run: that of a log line, or of an import."""
-    return any(map(is_free, callers()))
+    # This runs at every switch point, so it does not use `callers`, and skips most frames.
+    frame: FrameType | None = sys._getframe(1)
+    hooks = gc.callbacks
+    while frame is not None and (module := frame.f_globals.get("__name__")) != _RUNNER:
+        if (hooks or is_free_module(module)) and is_free(frame):
+            return True
+        frame = frame.f_back
+    return False
 
 
 def driver_calling() -> str:

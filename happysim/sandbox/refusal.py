@@ -5,7 +5,7 @@ from __future__ import annotations
 import gc
 import sys
 from collections.abc import Callable, Collection
-from functools import partial
+from functools import lru_cache, partial
 from pathlib import Path
 from types import CodeType, FrameType, FunctionType
 from typing import Any, TypeVar, cast
@@ -143,9 +143,16 @@ def _title(callers: list[FrameType]) -> str:
     return f"{title} on {name}" if name else title
 
 
+@lru_cache(maxsize=4096)
+def is_free_module(name: object) -> bool:
+    """Return whether the module called `name` belongs to a package for which `is_free` holds."""
+    return str(name).partition(".")[0] in _FREE
+
+
 def is_free(frame: FrameType) -> bool:
     """True for code that may reach outside, since what it does is no part of a run."""
-    if _top(frame) in _FREE:  # A listener is a thread that its user starts and stops.
+    if is_free_module(frame.f_globals.get("__name__")):
+        # A listener is a thread that its user starts and stops.
         return not frame.f_code.co_qualname.startswith("QueueListener.")
     # The collector calls these wherever it happens to run; Hypothesis times it so.
     for each in gc.callbacks:  # noqa: SIM110 - a generator would cost more than all the rest

@@ -156,26 +156,17 @@ def remembering(values: Generator[Any, None, None]) -> Generator[Any, None, None
             yield each
 
 
-def is_collecting(frame: FrameType, inner: FrameType) -> bool:
-    """Return whether `frame` calls `list` or the like on the generator that runs in `inner`."""
-    site = _sites(frame.f_code).get(frame.f_lasti) if is_supported() else None
-    if site is None or site.name not in _CALLS:
-        return False
-    if type(callee := _callee(frame, site)) is not type or callee not in _COLLECTIONS:
-        return False
-    (argument,) = _slots(frame, site.alive + 2, site.alive + 3)
-    return type(argument) is types.GeneratorType and argument.gi_frame is inner
-
-
-def collects_next(frame: FrameType) -> bool:
-    """Return whether `frame` passes the result of its current call to `list` or the like."""
+def is_iterated_next(frame: FrameType) -> bool:
+    """Return whether `frame` hands the result of its current call to `for`, `list` or the like."""
     sites = _sites(frame.f_code) if is_supported() else {}
     site = sites.get(frame.f_lasti)
     if site is None or site.name not in _CALLS:
         return False
-    after = next((sites[at] for at in sorted(sites) if sites[at].offset > site.offset), site)
-    is_unary = after.name in _CALLS and after.alive == site.alive - 2
-    return is_unary and type(callee := _callee(frame, after)) is type and callee in _COLLECTIONS
+    first, second = _two_after(frame.f_code, site.offset)
+    if first.opname in ("PRECALL", "CALL") and first.arg == 1:
+        callee = _callee(frame, sites[first.offset])
+        return type(callee) is type and callee in _COLLECTIONS
+    return (first.opname, second.opname) == ("GET_ITER", "FOR_ITER")
 
 
 def _is_clear(frame: FrameType, site: _Site, inner: FrameType) -> bool:
@@ -184,9 +175,11 @@ def _is_clear(frame: FrameType, site: _Site, inner: FrameType) -> bool:
         # A call from Python to Python has taken its operands off the stack.
         if 0 <= _top(frame) <= site.alive:
             return True
-        if inner.f_code is remembering.__code__ and is_collecting(frame, inner):
-            return True
-        return _is_stateless(_callee(frame, site), frame, inner)
+        callee = _callee(frame, site)
+        if inner.f_code is remembering.__code__ and type(callee) is type and callee in _COLLECTIONS:
+            (argument,) = _slots(frame, site.alive + 2, site.alive + 3)
+            return type(argument) is types.GeneratorType and argument.gi_frame is inner
+        return _is_stateless(callee, frame, inner)
     if site.name == "FOR_ITER":
         (iterator,) = _slots(frame, site.alive - 1, site.alive)
         return type(iterator) in _GENERATORS or not is_in_c(type(iterator))
@@ -258,6 +251,12 @@ def _sites(code: CodeType) -> dict[int, _Site]:
         site = _Site(name, offset, len(_slot_names(code)) + max(0, alive))
         found |= dict.fromkeys(range(step.offset, ends[place], 2), site)
     return found
+
+
+@lru_cache(maxsize=4096)
+def _two_after(code: CodeType, offset: int) -> tuple[dis.Instruction, dis.Instruction]:
+    later = [each for each in dis.get_instructions(code) if each.offset > offset][:2]
+    return later[0], later[-1]
 
 
 def _depths(

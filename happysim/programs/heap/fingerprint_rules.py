@@ -213,6 +213,8 @@ def tell_parts() -> None:
             "anyio._backends._asyncio.AsyncIOTaskInfo": lambda task: task.coro,
             "typing._BaseGenericAlias": repr,
             "aiohttp.connector._DNSCacheTable": lambda table: table._timestamps,
+            # This random label only names the pool in metrics.
+            "redis.connection.ConnectionPool": _without("_pool_id"),
             "hiredis.Reader": _of_reply_reader,
             "yarl.URL": str,
             "frozenlist._frozenlist.FrozenList": list,

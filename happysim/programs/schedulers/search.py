@@ -18,11 +18,12 @@ from happysim.programs.schedulers.control import Control
 from happysim.programs.schedulers.global_state import Moment
 from happysim.programs.schedulers.nontermination import unending
 from happysim.programs.schedulers.picks import Picks
-from happysim.programs.schedulers.timeline import Event
+from happysim.programs.schedulers.timeline import Event, PlainTimeline
 from happysim.programs.schedulers.transition import CUT_EVERYWHERE_MAX, Change
 from happysim.programs.shims.files import first_disk
 from happysim.programs.states.local_state import Local
 from happysim.programs.states.transition_cache import States
+from happysim.programs.threads.reductions import SKIPPED, note_of_workers
 
 BEGINS, GOES_ON, ENDS = "it begins", "it goes on", "no more faults"
 # What a choice is called, then the method of `Change` that takes it, with its arguments.
@@ -101,6 +102,8 @@ class System(Control):
         found = self.known.get(name)
         if found is None:
             options = [] if moment.is_over else self._options(moment)
+            if any(map(_TWINS, moment.programs)):
+                options = self._without_twins(moment, options)
             faults = len(
                 [each for each in options if each[1] not in _NO_FAULTS and each[0] != ENDS]
             )
@@ -169,6 +172,20 @@ class System(Control):
         faults += known[1]
         # A world is at rest only once no choice is left.
         return [*(found or [(ENDS, Change.end)] * bool(faults)), *faults]
+
+    def _without_twins(self, moment: Moment, options: list[_Option]) -> list[_Option]:
+        """Leave out the start of a worker if an older one that is alike can start instead."""
+        timeline = moment.timeline
+        events = {e[2]: timeline.event(e[2]) for e in options if e[1] is Change.happen}
+        places = {(each.owner, each.place): at for at, each in events.items()}
+        skipped = set()
+        for name, local in zip(self.states, moment.programs, strict=True):
+            for pair in local.twins:
+                older, younger = (places.get((name, each)) for each in pair)
+                if older and younger and _may_swap(timeline, older, younger):
+                    skipped.add(younger)
+                    note_of_workers(self._start(name), SKIPPED)
+        return [each for each in options if each[1] is not Change.happen or each[2] not in skipped]
 
     def _check_rest(self, moment: Moment) -> None:
         for name, each in zip(self.states, moment.programs, strict=True):
@@ -288,7 +305,18 @@ _SHARED = "the internal state of the standard library and of frameworks was not 
 _BUDGETS = ("crashes", "partitions", "drops", "duplicates", "fills", "pauses", *DISK_BUDGETS)
 _NO_FAULTS = frozenset({Change.happen, Change.go_on, Change.start, Change.restart, Change.heal})
 _IS_BUSY, _IS_DONE = attrgetter("is_busy"), attrgetter("is_done")
+_TWINS = attrgetter("twins")
 _STATUS = attrgetter("is_up", "is_done", "cancellable")
+
+
+def _may_swap(timeline: PlainTimeline, older: int, younger: int) -> bool:
+    """Return whether two events can always swap their times if `younger` is the earlier one."""
+    bound = timeline.bound
+    return bound(older, younger) <= bound(younger, older) and all(
+        bound(older, at) <= bound(younger, at) and bound(at, older) == bound(at, younger)
+        for at in range(len(timeline.events))
+        if at not in (older, younger)
+    )
 
 
 def _is_behind(moment: Moment, at: int) -> bool:

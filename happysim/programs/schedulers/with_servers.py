@@ -168,7 +168,12 @@ class ServedSystem(PausingSystem):
         else:
             due = [moment.timeline.event(e[2]) for e in options.values() if e[1] is Change.happen]
             is_lull = not any(_is_request(each.packet, self._world) for each in due)
-            some = [t for t, e in options.items() if is_lull or e[1] is not PausingChange.resume]
+            left_out: list[object] = [] if is_lull else [PausingChange.resume]
+            # If the only client stalls as a whole, nobody is left to overtake it.
+            has_one_client = len(self.states) == len(self._servers) + 1
+            if has_one_client and any(e[1] is PausingChange.delay for e in options.values()):
+                left_out.append(PausingChange.pause)
+            some = [text for text, each in options.items() if each[1] not in left_out]
         if len(some) == len(options):
             return super().event(name, picks)
         return picks.event_among(some, Variety.OVERLAPS)

@@ -7,22 +7,20 @@ import concurrent.futures.thread
 import queue
 import sys
 import threading
-from collections.abc import Callable, Generator
-from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import closing
+from collections.abc import Callable
+from concurrent.futures import Future
 from functools import partial
-from itertools import pairwise
 from typing import Any
 
 from happysim.programs.errors import is_assertion
 from happysim.programs.frames import is_aside
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
 from happysim.programs.threads.executor import WORKERS
-from happysim.programs.threads.locks import unswitched
+from happysim.programs.threads.reductions import jobs_of_map, note_identity
 from happysim.programs.threads.switching import Threads
 from happysim.programs.threads.thread import Wait
 from happysim.sandbox.intercept import here, surrounded
-from happysim.sandbox.stacks import collects_next, is_collecting, remembering
+from happysim.sandbox.stacks import remembering
 
 _WORKERS_TO_JOIN: Any = vars(concurrent.futures.thread)["_threads_queues"]
 
@@ -57,6 +55,16 @@ def _start(around: Around, real: Any, face: Any) -> None:
     face._ident = face._native_id = around.loop.threads.start(face).ident
     face._started._flag = True
     around.locks.switch()
+
+
+def _ident(around: Around, real: Any) -> int:
+    note_identity(around.loop, sys._getframe(1).f_back)
+    return around.loop.threads.ident
+
+
+def _native_id(around: Around, real: Any) -> int:
+    note_identity(around.loop, sys._getframe(1).f_back)
+    return around.pid() + around.loop.threads.number
 
 
 def _has_ended(threads: Threads, face: Any) -> bool:
@@ -141,8 +149,24 @@ def _submit(around: Around, real: Any, pool: Any, /, *args: Any, **how: Any) -> 
     # Or the interpreter would join them when it exits.
     for each in pool._threads:
         _WORKERS_TO_JOIN.pop(each, None)
+    me = around.loop.threads.current
+    if me is not None and me.submits_left:
+        me.submits_left -= 1
+        if not me.submits_left:
+            return future
     around.locks.switch()
     return future
+
+
+def _map(around: Around, real: Any, pool: Any, /, *args: Any, **how: Any) -> Any:
+    me = around.loop.threads.current
+    if me is None or how or is_aside():
+        return remembering(real(pool, *args, **how))
+    me.submits_left = jobs_of_map(pool, args[1:], sys._getframe(2))
+    try:
+        return remembering(real(pool, *args))
+    finally:
+        me.submits_left = 0
 
 
 def _shutdown(around: Around, real: Any, pool: Any, *args: Any, **how: Any) -> None:
@@ -164,44 +188,6 @@ def _adopt(around: Around, pool: Any) -> None:
     for name in fresh:
         around.patches.follow(pool, name)
     vars(pool).update(fresh)
-
-
-def _map(around: Around, real: Any, pool: Any, function: Any, *items: Any, **how: Any) -> Any:
-    """Submit all jobs in one step, unless code runs in between or may tell the workers apart."""
-    is_plain = all(type(each) in (list, tuple, range) for each in items)
-    if is_plain and not around.loop.keeps_workers and type(pool) is ThreadPoolExecutor:
-        threads, count = around.loop.threads, len(around.loop.threads.all)
-        results = unswitched(real, pool, function, *items, **how)
-        for earlier, later in pairwise(threads.all[count:]):  # They are symmetric.
-            later.is_ready = partial(_has_begun, threads, earlier.face)
-        if not collects_next(sys._getframe(2)):
-            around.locks.switch()
-    else:
-        results = real(pool, function, *items, **how)
-    return remembering(_results(around, results))
-
-
-def _has_begun(threads: Threads, face: Any) -> bool:
-    return (thread := threads.of(face)) is None or thread.strand.has_started
-
-
-def _results(around: Around, results: Any) -> Generator[Any, None, None]:
-    """Yield `results`. If `list` collects them, no code runs in between, so none needs a switch."""
-    with closing(results):
-        while True:
-            is_collected = is_collecting(sys._getframe(2), sys._getframe(1))
-            found = unswitched(_next, results) if is_collected else _next(results)
-            if not found:
-                break
-            yield found.pop()
-    if is_collected:
-        around.locks.switch()
-
-
-def _next(results: Any) -> list[Any]:
-    for each in results:
-        return [each]
-    return []
 
 
 def _set_exception(around: Around, real: Any, future: Any, exception: Any) -> None:
@@ -257,14 +243,14 @@ STAND_INS: dict[str, Callable[..., Any]] = {
     "threading:Thread.is_alive": _is_alive,
     "threading:Event.is_set": _peek,
     "threading:_newname": lambda around, real, form: form % _serial(around),
-    "threading:get_ident": lambda around, real: around.loop.threads.ident,
-    "threading:get_native_id": lambda around, real: around.pid() + around.loop.threads.number,
+    "threading:get_ident": _ident,
+    "threading:get_native_id": _native_id,
     "threading:enumerate": _enumerate,
     "threading:active_count": lambda around, real: len(_enumerate(around, real)),
     "concurrent.futures.thread:ThreadPoolExecutor.__init__": _executor,
     "concurrent.futures.thread:ThreadPoolExecutor.submit": _submit,
-    "concurrent.futures.thread:ThreadPoolExecutor.shutdown": _shutdown,
     "concurrent.futures:Executor.map": _map,
+    "concurrent.futures.thread:ThreadPoolExecutor.shutdown": _shutdown,
     "concurrent.futures:Future.__init__": _number,
     "concurrent.futures:Future.set_exception": _set_exception,
     "concurrent.futures._base:_AcquireFutures.__init__": _lock_order,

@@ -33,6 +33,7 @@ from happysim.programs.states.task_text import (
     waits_for,
 )
 from happysim.programs.states.waits import Waits, waits_of
+from happysim.programs.threads.reductions import twins
 from happysim.programs.threads.state import (
     hash_locals,
     hash_locks,
@@ -104,6 +105,8 @@ class Local:
     details: Details = field(default_factory=Details)
     cancellable: tuple[tuple[str, int], ...] = ()
     waits: Waits = field(default_factory=Waits)
+    # The places in `pending` of each two threads that are alike; see `reductions.twins`.
+    twins: tuple[tuple[int, int], ...] = ()
     # What is wrong if nothing happens any more; a server may wait for ever.
     stuck: Exception | None = None
     # By what happens: a `Step`, or the first question on the way to one.
@@ -316,6 +319,7 @@ class Content:
         local.is_up, local.is_busy, local.has_rung = True, running.is_busy, loop.has_rung
         local.keys, local.accidents = tuple(range(len(self.keys))), self.accidents
         local.pending = tuple(map(self._pending, self.keys))
+        local.twins = tuple(twins(loop, self.keys)) if loop.threads.all else ()
         ends = loop.network.ends.items()
         local.ends = {end: len(sock.buffer) for end, sock in ends if end not in self._unreachable}
         for task in () if local.is_busy else running.failed:

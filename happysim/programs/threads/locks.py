@@ -16,6 +16,7 @@ import sys
 import threading
 from collections import deque
 from collections.abc import Callable
+from concurrent.futures import _base
 from functools import partial
 from types import BuiltinFunctionType, FrameType, MethodType
 from typing import Any
@@ -23,6 +24,7 @@ from weakref import WeakKeyDictionary
 
 from happysim.programs.frames import callers
 from happysim.programs.heap.reachable import is_followed
+from happysim.programs.threads.reductions import is_needless_in_future
 from happysim.programs.threads.switching import Threads
 from happysim.programs.threads.thread import Wait
 from happysim.sandbox.cpython import ClassPatches
@@ -40,6 +42,7 @@ _INNER = frozenset(
     {"Condition.wait", "Condition.notify", "Condition._is_owned", "Condition._release_save"}
     | {"Condition._acquire_restore", "_AcquireFutures.__enter__", "_AcquireFutures.__exit__"}
 )
+_WITH_CONDITION = ("Condition.__enter__", "Condition.__exit__")
 # The owner of a lock that was held before the program began.
 _OUTSIDE = -1
 _is_really_locked = _thread.LockType.locked
@@ -58,10 +61,12 @@ class Locks:
         # Called before each use of a lock or a queue.
         self.on_use: Callable[[Any], None] | None = None
 
-    def switch(self) -> None:
+    def switch(self, is_release: bool = False) -> None:
         """Preempt the running thread, unless a framework has made this call for itself."""
-        if self.threads.all and is_called_by_user(sys._getframe(1)):
-            self.threads.switch()
+        if self.threads.all and is_called_by_user(caller := sys._getframe(1)):
+            method = _method_of_future(caller)
+            if not (method and is_needless_in_future(method, is_release, self.threads.is_prompt)):
+                self.threads.switch()
 
     # -- Lock ------------------------------------------------------------------------------------
 
@@ -102,7 +107,7 @@ class Locks:
         self.held.pop(lock, None)
         if self.is_locked(lock):
             self.held[lock] = _OUTSIDE, 0
-        self.switch()
+        self.switch(is_release=True)
 
     # -- RLock -----------------------------------------------------------------------------------
 
@@ -195,23 +200,26 @@ def _has_item(items: deque[Any], waiting: list[int], number: int) -> bool:
     return number in waiting[: len(items)]
 
 
-def unswitched(function: Callable[..., Any], /, *args: Any, **how: Any) -> Any:
-    """Call `function`, whose locks no other code can see. So they only block."""
-    return function(*args, **how)
-
-
 def is_called_by_user(frame: FrameType | None) -> bool:
     """Return whether the user's code, or a library's, has called the primitive in `frame`."""
     while frame is not None:
         module = frame.f_globals.get("__name__", "")
         if module in _TRANSPARENT and frame.f_code.co_qualname in _INNER:
             return False
-        if frame.f_code is unswitched.__code__:
-            return False
         if module not in _TRANSPARENT and not module.startswith("happysim."):
             return is_followed(module)
         frame = frame.f_back
     return False
+
+
+def _method_of_future(frame: FrameType | None) -> FrameType | None:
+    """Return the method of a `Future` that enters or leaves its own condition in `frame`."""
+    while frame is not None and frame.f_globals is globals():
+        frame = frame.f_back
+    if frame is None or frame.f_code.co_qualname not in _WITH_CONDITION:
+        return None
+    method = frame.f_back
+    return method if method and method.f_globals is vars(_base) else None
 
 
 _CONDITION_WAIT = threading.Condition.wait.__code__

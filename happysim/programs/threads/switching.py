@@ -79,6 +79,8 @@ class Threads:
         self._lines = Counter[tuple[CodeType, int]]()
         least, most = loop.start.latency
         self._delay = least // 2, most // 2
+        # Whether a thread that is notified may go on at once.
+        self.is_prompt = not self._delay[0]
 
     @property
     def number(self) -> int:

@@ -47,6 +47,8 @@ class ProgramThread:
     owes_delay = False
     # How often it was preempted since it last blocked.
     preempted = 0
+    # Counts down to a `submit` after which it needs no switch; see `reductions.jobs_of_map`.
+    submits_left = 0
     # Whether its last wait has timed out.
     has_timed_out = False
     # What it has given to `asyncio.set_event_loop`.

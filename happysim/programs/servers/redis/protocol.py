@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+from functools import lru_cache
 
 from happysim.programs.engine import Engine, Handshake
 from happysim.programs.servers.redis import commands, resp
@@ -29,6 +30,7 @@ class RedisProtocol(Engine):
         return shutil.which("redis-server") or shutil.which("valkey-server")
 
     @classmethod
+    @lru_cache(maxsize=1 << 10)
     def split(cls, data: bytes, handshake: Handshake) -> int:
         """Queued commands have no effect, so a transaction that is sent at once is one request."""
         is_open, size = False, 0
@@ -49,9 +51,11 @@ class RedisProtocol(Engine):
         return is_open or not commands.OPEN_SESSION.isdisjoint(names)
 
     @classmethod
+    @lru_cache(maxsize=1 << 10)
     def describe(cls, request: bytes) -> str:
         return resp.commands_text(resp.commands_of(request))
 
     @classmethod
+    @lru_cache(maxsize=1 << 10)
     def describe_reply(cls, reply: bytes) -> str:
         return resp.reply_text(reply)

@@ -1,0 +1,110 @@
+"""Switch points and choices of threads that a search can leave out without losing an outcome."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor, _base
+from types import FrameType
+from typing import Any
+
+from happysim.programs.config import Start
+from happysim.programs.heap.reachable import is_followed
+from happysim.programs.threads.thread import ProgramThread, is_pooled
+from happysim.sandbox.stacks import is_iterated_next, variables_of
+
+_WAITS = ("Future.result", "Future.exception")
+_IMMUTABLE = (tuple, str, bytes, range, frozenset)
+_FINISHED = vars(_base)["FINISHED"]
+# With one of these names, code may learn which worker runs it.
+_NAMES_A_WORKER = frozenset(
+    {"current_thread", "currentThread", "get_ident", "get_native_id", "threadName"}
+    | {"_current_frames", "_threads"}
+)
+SKIPPED, ASKED = "the start of a worker was skipped", "a worker asked which thread it is"
+
+
+def is_needless_in_future(frame: FrameType, is_release: bool, wakes_at_once: bool) -> bool:
+    """Return whether no switch is needed at the lock that `frame`, a method of `Future`, uses.
+
+    Two switch points are as good as one if what runs between them commutes with all other steps.
+    So each call by the user keeps at least one, and only these are left out:
+
+    - That after the release, if the future has finished. It never changes again, so the thread has
+      only read constants since its last switch point.
+    - That before a wait without a timeout, if it will block. Others run then anyway, and cannot see
+      that it waits. If a thread `wakes_at_once` in some runs, it goes on as early as if it had come
+      late and found the result.
+    - Both of the `cancel` that `Executor.map` calls right after `result`, which does nothing to a
+      finished future.
+    """
+    name, held = frame.f_code.co_qualname, variables_of(frame)
+    future: Any = held.get("self")
+    if not isinstance(future, Future):
+        return False
+    if future._state != _FINISHED:
+        will_block = name in _WAITS and future._state in ("PENDING", "RUNNING")
+        return will_block and wakes_at_once and not is_release and held["timeout"] is None
+    if is_release:
+        return name not in ("Future.set_result", "Future.set_exception")
+    caller = frame.f_back
+    is_of_map = caller is not None and caller.f_code.co_qualname == "_result_or_cancel"
+    return is_of_map and name == "Future.cancel"
+
+
+def jobs_of_map(pool: Any, iterables: Sequence[Any], caller: FrameType) -> int:
+    """Return how many jobs `pool.map` submits if it needs no switch after the last one, or else 0.
+
+    That is so if `caller` goes straight on to the first result, which is a switch point, and no job
+    can change the arguments. Then nothing in between reads or writes what another thread can.
+    """
+    is_fixed = all(type(each) in _IMMUTABLE for each in iterables)
+    if type(pool) is ThreadPoolExecutor and is_fixed and is_iterated_next(caller):
+        return min(map(len, iterables), default=0)
+    return 0
+
+
+def twins(loop: Any, keys: Sequence[int]) -> Iterator[tuple[int, int]]:
+    """Yield the places in `keys` of each two workers of a pool that have not begun, older first.
+
+    They have no job yet, and differ only in their names and identifiers. Unless the program reads
+    those, a run in which the younger begins first is a run in which the older does, renamed.
+    """
+    new = [each for each in loop.threads.all if not each.strand.has_started]
+    new = [each for each in new if each.wake in keys and is_pooled(each.face)]
+    if new[1:] and not _may_name_workers(loop.words):
+        for at, younger in enumerate(new):
+            for older in new[:at]:
+                if _pool(older) is _pool(younger) and older.face.daemon == younger.face.daemon:
+                    yield keys.index(older.wake), keys.index(younger.wake)
+
+
+def _pool(worker: ProgramThread) -> Any:
+    """Return the queue of jobs that `worker` serves."""
+    return next(each for each in vars(worker.face)["_args"] if hasattr(each, "get_nowait"))
+
+
+def _may_name_workers(words: Collection[str]) -> bool:
+    lists_threads = "threading" in words and "enumerate" in words
+    return lists_threads or not _NAMES_A_WORKER.isdisjoint(words)
+
+
+def note_identity(loop: Any, caller: FrameType | None) -> None:
+    """Note that `caller` has asked which thread it runs on. Frameworks only use that as a key."""
+    me = loop.threads.current
+    if caller is not None and caller.f_code.co_qualname == "current_thread":
+        caller = caller.f_back
+    is_worker = me is not None and is_pooled(me.face)
+    if is_worker and caller is not None and is_followed(caller.f_globals.get("__name__")):
+        note_of_workers(loop.start, ASKED)
+
+
+def note_of_workers(start: Start, fact: str) -> None:
+    """Rule out `Holds` if workers were taken for `twins`, although the program tells them apart."""
+    known = start.remarks.facts
+    known.add((start.name, fact))
+    if known >= {(start.name, SKIPPED), (start.name, ASKED)}:
+        start.remarks.gaps.add(
+            f"program {start.name} asks which thread runs a job, but not every worker was tried; "
+            "call threading.get_ident() or threading.current_thread() by that name, in a module "
+            "that is imported before the check"
+        )
