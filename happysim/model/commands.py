@@ -91,7 +91,7 @@ def attempt(function: Callable[..., _T], *arguments: Any) -> _T | Rejected:
         return function(*arguments)
     except _NOT_REJECTIONS:
         raise
-    except Exception as error:
+    except (Exception, SystemExit) as error:
         # Addresses differ between replicas.
         text = _ADDRESS.sub("", str(error))
         return Rejected(type(error).__name__, text[:_MESSAGE_LENGTH_MAX])
