@@ -303,8 +303,9 @@ def _search(value: Any, path: str, entered: dict[int, str]) -> FreezeError | Non
         return None
     freezer = _freezer(kind)
     if freezer is _refuse:
+        article = "an" if kind.__name__[:1] in "aeioAEIO" else "a"
         return FreezeError(
-            f"{path} holds a {kind.__name__}, which cannot be compared by value; "
+            f"{path} holds {article} {kind.__name__}, which cannot be compared by value; "
             + _ADVICE.get(
                 kind,
                 "store plain data (numbers, strings, lists, dicts, sets, dataclasses, Decimal, "
