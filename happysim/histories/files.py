@@ -24,7 +24,12 @@ from happysim.histories.calls.transactions import (
     with_operations,
 )
 from happysim.histories.calls.whole_calls import SPAN, calls_of_wholes
-from happysim.histories.fields.answers import doubt_failures, read_absences, use_synonyms
+from happysim.histories.fields.answers import (
+    doubt_failures,
+    find_read_results,
+    read_absences,
+    use_synonyms,
+)
 from happysim.histories.fields.numbers import Numbers
 from happysim.histories.fields.records import records_of
 from happysim.histories.fields.statuses import ignored_outcome, possible_outcomes
@@ -54,6 +59,7 @@ class Contents(NamedTuple):
     are_transactions: bool
     are_events: bool
     maybe_absent: tuple[str, ...] = ()  # results and errors that may mean "nothing found"
+    reads_from: str = ""  # the field with the result of reads that have only a value, if any do
 
 
 class FileHistory:
@@ -182,7 +188,7 @@ def contents_of(table: Table, reading: Reading, limits: Limits) -> Contents:
     """Interpret a parsed file, which is not changed. Raises `FileError` or `LimitReached`."""
     with without_collecting():
         records = records_of(table, reading.columns, limits)
-        maybe_absent = _standardize(records, reading)
+        maybe_absent, reads_from = _standardize(records, reading)
         names, are_transactions = records.columns.keys(), has_transactions(records)
         are_events = len(names & set(SPAN)) < 2
         numbers = Numbers.of(records) if table.is_text else Numbers()
@@ -195,7 +201,7 @@ def contents_of(table: Table, reading: Reading, limits: Limits) -> Contents:
             _check_values(records, found)
             limits.check()
             if not records.is_jepsen or records.named.keys() & {"code", "grpc", "ok", "error"}:
-                found = with_outcomes(found, records, rows, reading.errors)
+                found = with_outcomes(found, records, rows, reading)
         records.drop(*(SPAN if are_events else ("time", "index")))
         limits.check()
         if are_transactions:
@@ -206,13 +212,16 @@ def contents_of(table: Table, reading: Reading, limits: Limits) -> Contents:
             )
         found = simplified(found, reading)
         limits.check()
-        return Contents(found, records, are_transactions, are_events, maybe_absent)
+        return Contents(found, records, are_transactions, are_events, maybe_absent, reads_from)
 
 
-def _standardize(records: Records, reading: Reading) -> tuple[str, ...]:
-    """Rewrite the words of client libraries, and return the texts that may mean nil."""
+def _standardize(records: Records, reading: Reading) -> tuple[tuple[str, ...], str]:
+    """Rewrite the words of client libraries. Return `maybe_absent` and `reads_from`."""
     if reading.operations is None:
         use_synonyms(records)
+    names, reads_from = records.columns.keys(), ""
+    if {"value", "result"} <= names and len(names & set(SPAN)) > 1:
+        reads_from = find_read_results(records, reading, kinds_of(records.column("op")))
     maybe_absent: tuple[str, ...] = ()
     if reading.absent or not (records.is_jepsen or reading.operations):
         kinds, latest = kinds_of(records.column("op")), dict[Any, str]()
@@ -223,7 +232,7 @@ def _standardize(records: Records, reading: Reading) -> tuple[str, ...]:
         maybe_absent = read_absences(records, reading, reads)
     if not records.is_jepsen:
         doubt_failures(records)
-    return maybe_absent
+    return maybe_absent, reads_from
 
 
 def _one_by_one(calls: Sequence[TimedCall], way: int) -> list[TimedCall]:

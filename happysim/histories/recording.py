@@ -60,6 +60,8 @@ class Reading:
         operations: The user's own operations.
         plain_names: Whether keywords become strings, provided that no two values become equal.
         absent: The results and errors which mean that a read or a dequeue found nothing.
+        reads_from: `value` if a read without a result has it there, or `result` if it saw nil.
+        deletes_answer: Whether "not found" is the result of a delete, and not a failure.
     """
 
     columns: Mapping[str, str] = field(default_factory=dict)
@@ -69,6 +71,8 @@ class Reading:
     operations: Operations | None = None
     plain_names: bool = False
     absent: Sequence[str] | None = None
+    reads_from: str | None = None
+    deletes_answer: bool = False
 
 
 @dataclass

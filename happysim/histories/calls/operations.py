@@ -124,7 +124,7 @@ def _standard(found: Recording, also: Sequence[str] = ()) -> tuple[list[Any], li
             if found.returned[row] is not None:
                 is_done = is_void and kinds[row] == "release"
                 results[row] = is_done or _succeeded(found, row, has_flags)
-    makers = _makers(has_keys=found.keys is not None or "append" in present)
+    makers = _makers(has_keys=found.keys is not None or bool({"append", "delete"} & present))
     keys = found.keys or [None] * len(kinds)
     return [makers[kind](k, v) for kind, k, v in zip(kinds, keys, values, strict=True)], results
 

@@ -12,7 +12,9 @@ from dataclasses import replace
 from typing import Any
 
 from happysim.histories.calls.names import ATTEMPTS, READS, STANDARD
+from happysim.histories.fields.answers import says_absent
 from happysim.histories.fields.outcomes import (
+    NO,
     OUTCOMES,
     UNCLEAR,
     outcome_of_error,
@@ -28,6 +30,7 @@ from happysim.histories.recording import (
     OK,
     RETURNED,
     FileError,
+    Reading,
     Recording,
     Records,
     mapped,
@@ -42,14 +45,16 @@ _NO_RESULT = ("", "nil", "null", "none", "nan", "n/a", "_")
 
 
 def with_outcomes(
-    found: Recording, records: Records, rows: Sequence[int], errors: str | None
+    found: Recording, records: Records, rows: Sequence[int], reading: Reading
 ) -> Recording:
     """Return `found` with the outcomes that its cells state.
 
-    `rows` has the row of `records` in which each call ends. `errors` is the outcome of an unclear
-    error; without it, such a call is indeterminate and `unclear_line` is set.
+    `rows` has the row of `records` in which each call ends. `reading.errors` is the outcome of an
+    unclear error; without it, such a call is indeterminate and `unclear_line` is set.
     """
-    outcomes, results = [*found.outcomes], [*found.results]
+    if reading.deletes_answer:
+        return _with_missing_keys(found, records, rows, reading)
+    outcomes, results, errors = [*found.outcomes], [*found.results], reading.errors
     is_whole = "invoked" in records.columns
     stated: list[tuple[int, str | None]] = [*_of_results(found, results, is_whole)]
     stated += _of_responses(found)
@@ -69,6 +74,27 @@ def with_outcomes(
             if status == CONFLICT and not found.conflict_line:
                 found = replace(found, conflict_line=found.lines[row])
     return _with_ends(replace(found, results=results), outcomes, errors)
+
+
+def _with_missing_keys(
+    found: Recording, records: Records, rows: Sequence[int], reading: Reading
+) -> Recording:
+    """Return the outcomes if a delete that found no key returned False, and did not fail."""
+    made = with_outcomes(found, records, rows, replace(reading, deletes_answer=False))
+    deletes = [row for row, kind in enumerate(found.kinds) if kind == "delete"]
+    absent = {row for row, status in _statuses(records, rows) if status == ABSENT}
+    errors = picked(records.column("error"), rows)
+    absent |= {x for x in deletes if says_absent(errors[x]) or says_absent(found.results[x])}
+    absent &= {row for row in deletes if found.returned[row] is not None}
+    if not absent:
+        return made
+    outcomes, results, returned = [*made.outcomes], [*made.results], [*made.returned]
+    for row in deletes:
+        if row in absent:
+            outcomes[row], results[row], returned[row] = OK, False, found.returned[row]
+        elif returned[row] is not None and word_of(results[row]) not in NO:
+            results[row] = True  # this store reports missing keys, and did not here
+    return replace(made, outcomes=outcomes, results=results, returned=returned)
 
 
 def _is_answer(found: Recording, row: int, status: str | None, errors: str | None) -> bool:

@@ -6,7 +6,12 @@ import re
 from typing import Any
 
 from happysim.histories.fields.columns import plain_name
-from happysim.histories.fields.outcomes import OUTCOMES, outcome_of_error, word_of
+from happysim.histories.fields.outcomes import (
+    OUTCOMES,
+    outcome_of_error,
+    outcome_of_result,
+    word_of,
+)
 from happysim.histories.fields.records import ignored_headings
 from happysim.histories.recording import INVOKE, OK, Reading, Records, mapped
 
@@ -51,6 +56,35 @@ def use_synonyms(records: Records) -> None:
         elif step == -1 and isinstance(value, str):
             values[row] = value[1:] if value.startswith("-") else f"-{value}"
     records.columns["value"] = values
+
+
+def find_read_results(records: Records, reading: Reading, kinds: list[str]) -> str:
+    """Return the field for the results of reads that have only a value; empty if there are none.
+
+    It is `value`, which is then copied, if the user says so or if no read has data as its result.
+    """
+    missing = (None, "") if records.table.is_text else (None,)
+    values, results = records.columns["value"], [*records.columns["result"]]
+    reads = [row for row, kind in enumerate(kinds) if kind in ("read", "dequeue", "generate")]
+    rows = [row for row in reads if results[row] in missing and values[row] not in (None, "")]
+    if not rows:
+        return ""
+    given = (results[row] for row in reads if results[row] not in missing)
+    has_data = not all(isinstance(each, str) and outcome_of_result(each) for each in given)
+    field = reading.reads_from or ("result" if has_data else "value")
+    if field == "value":
+        for row in reads:
+            if results[row] in missing:
+                results[row] = values[row]
+        records.columns["result"] = results
+    return field
+
+
+def says_absent(cell: Any) -> bool:
+    """Return whether a result or an error clearly means that the key does not exist."""
+    return cell in (404, "404") or (
+        isinstance(cell, str) and _ABSENT.fullmatch(plain_name(cell)) is not None
+    )
 
 
 def doubt_failures(records: Records) -> None:

@@ -38,6 +38,10 @@ _HTTP |= dict.fromkeys((408, 444, 460, 499), INFO)
 _HTTP_CLASSES = {0: INFO, 1: INFO, 2: OK, 4: FAIL, 5: INFO}
 _NUMBER = re.compile(r"(?:http(?:/[\d.]+)?_?)?(\d{1,3})(?:\.0)?(?::?_[a-z].*)?")
 _BLANK = ("", "_", "nil", "null", "none", "nan", "n/a")
+LOG_LEVEL = "log level"
+_LEVEL_HEADING = re.compile(r"level|lvl|severity")
+_ROUTINE = frozenset({"trace", "debug", "verbose", "info", "information", "notice"})
+_LEVELS = _ROUTINE | {"warn", "warning", "err", "error", "severe", "critical", "fatal", "panic"}
 _COMMON = frozenset({200, 201, 202, 204, *range(400, 430), 499, *range(500, 505)})
 
 
@@ -129,7 +133,14 @@ def possible_outcomes(records: Records) -> dict[str, str | None]:
         if not cells or (records.is_jepsen and field == "error"):
             continue
         are_codes = are_http(sample) and (is_named or (not field and len(cells) > 1))
-        if field in ("code", "grpc", "ok", "error"):
+        # Outcomes would include successes, as a word or as a blank.
+        is_level = (
+            "info" in words and not is_named and {None, ""}.isdisjoint(table.columns[heading])
+        )
+        if words <= _LEVELS and (is_level or _LEVEL_HEADING.search(heading.lower())):
+            if not words <= _ROUTINE:
+                found[heading] = LOG_LEVEL
+        elif field in ("code", "grpc", "ok", "error"):
             found[heading] = field
         elif are_codes or (words & OUTCOMES.keys() and all(map(outcome_of_result, sample))):
             found[heading] = "code"
@@ -143,6 +154,11 @@ def possible_outcomes(records: Records) -> dict[str, str | None]:
 
 def ignored_outcome(heading: str, field: str | None) -> str:
     """Return the warning about one of `possible_outcomes`."""
+    if field == LOG_LEVEL:
+        return (
+            f"the column {heading!r} is ignored as a log level, but has warnings or errors; if "
+            "those calls did not succeed, say so in a column 'status'"
+        )
     return (
         f"the column {heading!r} is ignored, but may say how calls ended; to use it, name it "
         f"{field or 'code'!r} or pass --column {field or 'code'}=NAME; --column code= ignores it"

@@ -108,8 +108,8 @@ class Values:
 def _are_integers(column: Sequence[Any]) -> bool:
     try:
         joined = "\n".join(column) + "\n"
-    except TypeError:  # the column has pairs, or is missing
-        return not any(column)
+    except TypeError:  # the column has pairs or booleans, or is missing
+        return all(cell in (None, "") for cell in column)
     return joined.count("\n") == len(column) and _INTEGERS.fullmatch(joined) is not None
 
 

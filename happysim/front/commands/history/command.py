@@ -172,6 +172,19 @@ def _add_reading(group: Any) -> None:
         "by default the file is rejected if reading it as the new value changes the verdict",
     )
     group.add_argument(
+        "--delete-results",
+        choices=("existed", "ignored"),
+        help="whether the result of a delete (1 or 0, true or false, 404) says if the key existed, "
+        "or is not checked; by default the file is rejected if that changes the verdict",
+    )
+    group.add_argument(
+        "--reads-from",
+        choices=("value", "result"),
+        help="whether a whole call that reads, and has a value but no result, returned that value "
+        "or nil (result); default: value if no read has a result, and otherwise the file is "
+        "rejected if that changes the verdict",
+    )
+    group.add_argument(
         "--nil-reads",
         choices=("empty", "any"),
         help="whether a read of nil saw an empty register (default) or matches any value, as in "

@@ -16,6 +16,7 @@ from happysim.front.commands.history.transactions import TRANSACTIONS, judge_tra
 from happysim.front.commands.history.workloads import judge_workload
 from happysim.front.discovery.property_files import import_file
 from happysim.front.options import UsageError
+from happysim.histories.check.deletes import with_removals
 from happysim.histories.check.locks import (
     OWNED_LOCK,
     OwnedLock,
@@ -28,7 +29,7 @@ from happysim.histories.check.workloads import WORKLOADS, workload_of
 from happysim.histories.files import Contents, FileHistory
 from happysim.histories.recording import FileError, Operations
 from happysim.spec.linearizability.limits import Limits
-from happysim.spec.objects import SequentialObject, as_object
+from happysim.spec.objects import KeyValue, SequentialObject, as_object
 
 _REGISTERS = "registers"
 NAMES = (*MODELS, OWNED_LOCK, *WORKLOADS, *TRANSACTIONS, _REGISTERS)
@@ -79,6 +80,8 @@ def judge_contents(
         object = model_of(name, found, options.initial)
         if name == "lock":
             found = without_foreign_refusals(found)
+        elif options.delete_results == "existed" and isinstance(object, KeyValue):
+            found, object = with_removals(found, object)
     limits.check()
     made = judge_calls(found, object, options, limits)
     made.model = name

@@ -13,14 +13,16 @@ from typing import Any, NamedTuple
 
 from happysim.front.commands.history.judged import Judged
 from happysim.front.commands.history.models import OwnModel, judge_contents
+from happysim.front.commands.history.unchecked import unchecked_results
 from happysim.front.commands.history.workloads import COUNTERS
 from happysim.histories.calls.cells import has_lookalikes
 from happysim.histories.check.adds import has_add_results
+from happysim.histories.check.deletes import delete_results
 from happysim.histories.check.locks import OWNED_LOCK
 from happysim.histories.check.models import without_nil_reads
 from happysim.histories.fields.outcomes import NO, YES, word_of
 from happysim.histories.fields.records import ignored_headings, possible_keys
-from happysim.histories.fields.statuses import ignored_outcome, possible_outcomes
+from happysim.histories.fields.statuses import LOG_LEVEL, ignored_outcome, possible_outcomes
 from happysim.histories.files import Contents, contents_of
 from happysim.histories.recording import (
     FAIL,
@@ -29,6 +31,7 @@ from happysim.histories.recording import (
     NoAnswer,
     NoOperation,
     Reading,
+    Recording,
     Table,
 )
 from happysim.spec.linearizability.limits import LimitReached, Limits
@@ -58,6 +61,8 @@ def reading_of(options: argparse.Namespace, own: OwnModel | None) -> Reading:
         options.values == "loose",
         own and own.operations,
         absent=options.absent,
+        reads_from=options.reads_from,
+        deletes_answer=options.delete_results == "existed" and own is None,
     )
 
 
@@ -76,6 +81,8 @@ def judge_table(
             judged.notes.append(
                 "pop is read as a FIFO dequeue; a stack needs --model module:Object"
             )
+    if judged.holds and not contents.are_transactions:
+        judged.notes += unchecked_results(contents.recording, judged.model, own, options)
     outcomes = possible_outcomes(contents.records)
     judged.notes += [ignored_outcome(*each) for each in outcomes.items()]
     for each in () if judged.holds is None else _alternatives(contents, judged, options, outcomes):
@@ -114,6 +121,12 @@ def _hint(error: FileError, contents: Contents) -> str:
     return "; name its column with --column op=NAME" * isinstance(error, NoOperation)
 
 
+def _may_answer(found: Recording) -> bool:
+    """Return whether a delete has a result, or an error that may mean that the key was missing."""
+    calls = zip(found.kinds, found.returned, strict=True)
+    return ("delete", None) in calls or bool(delete_results(found))
+
+
 def _of_answers(
     contents: Contents, judged: Judged, options: argparse.Namespace
 ) -> Iterator[_Alternative]:
@@ -125,8 +138,23 @@ def _of_answers(
             " ".join(f"--absent {shlex.quote(each)}" for each in texts[:_TEXTS_SHOWN]),
             "--absent=",
         )
+    if contents.reads_from and options.reads_from is None:
+        if contents.reads_from == "value":
+            cause = "no read has a result, so the value of each read is taken as its result"
+            yield _Alternative(cause, {"reads_from": "result"}, "--reads-from result")
+        else:
+            cause = "some reads have a value but no result"
+            changes = {"reads_from": "value"}
+            yield _Alternative(cause, changes, "--reads-from value", "--reads-from result")
     if not judged.holds:
         return
+    if options.delete_results is None and _may_answer(contents.recording):
+        yield _Alternative(
+            "the outcome of a delete may say whether the key existed",
+            {"delete_results": "existed"},
+            "--delete-results existed",
+            "--delete-results ignored",
+        )
     if judged.model == "lock" and options.model is None:
         cause = "the model lock has no owner, so any client may release it"
         yield _Alternative(cause, {"model": OWNED_LOCK}, f"--model {OWNED_LOCK}")
@@ -144,7 +172,7 @@ def _alternatives(
     found = contents.recording
     yield from _of_answers(contents, judged, options)
     for heading, field in outcomes.items():
-        if field is not None and field not in contents.records.named:
+        if field not in (None, LOG_LEVEL) and field not in contents.records.named:
             yield _Alternative(
                 f"the column {heading!r} may say how calls ended",
                 {"columns": [*options.columns, (field, heading)]},

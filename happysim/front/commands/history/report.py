@@ -58,9 +58,11 @@ def reading_lines(contents: Contents, judged: Judged, counts: dict[str, int]) ->
     ignored = ignored_headings(records)
     rest = len(ignored) - _HEADINGS_SHOWN
     unused = ", ".join(ignored[:_HEADINGS_SHOWN]) + f" and {rest:,} more" * (rest > 0)
+    is_left_out = counts["failed"] and not contents.are_transactions
+    uncounted = " (the total above leaves out failed calls)" if is_left_out else ""
     return [
         f"read as {records.table.format}: {model}; {counts['ok']:,} ok, {counts['failed']:,} "
-        f"failed, {counts['indeterminate']:,} indeterminate",
+        f"failed, {counts['indeterminate']:,} indeterminate{uncounted}",
         f"used: {', '.join(used)}; ignored: {unused or 'nothing'}",
     ]
 

@@ -1,0 +1,72 @@
+"""Deletes that say whether their key existed, as Redis's DEL does."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from happysim.histories.fields.outcomes import NO, YES, word_of
+from happysim.histories.files import FileHistory
+from happysim.histories.recording import Recording
+from happysim.spec.objects import Delete, Get, KeyValue, Put, SequentialObject
+
+_EXISTING = KeyValue(default=False)
+
+
+@dataclass(frozen=True)
+class Remove(Delete):
+    """A delete that returns whether the key existed."""
+
+
+@dataclass(frozen=True)
+class RemovingStore(SequentialObject):
+    """A `store` that also tracks which keys exist, because a key may hold the default value."""
+
+    store: KeyValue
+    initial = ((), ())
+
+    @property
+    def default(self) -> Any:
+        """What a read of a missing key returns."""
+        return self.store.default
+
+    def apply(self, state: Any, operation: Any) -> tuple[Any, Any]:
+        values, result = self.store.apply(state[0], operation)
+        existing = state[1]
+        if not self.store.observes(operation, result):
+            if isinstance(operation, Remove):
+                _, result = _EXISTING.apply(existing, Get(operation.key))
+            exists = not isinstance(operation, Delete)
+            existing, _ = _EXISTING.apply(existing, Put(operation.key, exists))
+        return (values, existing), result
+
+    def key(self, operation: Any) -> Any:
+        return operation.key
+
+    def observes(self, operation: Any, result: Any) -> bool:
+        return self.store.observes(operation, result)
+
+    def unreachable(self, state: Any, operation: Any, result: Any, others: Sequence[Any]) -> bool:
+        return self.store.unreachable(state[0], operation, result, others)
+
+
+def delete_results(found: Recording) -> dict[int, bool]:
+    """Return whether the key existed, for the row of each delete whose result says so."""
+    words = {
+        row: word_of(found.results[row])
+        for row, kind in enumerate(found.kinds)
+        if kind == "delete" and found.returned[row] is not None
+        if found.has_results or found.results[row] != found.values[row]
+    }
+    return {row: word in YES for row, word in words.items() if word in YES or word in NO}
+
+
+def with_removals(found: FileHistory, store: KeyValue) -> tuple[FileHistory, SequentialObject]:
+    """Return the history and the model in which the results of deletes are checked."""
+    operations, results = [*found.operations], [*found.results]
+    existed = delete_results(found.unplaced)
+    for row, result in existed.items():
+        operations[row], results[row] = Remove(operations[row].key), result
+    made = FileHistory(found.unplaced, operations, results)
+    return made, RemovingStore(store) if existed else store
