@@ -60,7 +60,7 @@ ARROWS = {
 ORDERS = {
     "sandbox": [
         "cpython determinism elf_imports intercept ownership",
-        "debugger",
+        "debugger finalizers",
         "current_handler early_bindings hidden_state reachable_code refusal stacks virtual",
         "type_calls watchdog",
     ],

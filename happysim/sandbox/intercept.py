@@ -126,6 +126,9 @@ EVENTS: dict[str, str] = {
 }
 # By audit event: a function that is called first, with the surroundings and the event's arguments.
 LISTENERS: dict[str, Callable[[Surroundings, tuple[Any, ...]], None]] = {}
+# Called before Python's sockets send anything or look a name up. They may raise.
+BEFORE_NETWORK: list[Callable[[], None]] = []
+_LOCAL_EVENTS = ("socket.__new__", "socket.bind", "socket.gethostname")
 # Called whenever a debugger is created.
 WHEN_DEBUGGED: list[Callable[[], None]] = []
 _WRITES = sys.modules["os"].O_WRONLY | sys.modules["os"].O_RDWR | sys.modules["os"].O_CREAT
@@ -184,7 +187,11 @@ class _Gate:
 
 
 def _gate_of_method(method: Any, reach: Reach, is_of_class: bool) -> Any:
+    checks = BEFORE_NETWORK if reach.kind == "network" else ()
+
     def gate(owner: Any, /, *args: Any, **kwargs: Any) -> Any:
+        for each in checks:
+            each()
         real = method.__get__(None, owner) if is_of_class else method.__get__(owner)
         if here.surroundings is None or _is_given(reach, args):
             return real(*args, **kwargs)
@@ -264,5 +271,9 @@ def _hear(event: str, args: tuple[Any, ...]) -> None:
     elif event == "pdb.Pdb":
         for each in WHEN_DEBUGGED:
             each()
-    elif event in EVENTS and here.surroundings is not None and not _is_harmless(event, args):
-        here.surroundings.permit(Reach(EVENTS[event], event))
+    elif event in EVENTS:
+        if EVENTS[event] == "network" and event not in _LOCAL_EVENTS:
+            for each in BEFORE_NETWORK:
+                each()
+        if here.surroundings is not None and not _is_harmless(event, args):
+            here.surroundings.permit(Reach(EVENTS[event], event))

@@ -18,6 +18,7 @@ from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.net.socket_files import create_socket_file, open_file
 from happysim.programs.net.sockets import Network
 from happysim.programs.threads.thread import Wait
+from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import here
 
 # The signatures are those of the real class.
@@ -133,6 +134,7 @@ class Socket(socket.socket):
         """Return `operation(*args)` once the endpoint is ready for it."""
         if flags and flags & ~_FLAGS:
             self._reject(f"{operation.__name__}() with the flags {flags}")
+        self._stop_late_finalizer()
         endpoint = self.opened()
         if self.never_waits or flags & _DONTWAIT:
             if endpoint.may_switch(is_poll=not writes):
@@ -153,6 +155,11 @@ class Socket(socket.socket):
                 self._wait(is_ready)
         finally:
             endpoint.close()
+
+    def _stop_late_finalizer(self) -> None:
+        """Keep the garbage of a paused run from changing that run between its steps."""
+        if not self.network.loop.is_entered:
+            FINALIZERS.check()
 
     def _wait(self, is_ready: Callable[[], bool]) -> None:
         if not self.network.loop.threads.wait(is_ready, self.limit or None, Wait.TURN):
@@ -200,6 +207,7 @@ class Socket(socket.socket):
         return made, in_family(made.endpoint.peer_address(), made.family)
 
     def connect(self, address: Any) -> None:
+        self._stop_late_finalizer()
         self._switch()
         endpoint = self.opened()
         if self.is_connecting and endpoint.is_connected:  # A second call reports the success.

@@ -32,6 +32,7 @@ from happysim.programs.servers.process import PrivateServer
 from happysim.programs.shims.drivers import GUARD
 from happysim.programs.shims.libraries import lead_libraries
 from happysim.programs.states import late_imports
+from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import here, surrounded, watch
 from happysim.sandbox.virtual import WALL_START_NS
 
@@ -201,6 +202,7 @@ def _set_variable(name: str, value: str | None) -> None:
 def _relay_of_caller() -> Relay | None:
     if LOCK._is_owned():  # type: ignore[attr-defined]
         return None  # An engine connects to its server, for a driver further up the stack.
+    FINALIZERS.check()
     package, importer = driver_calling(), late_imports.importer()
     for machine in importer.start.servers.values() if importer else ():
         if package in machine.kind.drivers:

@@ -30,6 +30,7 @@ from happysim.programs.shims.postgres.versions import KNOWN, check_version
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
 from happysim.sandbox.cpython import mutable
 from happysim.sandbox.elf_imports import Library, imports_of, loaded_libraries, writable_slot
+from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import REPLACED, here, surrounded
 
 _INSTEAD = (
@@ -127,14 +128,17 @@ def _interceptor(name: str, library: str) -> Any:
         if is_emulated and (loop := _served_loop()) and libpq.is_emulated(name, args):
             made, args = libpq.Call(loop, name, args), ()
             return made.run()
-        if is_emulated and (found := libpq.redirect(name, args, _in_libc(name, count))) is not None:
+        is_cut_off = FINALIZERS.is_cut_off()
+        is_led = is_emulated and not is_cut_off
+        if is_led and (found := libpq.redirect(name, args, _in_libc(name, count))) is not None:
             return found
-        if name not in _FUNCTIONS or (loop := _guarded_loop()) is None:
+        if name not in _FUNCTIONS or ((loop := _guarded_loop()) is None and not is_cut_off):
             return int(_in_libc(name, count)(*args))
         if name in _SENDS and not surrounded(None, _cut_off, ctypes.c_int(args[0]).value):
             return int(_in_libc(name, count)(*args))
-        with suppress(ProgramError):  # It cannot pass through C. The step ends with it.
-            _reject(loop, f"{name}() in {library}")
+        if not is_cut_off:
+            with suppress(ProgramError):  # It cannot pass through C. The step ends with it.
+                _reject(loop, f"{name}() in {library}")
         ctypes.set_errno(errno.EACCES)
         return failure
 
@@ -173,6 +177,8 @@ def _guarded(real: Any, title: str) -> Any:
             check_version(loop, package)
         elif (loop := _guarded_loop()) is not None:
             _reject(loop, f"{title}()")
+        else:
+            FINALIZERS.check()
         return real(*args, **how)
 
     return update_wrapper(call, real, updated=())
@@ -218,7 +224,7 @@ class _Guard:
         # Those of them that stay intercepted while libpq is led to a relay.
         self._of_libpq: list[tuple[Any, int, int]] = []
         self._waiting = dict(_DRIVERS)
-        self._modules = self._depth = 0
+        self._modules = self._depth = self._holds = 0
         self._loaders: Any = None
 
     def arm(self) -> None:
@@ -237,6 +243,22 @@ class _Guard:
         self._depth -= 1
         if not self._depth:
             _IMPORTS._find_and_load, _CTYPES._dlopen = self._loaders
+            self._release()
+
+    def intercept(self) -> Callable[[], None]:
+        """Intercept the known libraries outside a step. Return the function that undoes this."""
+        self._holds += 1
+        if not self._depth:
+            for slot, _, interceptor in self._slots:
+                slot.value = interceptor
+        return self._end_hold
+
+    def _end_hold(self) -> None:
+        self._holds -= 1
+        self._release()
+
+    def _release(self) -> None:
+        if not (self._depth or self._holds):
             for slot, real, _ in self._slots:
                 slot.value = real
             if libpq.RELAYS:
@@ -312,3 +334,4 @@ class _Guard:
 
 
 GUARD = _Guard()
+FINALIZERS.of_compiled_code.append(GUARD.intercept)

@@ -15,7 +15,7 @@ from happysim.programs.frames import is_aside
 from happysim.programs.heap import patches
 from happysim.programs.loop import OWN_LOOP
 from happysim.programs.net import server_link
-from happysim.programs.shims import captures, compression, sockets, threads
+from happysim.programs.shims import captures, compression, exits, sockets, threads
 from happysim.programs.shims.stand_in import stand_in
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
 
@@ -100,6 +100,7 @@ _STAND_INS: dict[str, dict[str, Callable[..., Any]]] = {
     "asyncio": {
         **sockets.STAND_INS,
         **captures.STAND_INS,
+        **exits.STAND_INS,
         "os:_Environ.__setitem__": patches.change_variable,
         "os:_Environ.__delitem__": patches.change_variable,
         "random:SystemRandom._randbelow": _secret_draw,

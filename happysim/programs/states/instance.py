@@ -9,7 +9,7 @@ import traceback
 import warnings
 from asyncio import events
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import partial
 from itertools import filterfalse, islice
 from typing import Any, TypeVar
@@ -36,6 +36,7 @@ from happysim.programs.threads.executor import TELLS_WORKERS_APART, TransientWor
 from happysim.programs.threads.locks import SCHEDULED
 from happysim.programs.threads.strand import Gone
 from happysim.programs.threads.switching import NeedsThread
+from happysim.sandbox.finalizers import FINALIZERS, CutOff
 from happysim.sandbox.intercept import here, surrounded
 from happysim.sandbox.stacks import variables_of
 
@@ -139,6 +140,7 @@ class Running:
         sys.set_asyncgen_hooks(*hooks)
         self.surroundings.patches.swap()
         self._changed = self.isolation.swap(self._changed)
+        FINALIZERS.expect_garbage()
         if collects:
             gc.enable()
 
@@ -395,6 +397,7 @@ class Running:
             error = AssertionError(str(error))
         found = error if isinstance(error, Exception) else RuntimeError(f"it ends by {error!r}")
         vars(found).update(happysim_place=at, happysim_where=f"program {name}")
+        FINALIZERS.watch_error(found)
         return found
 
     def close(self) -> None:
@@ -402,7 +405,9 @@ class Running:
         loop = self.loop
         loop.is_over, loop.scheduler = True, UNSCHEDULED
         loop.note, loop.yields = lambda text: None, False
-        with warnings.catch_warnings(action="ignore"):
+        FINALIZERS.watch(self)
+        guard = nullcontext() if "network" in self.start.allows else FINALIZERS.discarding()
+        with warnings.catch_warnings(action="ignore"), guard:
             self._cancel_all()
             frames = [frame for each in loop.threads.all for frame in each.strand.frames()]
             held = [each for frame in frames for each in variables_of(frame).values()]
@@ -412,7 +417,7 @@ class Running:
             del held
             for task in [each for each in loop.tasks if isinstance(each, asyncio.Task)]:
                 for _ in range(_CLOSINGS_MAX):  # once more for each `await` in a `finally` block
-                    with suppress(Exception, Gone):
+                    with suppress(Exception, Gone, CutOff):
                         task.get_coro().close()
                         break
             loop.tasks = []

@@ -14,6 +14,7 @@ from collections.abc import Callable
 from types import FrameType
 from typing import Any, TypeVar
 
+from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import surrounded
 
 _T = TypeVar("_T")
@@ -97,6 +98,8 @@ class Strand:
         is_paused = self._ident and not (self.is_done or self.is_gone)
         self.is_gone, self._body, self.stack = True, None, None
         if is_paused and self._pid == surrounded(None, os.getpid):  # A fork copies no threads.
+            if FINALIZERS.is_cut_off():
+                FINALIZERS.finished.add(self._ident)
             self.resume()
 
     def _wait(self) -> None:
@@ -155,8 +158,12 @@ class Strand:
     def _main(self) -> None:
         body: Any = self._body
         self._body, self._pid = None, os.getpid()
+        FINALIZERS.finished.discard(_thread.get_ident())
         try:
-            body()
+            try:
+                body()
+            finally:
+                FINALIZERS.finished.add(_thread.get_ident())
         except BaseException as error:  # `resume` raises it.
             self._error = None if self.is_gone else error
         finally:

@@ -1,0 +1,55 @@
+"""Shims for `atexit` and `weakref.finalize`, whose callbacks would outlive their run."""
+
+from __future__ import annotations
+
+import weakref
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any
+
+from happysim.programs.frames import is_aside
+from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
+from happysim.programs.threads.strand import Gone
+from happysim.sandbox.finalizers import FINALIZERS, CutOff
+
+
+class _Callback:
+    """The function of a `weakref.finalize` that a run has made. Calling it cuts the network off."""
+
+    def __init__(self, around: Around, function: Callable[..., Any]) -> None:
+        self.run, self.function = weakref.ref(around), function
+
+    def __call__(self, /, *args: Any, **how: Any) -> Any:
+        with FINALIZERS.discarding(), suppress(CutOff, Gone):
+            return self.function(*args, **how)
+
+
+def _register(around: Around, real: Any, function: Any, /, *args: Any, **how: Any) -> Any:
+    if is_aside():
+        return real(function, *args, **how)
+    around.loop.note(f"the atexit functions of program {around.loop.start.name} were not run")
+    return function
+
+
+def _new_finalizer(around: Around, real: Any, finalizer: Any, /, *args: Any, **how: Any) -> None:
+    # The first one registers the exit function that serves all of them.
+    real(finalizer, *args, **how)
+    if not is_aside() and "network" not in around.loop.start.allows:
+        entry = finalizer._registry[finalizer]
+        entry.func = _Callback(around, entry.func)
+
+
+def _finalize(around: Around, real: Any, finalizer: Any, *args: Any) -> Any:
+    """Call back as part of the run. Below a frame of `weakref`, nothing would be emulated."""
+    entry = finalizer._registry.get(finalizer)
+    if entry is None or type(entry.func) is not _Callback or entry.func.run() is not around:
+        return real(finalizer, *args)
+    del finalizer._registry[finalizer]
+    return entry.func.function(*entry.args, **(entry.kwargs or {}))
+
+
+STAND_INS: dict[str, Callable[..., Any]] = {
+    "atexit:register": _register,
+    "weakref:finalize.__init__": _new_finalizer,
+    "weakref:finalize.__call__": _finalize,
+}

@@ -1,0 +1,121 @@
+"""No finalizer of a run reaches a real server. A child process covers interpreter exit too."""
+
+from __future__ import annotations
+
+import gc
+import socket
+import subprocess
+import sys
+import threading
+import time
+import weakref
+from contextlib import suppress
+from importlib.util import find_spec
+
+from happysim import program
+from happysim.sandbox.elf_imports import IS_SUPPORTED
+from tests.support.programs import verdict_on
+
+SCRIPT = """
+import atexit, gc, socket, sys, time, weakref
+from happysim import World, check, program, quiescent
+
+ADDRESS = "127.0.0.1", int(sys.argv[1])
+OPEN = socket.create_connection(ADDRESS)
+
+def say(word):
+    with socket.create_connection(ADDRESS) as sock:
+        sock.sendall(word.encode())
+
+class Lock:
+    def __init__(self, word, is_cyclic=False):
+        self.word, self.me = word, self if is_cyclic else None
+    def release(self):
+        if self.word == "open":
+            OPEN.sendall(b"open")
+        elif self.word == "libpq":
+            sys.modules["psycopg"].pq.PGconn.connect_start(b"host=127.0.0.1 port=%d" % ADDRESS[1])
+        elif self.word:
+            say(self.word)
+    __del__ = release
+
+def cleanup():
+    try:
+        yield
+    finally:
+        say("generator")
+
+def worker():
+    words = ["cycle", "open", *sys.argv[2:]]
+    held = [Lock("plain"), *(Lock(each, True) for each in words), Lock("", True)]
+    held[-1].generator = cleanup()
+    next(held[-1].generator)
+    weakref.finalize(held[0], say, "finalize")
+    weakref.finalize(Lock, say, "finalize at exit")
+    atexit.register(say, "atexit")
+    time.sleep(1)
+    raise ValueError("the bug")
+
+def world():
+    return World.of(program("a", worker), program("b", worker))
+
+if sys.argv[2:]:
+    import psycopg
+for is_kept in False, True:
+    verdict = check(quiescent(world)(lambda world: True))
+    assert "the bug" in str(verdict), verdict
+    if not is_kept:
+        del verdict
+        gc.collect()
+        say("own code")
+        Lock("own finalizer", True)
+        gc.collect()
+"""
+
+
+def test_only_code_outside_runs_reaches_a_real_server(tmp_path) -> None:
+    (tmp_path / "locks.py").write_text(SCRIPT)
+    with socket.create_server(("127.0.0.1", 0), backlog=512) as decoy:
+        command = [sys.executable, str(tmp_path / "locks.py"), str(decoy.getsockname()[1])]
+        command += ["libpq"] * bool(IS_SUPPORTED and find_spec("psycopg"))
+        done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+        decoy.setblocking(False)
+        received = []
+        with suppress(BlockingIOError):
+            while True:
+                with decoy.accept()[0] as sock:
+                    received.append(sock.recv(100))
+    assert received == [b"", b"own code", b"own finalizer"], done.stderr
+    assert (done.returncode, done.stderr) == (0, "")
+
+
+def test_garbage_of_a_paused_run_does_not_change_the_verdict() -> None:
+    class Client:
+        def __init__(self):
+            self.sockets, self.me = socket.socketpair(), self
+
+        def __del__(self):
+            self.sockets[0].recv(1)
+
+    def main():
+        Client()
+        time.sleep(1)
+        time.sleep(1)
+
+    thresholds = gc.get_threshold()
+    gc.set_threshold(1, 1, 1 << 30)
+    try:
+        assert verdict_on(program("app", main)).holds
+    finally:
+        gc.set_threshold(*thresholds)
+
+
+def test_a_weakref_finalizer_of_a_live_run_uses_the_emulated_network() -> None:
+    def main():
+        ours, theirs = socket.socketpair()
+        names, owner = [], threading.Event()
+        weakref.finalize(owner, lambda: (names.append(socket.gethostname()), ours.send(b"x")))
+        del owner
+        assert (names, theirs.recv(1)) == (["app"], b"x")
+
+    assert verdict_on(program("app", main)).holds
