@@ -74,7 +74,7 @@ class _Finalizers:
         self._has_garbage = True
         if not self._is_installed:
             self._is_installed = True
-            gc.callbacks.append(self._on_collection)
+            gc.callbacks.append(ON_COLLECTION)
             BEFORE_NETWORK.append(self.check)
 
     def watch(self, holder: object) -> None:
@@ -93,7 +93,8 @@ class _Finalizers:
         if self._collecting == get_ident():
             self._cut_collector_off()
 
-    def _on_collection(self, phase: str, details: dict[str, int]) -> None:
+    def on_collection(self, phase: str, details: dict[str, int]) -> None:
+        """Cut the collecting thread off, from the start of a collection to its end."""
         if phase == "start":
             self._collecting = get_ident()
             if self._has_garbage:
@@ -143,3 +144,4 @@ class _Finalizers:
 
 
 FINALIZERS = _Finalizers()
+ON_COLLECTION = FINALIZERS.on_collection

@@ -12,6 +12,7 @@ from typing import Any, TypeVar, cast
 
 from happysim.errors import DeterminismError, HappysimError
 from happysim.sandbox.debugger import DebuggerQuit
+from happysim.sandbox.finalizers import ON_COLLECTION
 from happysim.sandbox.intercept import KINDS, Reach, Surroundings, here
 from happysim.sandbox.ownership import Owner, owner_of_file
 
@@ -156,7 +157,7 @@ def is_free(frame: FrameType) -> bool:
         return not frame.f_code.co_qualname.startswith("QueueListener.")
     # The collector calls these wherever it happens to run; Hypothesis times it so.
     for each in gc.callbacks:  # noqa: SIM110 - a generator would cost more than all the rest
-        if getattr(each, "__code__", None) is frame.f_code:
+        if each is not ON_COLLECTION and getattr(each, "__code__", None) is frame.f_code:
             return True
     return False
 

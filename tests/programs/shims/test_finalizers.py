@@ -12,7 +12,7 @@ import weakref
 from contextlib import suppress
 from importlib.util import find_spec
 
-from happysim import program
+from happysim import World, always, check, program
 from happysim.sandbox.elf_imports import IS_SUPPORTED
 from tests.support.programs import verdict_on
 
@@ -91,23 +91,22 @@ def test_only_code_outside_runs_reaches_a_real_server(tmp_path) -> None:
 
 def test_garbage_of_a_paused_run_does_not_change_the_verdict() -> None:
     class Client:
-        def __init__(self):
-            self.sockets, self.me = socket.socketpair(), self
+        def __init__(self, sock):
+            self.sock, self.me = sock, self
 
         def __del__(self):
-            self.sockets[0].recv(1)
+            self.sock.recv(1)
 
     def main():
-        Client()
+        pair = socket.socketpair()
+        Client(pair[0])
         time.sleep(1)
         time.sleep(1)
 
-    thresholds = gc.get_threshold()
-    gc.set_threshold(1, 1, 1 << 30)
-    try:
-        assert verdict_on(program("app", main)).holds
-    finally:
-        gc.set_threshold(*thresholds)
+    def world():
+        return World.of(program("app", main))
+
+    assert check(always(world)(lambda world: gc.collect(1) >= 0)).holds
 
 
 def test_a_weakref_finalizer_of_a_live_run_uses_the_emulated_network() -> None:
