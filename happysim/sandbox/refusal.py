@@ -156,7 +156,7 @@ def is_free(frame: FrameType) -> bool:
         # A listener is a thread that its user starts and stops.
         return not frame.f_code.co_qualname.startswith("QueueListener.")
     # The collector calls these wherever it happens to run; Hypothesis times it so.
-    for each in gc.callbacks:  # noqa: SIM110 - a generator would cost more than all the rest
+    for each in gc.callbacks:  # A generator would cost more than all the rest.
         if each is not ON_COLLECTION and getattr(each, "__code__", None) is frame.f_code:
             return True
     return False

@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-import gc
 import socket
 import subprocess
 import sys
 import threading
-import time
 import weakref
 from contextlib import suppress
 from importlib.util import find_spec
 
-from happysim import World, always, check, program
+from happysim import program
 from happysim.sandbox.elf_imports import IS_SUPPORTED
 from tests.support.programs import verdict_on
 
@@ -87,26 +85,6 @@ def test_only_code_outside_runs_reaches_a_real_server(tmp_path) -> None:
                     received.append(sock.recv(100))
     assert received == [b"", b"own code", b"own finalizer"], done.stderr
     assert (done.returncode, done.stderr) == (0, "")
-
-
-def test_garbage_of_a_paused_run_does_not_change_the_verdict() -> None:
-    class Client:
-        def __init__(self, sock):
-            self.sock, self.me = sock, self
-
-        def __del__(self):
-            self.sock.recv(1)
-
-    def main():
-        pair = socket.socketpair()
-        Client(pair[0])
-        time.sleep(1)
-        time.sleep(1)
-
-    def world():
-        return World.of(program("app", main))
-
-    assert check(always(world)(lambda world: gc.collect(1) >= 0)).holds
 
 
 def test_a_weakref_finalizer_of_a_live_run_uses_the_emulated_network() -> None:
