@@ -15,12 +15,18 @@ UNIQUE, RANDOM, SLEEP = b"HS004", b"HS005", b"HS006"
 LASTING = b"HS007"
 CODES = frozenset({NEW_TYPE, DDL, TEMPORARY, UNIQUE, RANDOM, SLEEP, LASTING})
 
-UNDO = b"""do $$ declare made record; begin
-    for made in select type, identity from pg_depend, pg_identify_object(classid, objid, 0)
-        where refclassid = 'pg_namespace'::regclass and refobjid = 2200 loop
-        execute format('drop %s if exists %s cascade', made.type, made.identity);
-    end loop;
-end $$"""
+# A part of another object, such as an identity sequence or a member of an extension, can only be
+# dropped with its owner. Each drop may cascade, so the next object is looked up after it.
+UNDO = b"""do $$ declare made record; begin loop
+    select classid, objid into made from pg_depend it
+        where refclassid = 'pg_namespace'::regclass and refobjid = 2200 and not exists (
+            select from pg_depend where (classid, objid, objsubid) = (it.classid, it.objid, 0)
+            and deptype in ('i', 'e'))
+        order by objid limit 1;
+    exit when not found;
+    execute (select format('drop %s %s cascade', type, identity)
+        from pg_identify_object(made.classid, made.objid, 0));
+end loop; end $$"""
 _IS_UNDONE = """(object_type in ('trigger', 'policy', 'rule')
     or schema_name in ('public', 'pg_temp') and object_type in (
         'table', 'table column', 'table constraint', 'index', 'sequence', 'view',
