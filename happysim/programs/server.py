@@ -93,6 +93,9 @@ def postgres_server(
     unique and repeatable. So is `random()`, but the verdict is then at best `Unknown`. The server
     itself never fails.
 
+    Transactions at one virtual time have the same `now()`, unlike in a real run. If the code relies
+    on a later transaction having a later `now()`, pass a `latency` such as 0.001.
+
     Large objects, `pg_stat_*`, `xmin`, `pg_terminate_backend`, foreign servers, `CREATE DATABASE`,
     and `currval` outside the transaction of its `nextval` are rejected by name.
 

@@ -14,6 +14,13 @@ from happysim.programs.net.postgres_wire import Bind, Parse
 
 _SQL_MAX, _VALUE_MAX, _ROWS_MAX = 240, 60, 3
 _NUMBER = re.compile(r"-?\d+(\.\d+)?")
+# The start of a comment, or else text in which none can start.
+_TOKEN = re.compile(
+    rb"--[^\r\n]*|/\*|[eE]'(?:\\.|''|[^'\\])*'|'[^']*'|\"[^\"]*\""
+    rb"|(\$(?:[A-Za-z_]\w*)?\$).*?\1|[A-Za-z_][\w$]*",
+    re.DOTALL,
+)
+_COMMENT_EDGE = re.compile(rb"/\*|\*/")
 _TEXT_TYPES = (19, 25, 1042, 1043)
 _WITHOUT_SQL = {
     wire.TERMINATE: "disconnect",
@@ -74,6 +81,23 @@ def _sql(data: bytes) -> str:
     return _cut(" ".join(data.decode(errors="replace").split()), _SQL_MAX).rstrip("; ")
 
 
+def _statement(sql: bytes) -> str:
+    """Return `sql` without its comments, which on one line would hide the statement."""
+    kept, start, at = [], 0, 0
+    while token := _TOKEN.search(sql, at):
+        at = token.end()
+        if token[0] == b"/*":
+            depth = 1
+            while depth and (edge := _COMMENT_EDGE.search(sql, at)):
+                depth, at = depth + (1 if edge[0] == b"/*" else -1), edge.end()
+            if depth:
+                break
+        if token[0].startswith((b"--", b"/*")):
+            kept.append(sql[start : token.start()])
+            start = at
+    return _sql(b" ".join([*kept, sql[start:]])) or _sql(sql)
+
+
 def of_request(request: bytes) -> str:
     """Return the SQL of `request`, with its parameters."""
     if wire.is_first(request):
@@ -82,7 +106,7 @@ def of_request(request: bytes) -> str:
     texts, parsed = [], dict[bytes, Parse]()
     for kind, body in found:
         if kind in (wire.QUERY, wire.DEFERRED):
-            texts.append(_sql(body[:-1]) or "an empty query")
+            texts.append(_statement(body[:-1]) or "an empty query")
         elif kind in (wire.PARSE, wire.REMINDER):
             statement = Parse.of(body)
             parsed[statement.name] = statement
@@ -91,8 +115,8 @@ def of_request(request: bytes) -> str:
             statement = parsed.get(name, Parse(name, b"EXECUTE " + name))
             values = enumerate(_values(row, statement.types, formats), 1)
             shown = _cut(", ".join(f"${at} = {each}" for at, each in values), _SQL_MAX)
-            texts.append(_sql(statement.sql) + (shown and f" [{shown}]"))
-    texts = texts or [f"prepare {_sql(each.sql)}" for each in parsed.values()]
+            texts.append(_statement(statement.sql) + (shown and f" [{shown}]"))
+    texts = texts or [f"prepare {_statement(each.sql)}" for each in parsed.values()]
     if any(kind == wire.COPY_DONE for kind, _ in found):
         texts.append(f"COPY data, {_copied(found)} bytes")
     others = (_WITHOUT_SQL[kind] for kind, _ in found if kind in _WITHOUT_SQL)

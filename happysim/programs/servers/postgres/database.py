@@ -66,6 +66,8 @@ class Outcome:
     replies: list[tuple[End, bytes]] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     reads_clock: bool = False
+    # Whether its SQL may ask for the time, as opposed to a timeout that depends on it.
+    asks_time: bool = False
     kind: Kind = Kind.OTHER
     # The SQLSTATEs of `bootstrap` that were reported.
     reports: set[bytes] = field(default_factory=set)
@@ -197,6 +199,7 @@ class Database:
         if traits.reads_clock and not was_idle and not session.is_timed:
             outcome.untimed = session
         self.keeps_time |= traits.reads_clock
+        outcome.asks_time |= traits.reads_clock
         has_locks = not session.is_reader or session.may_have_state
         # A portal that has a name can be read later, from the snapshot of this moment.
         has_portal = any(kind == wire.BIND and body[0] for kind, body in found)

@@ -40,6 +40,11 @@ _LATE_NOW = (
     "in the first transaction that asked PostgreSQL for the time, now() was the time of that "
     "statement, and not of BEGIN"
 )
+_SHARED_NOW = (
+    "PostgreSQL's transactions at one virtual time had the same now(), whereas in a real run a "
+    "later one has a later now(); postgres_server(latency=0.001) makes each request take time"
+)
+_CAVEAT = "now() advances only with virtual time; see latency="
 _OF_QUERIES = {b"default_transaction_read_only": b"on", b"timezone": b"UTC", b"datestyle": b"ISO"}
 
 
@@ -145,7 +150,10 @@ class Postgres(Engine):
                 replies[-1] = end, replies[-1][1] + data
             else:
                 replies.append((end, data))
-        return Effect(tuple(replies), outcome.reads_clock, notes=(_ATOMIC, *outcome.notes))
+        effect = Effect(tuple(replies), outcome.reads_clock, notes=(_ATOMIC, *outcome.notes))
+        if outcome.asks_time:
+            return effect._replace(notes=(*effect.notes, _SHARED_NOW), caveat=_CAVEAT)
+        return effect
 
     def _apply(self, given: Input) -> Outcome:
         self._load_if_settled()
