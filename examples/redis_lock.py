@@ -9,6 +9,7 @@ import sys
 from contextlib import suppress
 
 import redis
+from redis.exceptions import LockNotOwnedError
 
 from happysim import Faults, World, check, program, quiescent, redis_server, show
 
@@ -26,7 +27,7 @@ def connect() -> redis.Redis:
 def deposit(fenced: bool) -> bool:
     """Return whether the deposit was made."""
     store, is_made = connect(), False
-    with suppress(redis.exceptions.LockNotOwnedError), store.lock("lock", timeout=1, sleep=0.6):
+    with suppress(LockNotOwnedError), store.lock("lock", timeout=1, sleep=0.6):
         token = store.incr("token") if fenced else 0
         balance = int(store.get("balance") or 0) + 10
         if fenced:

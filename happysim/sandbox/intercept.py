@@ -237,9 +237,13 @@ def _put_gates(modules: list[ModuleType]) -> None:
             for kind, names in methods.items():
                 _put_methods(getattr(module, owner), kind, names.split())
     kinds = {type(real) for real in gates}
-    # Also where a module did `from time import time`.
+    # Also where a module did `from time import time`, as `timeit` does for its users.
     for name, each in list(sys.modules.items()) if gates else ():
-        if name in GATES or (not is_exempt(name) and isinstance(each, ModuleType)):
+        if (
+            name in GATES
+            or name == "timeit"
+            or (not is_exempt(name) and isinstance(each, ModuleType))
+        ):
             held = [(name, value) for name, value in vars(each).items() if type(value) in kinds]
             vars(each).update({name: gates[value] for name, value in held if value in gates})
 

@@ -150,6 +150,7 @@ def tell_parts() -> None:
         "happysim.programs.net.sockets.Network",
         "happysim.programs.shims.time_and_random.ProgramSurroundings",
         "happysim.programs.states.instance.Running",
+        "happysim.programs.states.isolation.Isolation",
         "happysim.programs.config.Start",
         "happysim.programs.threads.locks.Locks",
         "happysim.programs.threads.strand.Strand",
