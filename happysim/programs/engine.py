@@ -34,14 +34,12 @@ class Effect(NamedTuple):
             the previous one, and is repeated at the exact time only if this is true.
         draws: How many outcomes the input has. It is repeated with each `pick` below that.
         notes: What the verdict has to say, such as a source of randomness that was fixed.
-        caveat: What a trace has to say after the replies, because a real run may differ.
     """
 
     replies: tuple[tuple[End, bytes], ...] = ()
     reads_clock: bool = False
     draws: int = 1
     notes: tuple[str, ...] = ()
-    caveat: str = ""
 
 
 class Event(NamedTuple):

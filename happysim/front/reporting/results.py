@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from happysim.errors import HappysimError
 from happysim.model.raised import is_deadlock
-from happysim.model.unexplored import Unexplored, Unhandled
+from happysim.model.unexplored import Caveat, Unexplored, Unhandled
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Unknown, Verdict
@@ -63,10 +63,9 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
             return PropertyResult(prop, raised, ResultStatus.FAILED, text)
         status = ResultStatus.UNDECIDED if isinstance(verdict, Unknown) else ResultStatus.FAILED
         return PropertyResult(prop, verdict, status, f"should be broken, but: {verdict}")
-    if raised is not None and not isinstance(verdict, Broken):
-        return PropertyResult(prop, raised, ResultStatus.FAILED, str(raised))
-    if isinstance(verdict, Broken):
-        return PropertyResult(prop, verdict, ResultStatus.FAILED, str(verdict))
+    if (broken := verdict if isinstance(verdict, Broken) else raised) is not None:
+        caveats = (note for note in report.held_fixed if isinstance(note, Caveat))
+        return PropertyResult(prop, broken, ResultStatus.FAILED, "; ".join((str(broken), *caveats)))
     if isinstance(verdict, Unknown):
         passes = prop.scenario.bounds.unknown_passes and prop.sort is not Sort.REACHABLE
         # A scenario can allow a partial search, but not one that has checked nothing.

@@ -256,8 +256,7 @@ class Machine:
 
     def replies_text(self, effect: Effect) -> str:
         """Describe all replies of `effect`."""
-        text = "; ".join(self.kind.describe_reply(data) for _, data in effect.replies if data)
-        return f"{text} [{effect.caveat}]".lstrip() if effect.caveat else text
+        return "; ".join(self.kind.describe_reply(data) for _, data in effect.replies if data)
 
 
 def _is_saved(state: State, live: _Live) -> bool:

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import Any
 
+from happysim.model.unexplored import Caveat
 from happysim.programs.engine import Effect, Engine, Event, Handshake, ServerError, Survey
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.packets import End
@@ -40,11 +41,10 @@ _LATE_NOW = (
     "in the first transaction that asked PostgreSQL for the time, now() was the time of that "
     "statement, and not of BEGIN"
 )
-_SHARED_NOW = (
+_SHARED_NOW = Caveat(
     "PostgreSQL's transactions at one virtual time had the same now(), whereas in a real run a "
     "later one has a later now(); postgres_server(latency=0.001) makes each request take time"
 )
-_CAVEAT = "now() advances only with virtual time; see latency="
 _OF_QUERIES = {b"default_transaction_read_only": b"on", b"timezone": b"UTC", b"datestyle": b"ISO"}
 
 
@@ -150,10 +150,8 @@ class Postgres(Engine):
                 replies[-1] = end, replies[-1][1] + data
             else:
                 replies.append((end, data))
-        effect = Effect(tuple(replies), outcome.reads_clock, notes=(_ATOMIC, *outcome.notes))
-        if outcome.asks_time:
-            return effect._replace(notes=(*effect.notes, _SHARED_NOW), caveat=_CAVEAT)
-        return effect
+        notes = _ATOMIC, *outcome.notes, *[_SHARED_NOW] * outcome.asks_time
+        return Effect(tuple(replies), outcome.reads_clock, notes=notes)
 
     def _apply(self, given: Input) -> Outcome:
         self._load_if_settled()

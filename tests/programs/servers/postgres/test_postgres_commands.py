@@ -220,4 +220,4 @@ def test_a_counterexample_says_that_now_stands_still_without_latency(tmp_path):
     _, output = python(tmp_path, "-m", "happysim", "check", "jobs.py")
     assert "is_due_at_once: Broken" in output, output
     assert "1 passed, 1 failed" in output, output
-    assert "=> (0) [now() advances only with virtual time; see latency=]" in output, output
+    assert "shortest); PostgreSQL's transactions at one virtual time" in output, output
