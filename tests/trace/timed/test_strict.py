@@ -47,7 +47,9 @@ def test_a_saved_trace_happens_in_time(path: Path) -> None:
     assert replayed.broken
     assert [str(choice) for choice in replayed.run.schedule] == list(trace.schedule)
     if replayed.prop.sort is not Sort.EVENTUALLY:
-        assert replayed.reason.split() == trace.reason.split()
+        # Saved reasons of linearizability go on as an earlier version worded them.
+        now, saved = (each.reason.partition("The state is then")[0] for each in (replayed, trace))
+        assert now.split() == saved.split()
 
 
 def test_both_sorts_of_saved_traces_are_there() -> None:
