@@ -141,14 +141,16 @@ def test_every_order_shares_a_private_server_with_fixtures(
 
 
 STARTS = """
-import os, sys
+import os, select, sys
 from happysim.programs.servers.redis.engine import Redis
 engine = Redis()
 if not os.fork():  # A child that lives on must not keep the server alive.
     sys.stdin.read()
     os._exit(0)
 print(engine._server.folder, flush=True)
-sys.stdin.read()
+# Python does not see a signal that comes just before a blocking call, so this wakes regularly.
+while not select.select([sys.stdin], [], [], 0.05)[0]:
+    pass
 """
 
 

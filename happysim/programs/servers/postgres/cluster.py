@@ -27,8 +27,9 @@ _SETTINGS = (
     "restart_after_crash=off timezone=UTC"
 )
 # A held backend would ignore the postmaster's SIGQUIT, and the postmaster would wait for it.
-_STARTS = """trap 'kill -s QUIT $server; kill -s CONT $(cat backends) 2>/dev/null' TERM
-"$@" & server=$!; wait; wait"""
+# A postmaster that is still starting ignores it too, so it is repeated.
+_STARTS = """trap stop=1 TERM; "$@" & server=$!; [ "$stop" ] || wait
+while kill -s QUIT $server; do kill -s CONT $(cat backends); sleep 0.01; done 2>/dev/null"""
 _OF_CONTROL = {
     b"user": SUPERUSER,
     b"client_encoding": b"UTF8",
