@@ -385,7 +385,7 @@ class Faults:
 
     @cached_property
     def spoil_disks(self) -> bool:
-        """For the engine: true where something may befall a disk, besides that writes are lost."""
+        """For the engine: true if a disk fault other than lost writes can be injected."""
         return any(getattr(self, name) for name in DISK_BUDGETS)
 
     @property

@@ -1,6 +1,6 @@
 """Detects that a stored command is accepted where it was once rejected, or the other way round.
 
-A rejection is stored before its client is told. How far the log was applied is stored with the
+A rejection is stored before it is answered. How far the log was applied is stored with the
 node's next write or when it stops, so an accepted command costs no extra sync. After a crash the
 last few accepted commands may therefore go unchecked.
 """

@@ -37,7 +37,7 @@ class Part(enum.Enum):
 
 
 class Observer(Protocol):
-    """Is told when the user's code runs."""
+    """Is notified when the user's code runs."""
 
     def during(self, step: int, part: Part) -> AbstractContextManager[object]:
         """Return the context of one call. Step 0 leads to the initial state."""

@@ -1,6 +1,6 @@
 """What happysim has to know about Redis commands: which block, read the clock, or are random.
 
-Redis seeds its hash tables and its generator anew on each start. So replies in the order of a hash
+Redis reseeds its hash tables and its generator on each start. So replies in the order of a hash
 table are sorted, and random commands run as a script that picks from the sorted candidates.
 """
 
