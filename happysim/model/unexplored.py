@@ -11,10 +11,6 @@ class Unhandled(Unexplored):
     """Says that an exception ended a task or a callback, and was only logged."""
 
 
-class Caveat(str):
-    """Says how the model differs from a real run in a way that can cause a false alarm."""
-
-
 class Sampled(str):
     """Says that a random draw had too many outcomes to try them all."""
 

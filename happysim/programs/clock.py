@@ -1,4 +1,9 @@
-"""The clock of one run. The time becomes part of the state only once the program reads it."""
+"""The clock of one run. The time becomes part of the state only once the program reads it.
+
+With a real server, timestamps of different processes are compared, and no two may be equal. So each
+reading there moves the clocks of the whole world on by a microsecond. Pending events do not come
+closer, because that would order events that race.
+"""
 
 from __future__ import annotations
 
@@ -7,10 +12,11 @@ from functools import cache
 from types import CodeType, FrameType
 from typing import Any
 
-from happysim.programs.config import US_PER_S
+from happysim.programs.config import US_PER_S, microseconds, whole_milliseconds
 from happysim.programs.frames import package_of
 from happysim.programs.scheduler import UNSCHEDULED
 from happysim.sandbox.stacks import variables_of
+from happysim.sandbox.virtual import UPTIME_NS
 
 # How a program has read its clock: never; in a way that the earliest possible time satisfies; or
 # so that the time is a choice.
@@ -53,8 +59,10 @@ class Clock:
         self._loop = loop
         self.looks = NEVER
         real = loop.start.real_clocks
-        self._origin_us = 0 if real is None else real.monotonic_ns // _NS_PER_US
-        # With `real_clocks`, each reading takes a microsecond, so no two are equal.
+        self._is_shared = bool(loop.start.servers)
+        self.origin_ns: int = real.monotonic_ns if real else UPTIME_NS * self._is_shared
+        self._origin_us = self.origin_ns // _NS_PER_US
+        # With `real_clocks` but no server, each reading takes a microsecond of this clock alone.
         self._ticks = 0
         # By clock: the reading that was rounded up most, in nanoseconds and in seconds.
         self._anchors: dict[bool, tuple[int, float]] = {}
@@ -81,7 +89,7 @@ class Clock:
         asyncio only adds delays to what it reads, so it may get 0 until other code has looked.
         """
         package = package_of(caller)
-        if package == "redis" and self._loop.start.servers and _is_unused(caller):
+        if package == "redis" and self._is_shared and _is_unused(caller):
             return 0
         if package in ROUGH_READERS:
             self.looks = max(self.looks, ROUGHLY)
@@ -90,8 +98,21 @@ class Clock:
         if package != "asyncio":
             self.keep_time()
             self._end_spinning()
+            if self._is_shared:
+                return self._read_and_tick()
             self._ticks += self._loop.start.real_clocks is not None
         return self._now_us(self.looks)
+
+    def _read_and_tick(self) -> int:
+        now = self._now_us(EXACTLY)
+        self._loop.scheduler.tick()
+        self.answers = dict.fromkeys(self.answers, now + 1)
+        return now
+
+    def delay_us(self, delay: float) -> int:
+        """Return how long a timer for a positive `delay` in seconds takes."""
+        found = microseconds(delay)
+        return whole_milliseconds(found) if self._is_shared else found
 
     def _end_spinning(self) -> None:
         """Let time pass in a loop that waits for the clock, which would otherwise never end."""
@@ -118,7 +139,7 @@ class Clock:
         On a real machine sleeps overrun, so `time() - began >= 0.1` holds after `sleep(0.1)`.
         """
         found = time_ns / _NS_PER_S
-        if self.looks != EXACTLY:
+        if self.looks != EXACTLY or self._is_shared:  # A tick is longer than a rounding error.
             return found
         then_ns, then = self._anchors.setdefault(is_wall, (time_ns, found))
         passed = (time_ns - then_ns) / _NS_PER_S

@@ -93,3 +93,8 @@ def seconds(time_us: float) -> str:
 def microseconds(delay: float) -> int:
     """Round a positive `delay` in seconds up, but not for an error in its last digits."""
     return max(1, math.ceil(delay * US_PER_S - 0.01))
+
+
+def whole_milliseconds(delay_us: int) -> int:
+    """Round a delay up, so that two which were computed from successive readings stay equal."""
+    return delay_us + -delay_us % 1000

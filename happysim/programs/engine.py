@@ -34,12 +34,15 @@ class Effect(NamedTuple):
             the previous one, and is repeated at the exact time only if this is true.
         draws: How many outcomes the input has. It is repeated with each `pick` below that.
         notes: What the verdict has to say, such as a source of randomness that was fixed.
+        ticks: Whether it may have shown or stored the time to the microsecond. The next reading of
+            any clock is then later. It implies `reads_clock`.
     """
 
     replies: tuple[tuple[End, bytes], ...] = ()
     reads_clock: bool = False
     draws: int = 1
     notes: tuple[str, ...] = ()
+    ticks: bool = False
 
 
 class Event(NamedTuple):
@@ -173,7 +176,7 @@ class Engine(ABC):
         """Drop all connections, and go to the state of `snapshot`. None is the empty server."""
 
     @abstractmethod
-    def query(self, *arguments: Any, **options: Any) -> Any:
+    def query(self, now: int, /, *arguments: Any, **options: Any) -> Any:
         """Answer `world[name].query(...)`. The state is restored afterwards, so it may change."""
 
     @abstractmethod

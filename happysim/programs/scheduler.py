@@ -48,6 +48,9 @@ class Scheduler(Protocol):
     def clock(self, is_exact: bool) -> int:
         """Return the time in microseconds. Unless `is_exact`, the earliest possible will do."""
 
+    def tick(self) -> None:
+        """Move all clocks on by a microsecond, but no event. Only worlds with servers do this."""
+
     @abstractmethod
     def port_owner(self, is_datagram: bool, port: Port) -> str:
         """Return the program that has bound the loopback `port`, or "" if none has."""

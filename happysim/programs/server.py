@@ -10,7 +10,7 @@ from typing import Any
 
 from happysim.content.freeze import freeze
 from happysim.errors import FreezeError, HappysimError, ProtocolError, ScenarioError
-from happysim.programs.config import US_PER_S, RealClocks, Start, in_one_world
+from happysim.programs.config import US_PER_S, Start, in_one_world
 from happysim.programs.engine import Engine
 from happysim.programs.errors import StartAgain
 from happysim.programs.program import Program, program
@@ -93,9 +93,6 @@ def postgres_server(
     unique and repeatable. So is `random()`, but the verdict is then at best `Unknown`. The server
     itself never fails.
 
-    Transactions at one virtual time have the same `now()`, unlike in a real run. If the code relies
-    on a later transaction having a later `now()`, pass a `latency` such as 0.001.
-
     Large objects, `pg_stat_*`, `xmin`, `pg_terminate_backend`, foreign servers, `CREATE DATABASE`,
     and `currval` outside the transaction of its `nextval` are rejected by name.
 
@@ -146,11 +143,7 @@ def server(
     def prepare(machine: Machine, state: State) -> State:
         state = state if before is None else before(machine, state)
         try:
-            return (
-                state
-                if setup is None
-                else _run(start, state, _isolation(start, state, setup, ()))[1]
-            )
+            return state if setup is None else _run(start, state, _isolation(start, setup, ()))[1]
         except HappysimError:
             raise
         except Exception as error:
@@ -185,23 +178,19 @@ def _result(
     of: Start, known: dict[Any, Isolation], state: State, function: Any, arguments: tuple[Any, ...]
 ) -> Any:
     """`known` has the last isolation, which is slow to make."""
-    key = function, state.now, repr(arguments)
+    key = function, repr(arguments)
     try:
         freeze(arguments)
     except FreezeError:  # Its `repr` may not show what it holds.
         known.pop(key, None)
     if key not in known:
         known.clear()
-        known[key] = _isolation(of, state, function, arguments)
+        known[key] = _isolation(of, function, arguments)
     return _run(of, state, known[key])[0]
 
 
-def _isolation(of: Start, state: State, function: Any, arguments: tuple[Any, ...]) -> Isolation:
-    helper = replace(
-        program("setup", function, *arguments, latency=0).happysim_start,
-        name=_HELPER,
-        real_clocks=RealClocks(state.now * 1000, 0),
-    )
+def _isolation(of: Start, function: Any, arguments: tuple[Any, ...]) -> Isolation:
+    helper = replace(program("setup", function, *arguments, latency=0).happysim_start, name=_HELPER)
     return Isolation(in_one_world([helper, replace(of, latency=(0, 0))])[0])
 
 

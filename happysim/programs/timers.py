@@ -15,7 +15,7 @@ from operator import itemgetter
 from typing import Any
 
 from happysim.programs.clock import ROUGH_READERS, ROUGHLY, Clock
-from happysim.programs.config import EVERYWHERE, Start, microseconds, seconds
+from happysim.programs.config import EVERYWHERE, Start, seconds
 from happysim.programs.frames import own_caller, own_frame, package_of
 from happysim.programs.pending import Pending
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
@@ -114,7 +114,7 @@ class TimedLoop(asyncio.BaseEventLoop):
         if not delay > 0:
             self.due.append((delay, handle))
         elif delay != math.inf:
-            least = microseconds(delay)
+            least = self.clock.delay_us(delay)
             most = least + (self.longer_sleep() if is_sleep else 0)
             key = self.by_delay.get(least, 0) if least == most else 0
             if key not in self.pending:

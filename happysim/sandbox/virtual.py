@@ -24,7 +24,7 @@ WALL_START = 1_704_067_200
 WALL_START_NS = WALL_START * _NS_PER_S
 # A machine has been up for a while, so code may use 0 for "long ago". `time.monotonic()` starts at
 # 0 all the same, because saved traces and programs depend on that.
-_UPTIME_NS = 86_400 * _NS_PER_S
+UPTIME_NS = 86_400 * _NS_PER_S
 # A draw with at most this many outcomes is enumerated.
 OUTCOMES_MAX = 64
 # The outcomes of `random.random()`.
@@ -120,7 +120,7 @@ def _monotonic_ns(system: VirtualSystem, caller: FrameType) -> int:
 
 
 def _uptime_ns(system: VirtualSystem, caller: FrameType) -> int:
-    return (system.monotonic_start_ns or _UPTIME_NS) + system.elapsed_ns(caller)
+    return (system.monotonic_start_ns or UPTIME_NS) + system.elapsed_ns(caller)
 
 
 def _cpu_ns(system: VirtualSystem, caller: FrameType) -> int:

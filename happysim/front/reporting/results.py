@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from happysim.errors import HappysimError
 from happysim.model.raised import is_deadlock
-from happysim.model.unexplored import Caveat, Unexplored, Unhandled
+from happysim.model.unexplored import Unexplored, Unhandled
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Unknown, Verdict
@@ -64,8 +64,7 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
         status = ResultStatus.UNDECIDED if isinstance(verdict, Unknown) else ResultStatus.FAILED
         return PropertyResult(prop, verdict, status, f"should be broken, but: {verdict}")
     if (broken := verdict if isinstance(verdict, Broken) else raised) is not None:
-        caveats = (note for note in report.held_fixed if isinstance(note, Caveat))
-        return PropertyResult(prop, broken, ResultStatus.FAILED, "; ".join((str(broken), *caveats)))
+        return PropertyResult(prop, broken, ResultStatus.FAILED, str(broken))
     if isinstance(verdict, Unknown):
         passes = prop.scenario.bounds.unknown_passes and prop.sort is not Sort.REACHABLE
         # A scenario can allow a partial search, but not one that has checked nothing.

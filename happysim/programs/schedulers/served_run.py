@@ -12,7 +12,7 @@ from happysim.programs.engine import Event
 from happysim.programs.packets import End, Packet
 from happysim.programs.schedulers.random_run import RandomRun
 from happysim.programs.servers.machine import Input, Move, State
-from happysim.programs.servers.states import input_of, replies_of, wall_start_us
+from happysim.programs.servers.states import delay_of, input_of, replies_of, wall_start_us
 from happysim.programs.states.instance import Running
 
 _EVENT = "event"
@@ -28,11 +28,12 @@ class ServedRun(RandomRun):
         servers: Sequence[Start] = (),
         first: State | None = None,
     ) -> None:
-        """With `first`, the only server starts in that state, and its clock stands still."""
+        """With `first`, the only server starts in that state, and only ticks move its clock."""
         super().__init__(runs, seed)
         self.servers, self._is_frozen = {each.name: each for each in servers}, first is not None
         self._origin = wall_start_us([each.start for each in runs])
         self.states = {each.name: first or each.server.initial(self._origin) for each in servers}
+        self._ticks = max((each.now - self._origin for each in self.states.values()), default=0)
         # The events that are in the agenda, each at the number of its packet.
         self._events: list[tuple[str, Event]] = []
         if any(each.survey.events or each.survey.leases for each in self.states.values()):
@@ -46,13 +47,22 @@ class ServedRun(RandomRun):
         for name in self.servers:
             for end in self.states[name].survey.sessions:
                 self._take_packet(Packet(packets.CLOSE, end))
+            if (now := self._time(name)) > self.states[name].now:
+                self.states[name] = self.servers[name].server.moved(self.states[name], now)
+
+    def clock(self, is_exact: bool) -> int:
+        return super().clock(is_exact) + self._ticks
+
+    def tick(self) -> None:
+        self._ticks += 1
 
     def _outlives_sender(self, what: Any) -> bool:
         """Return whether `what` in the agenda happens to a server even if its client crashes."""
         return type(what) is Packet and what.end.owner in self.servers and what.kind != packets.DATA
 
     def _time(self, name: str) -> int:
-        return self.states[name].now if self._is_frozen else self._origin + self.clock(True)
+        elapsed = self._ticks if self._is_frozen else self.clock(True)
+        return max(self.states[name].now, self._origin + elapsed)
 
     def _happen(self, run: Running, what: Any) -> None:
         if type(what) is not Packet or what.end.owner not in self.servers:
@@ -82,12 +92,13 @@ class ServedRun(RandomRun):
             self.states[name], given, lambda: self._time(name), self.sample
         )
         self.states[name] = move.after
+        self._ticks += move.effect.ticks
         start.remarks.fixed.update(move.effect.notes)
         for packet in replies_of(move):
             self._send(packet)
         for event in move.after.survey.events:
             if not event.is_passive and (name, event) not in self._events:
-                delay = 0 if event.at is None else max(0, event.at - self._time(name))
+                delay = 0 if event.at is None else delay_of(event, self._time(name))
                 end = End(name, name, 0, len(self._events), True)
                 self._events.append((name, event))
                 self._schedule(self._when(delay, delay), Packet(_EVENT, end))

@@ -24,12 +24,17 @@ from happysim.programs.schedulers.global_state import Moment
 from happysim.programs.schedulers.pauses import PausingChange, PausingSystem
 from happysim.programs.schedulers.picks import Picks
 from happysim.programs.schedulers.search import ENDS, Reached
-from happysim.programs.schedulers.timeline import Event
+from happysim.programs.schedulers.timeline import EPOCH, Event
 from happysim.programs.schedulers.transition import Change
 from happysim.programs.servers.states import ServerLocal, ServerStates, wall_start_us
 from happysim.programs.states.local_state import Local
 from happysim.programs.states.transition_cache import States
 from happysim.sandbox.intercept import surrounded
+
+_TICKS = (
+    "each reading of a clock took a microsecond, and readings within one step were tried in one "
+    "order"
+)
 
 
 def _is_request(each: Any, start: Start) -> bool:
@@ -73,6 +78,17 @@ class ServedChange(PausingChange):
     def end(self) -> None:
         """A request that was sent is still served after its sender has ended."""
         self.is_over = not any(_is_request(e.packet, self._start) for e in self.timeline.events)
+
+    def clock(self, is_exact: bool) -> int:
+        """The clocks start after all that the setups have read."""
+        servers = (each for each in self.states.values() if type(each) is ServerStates)
+        return super().clock(is_exact) + max(each.initial.now - each.origin for each in servers)
+
+    def tick(self) -> None:
+        self._start.remarks.fixed.add(_TICKS)
+        self.clock(False)
+        at = self.timeline.events.index(EPOCH)
+        self._move(at, at, -1)
 
     def _step(self, name: str, kind: str, what: Any) -> None:
         states = self.states[name]

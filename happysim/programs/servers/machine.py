@@ -42,7 +42,7 @@ class Move(NamedTuple):
 
 @dataclass(eq=False)
 class State:
-    """A server at rest. `now` is the last time that it was told, in microseconds since 1970."""
+    """A server at rest. `now` is the earliest time of an input, in microseconds since 1970."""
 
     name: str
     now: int
@@ -182,8 +182,8 @@ class Machine:
         return move
 
     def moved(self, state: State, now: int) -> State:
-        """Return `state` for a world that starts at the time `now`."""
-        return self._move(state, Input(), now, 0).after
+        """Return `state` at the time `now`, unless it is later already."""
+        return self._move(state, Input(), max(state.now, now), 0).after
 
     def _move(self, state: State, *how: Any) -> Move:
         if how not in state.moves:
@@ -197,9 +197,10 @@ class Machine:
             effect = _apply(live.engine, given, now, pick)
             survey = live.engine.survey()
             history = ascii((state.name, given, pick)).encode()
-            name = _name(history if survey.identity is None else survey.identity, now)
+            then = now + effect.ticks
+            name = _name(history if survey.identity is None else survey.identity, then)
             is_new = name not in self._known
-            after = self._known.setdefault(name, State(name, now, survey))
+            after = self._known.setdefault(name, State(name, then, survey))
             move = Move(state, given, now, pick, effect, after)
             if is_new:
                 after.first_move, snapshot = move, live.engine.save(is_initial=False)
@@ -245,7 +246,7 @@ class Machine:
             with _live(self.kind) as live:
                 self._go(live, state)
                 live.at = None
-                state.answers[key] = live.engine.query(*arguments, **options)
+                state.answers[key] = live.engine.query(state.now, *arguments, **options)
         return state.answers[key]
 
     def input_text(self, given: Input) -> str:

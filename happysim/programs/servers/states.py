@@ -9,7 +9,7 @@ from typing import Any
 
 from happysim.model.unexplored import Sampled
 from happysim.programs import packets
-from happysim.programs.config import Start
+from happysim.programs.config import Start, whole_milliseconds
 from happysim.programs.engine import Event
 from happysim.programs.net.server_link import unpacked
 from happysim.programs.packets import End, Packet
@@ -45,6 +45,11 @@ def replies_of(move: Move) -> list[Packet]:
         Packet(packets.DATA if data else packets.CLOSE, end.other, data)
         for end, data in move.effect.replies
     ]
+
+
+def delay_of(event: Event, now: int) -> int:
+    """Return the microseconds from `now` until `event` happens."""
+    return 0 if event.at is None else whole_milliseconds(max(0, event.at - now))
 
 
 class _Sessions(dict[End, int]):
@@ -91,6 +96,8 @@ class ServerStates(States):
         move = self.last = self.machine.step(
             local.state, given, lambda: self.origin + scheduler.clock(True), scheduler.sample
         )
+        if move.effect.ticks:
+            scheduler.tick()
         for note in move.effect.notes:
             remarks = self.start.remarks
             (remarks.gaps if isinstance(note, Sampled) else remarks.fixed).add(note)
@@ -109,7 +116,7 @@ class ServerStates(States):
     def _local(self, state: State) -> Local:
         survey = state.survey
         made = self.known[state.name] = ServerLocal(state.name, is_up=True, state=state)
-        delays = [0 if each.at is None else max(0, each.at - state.now) for each in survey.events]
+        delays = [delay_of(each, state.now) for each in survey.events]
         made.pending = tuple(
             Pending(each.text, delay, delay, each.at is not None)
             for each, delay in zip(survey.events, delays, strict=True)

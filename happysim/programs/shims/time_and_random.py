@@ -46,8 +46,9 @@ class ProgramSurroundings(VirtualSystem, Surroundings):
         watch_accidents()
         self.loop = loop
         self.locks = Locks(loop.threads)
+        self.monotonic_start_ns = loop.clock.origin_ns
         if loop.start.real_clocks is not None:
-            self.wall_start_ns, self.monotonic_start_ns = loop.start.real_clocks
+            self.wall_start_ns = loop.start.real_clocks.wall_ns
             self.has_local_zone = True
         self.folder: Folder | None = None
         self.is_replayed = False

@@ -22,7 +22,7 @@ from itertools import count
 from types import CodeType, FrameType
 from typing import Any, NoReturn
 
-from happysim.programs.config import microseconds, seconds
+from happysim.programs.config import seconds
 from happysim.programs.errors import ProgramError, StartAgain, is_assertion
 from happysim.programs.frames import callers, is_aside, nearest_own, own_caller, package_of, place
 from happysim.programs.heap.reachable import is_followed
@@ -235,7 +235,7 @@ class Threads:
             return bool(is_ready())
         me = self._pausable()
         if timeout is not None and timeout != math.inf:
-            least = microseconds(timeout)
+            least = self.loop.clock.delay_us(timeout)
             most = least + (self.loop.longer_sleep() if is_ready is _never else 0)
             text = f"{seconds(least)} are over for {me.title}{self._inside()}"
             me.timer = self.loop.expect(Pending(text, least, most, False), me)

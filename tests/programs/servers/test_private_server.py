@@ -187,7 +187,7 @@ def count():
 def test_a_forked_worker_starts_its_own_server_and_leaves_ours_alone() -> None:
     assert count() == 1
     ours = machine._LIVE[Redis].engine
-    assert ours.query("CONFIG", "GET", "port") == ["port", "0"]
+    assert ours.query(0, "CONFIG", "GET", "port") == ["port", "0"]
     if not (pid := os.fork()):
         is_own = False
         try:

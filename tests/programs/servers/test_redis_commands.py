@@ -88,7 +88,7 @@ def ages():
     store = connect(socket_timeout=None)
     store.set("key", 1, ex=3600)
     time.sleep(1800)
-    found = [store.ttl("key"), store.time()[0] - time.time(), store.xadd("log", {"a": 1})]
+    found = [store.ttl("key"), store.time()[0] - int(time.time()), store.xadd("log", {"a": 1})]
     return [
         *found,
         store.blpop("none", 1799),
@@ -126,8 +126,9 @@ def expiries():
     store.config_set("notify-keyspace-events", "Ex")
     listener = store.pubsub(ignore_subscribe_messages=True)
     listener.subscribe("__keyevent@0__:expired")
+    began = time.monotonic()
     store.set("key", 1, ex=2)
-    return next(listener.listen())["data"], round(time.monotonic())
+    return next(listener.listen())["data"], round(time.monotonic() - began)
 
 
 def test_a_subscriber_hears_of_an_expiry_when_it_is_due() -> None:

@@ -66,8 +66,8 @@ class Outcome:
     replies: list[tuple[End, bytes]] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     reads_clock: bool = False
-    # Whether its SQL may ask for the time, as opposed to a timeout that depends on it.
-    asks_time: bool = False
+    # Whether SQL may see this time, as opposed to a timeout that depends on it.
+    ticks: bool = False
     kind: Kind = Kind.OTHER
     # The SQLSTATEs of `bootstrap` that were reported.
     reports: set[bytes] = field(default_factory=set)
@@ -199,7 +199,6 @@ class Database:
         if traits.reads_clock and not was_idle and not session.is_timed:
             outcome.untimed = session
         self.keeps_time |= traits.reads_clock
-        outcome.asks_time |= traits.reads_clock
         has_locks = not session.is_reader or session.may_have_state
         # A portal that has a name can be read later, from the snapshot of this moment.
         has_portal = any(kind == wire.BIND and body[0] for kind, body in found)
@@ -218,6 +217,7 @@ class Database:
         if was_idle:
             session.is_timed = (self.keeps_time or self.catalog.has_times) and not session.is_idle
             outcome.reads_clock |= session.is_timed
+            outcome.ticks |= session.is_timed
         if backend.rest is Rest.LOCKED and has_locks:  # It may become part of a deadlock.
             outcome.reads_clock = session.is_wait_timed = True
         outcome.kind = self._kind(session, sql, said, is_read, was_open)
@@ -261,7 +261,8 @@ class Database:
         session.read_timeouts()
         session.set_deadlines(self.now, has_moved, sleep)
         session.is_wait_timed &= not has_moved
-        outcome.reads_clock |= bool(session.deadlines or (traits and traits.reads_clock))
+        outcome.ticks |= bool(traits and traits.reads_clock)
+        outcome.reads_clock |= bool(session.deadlines) or outcome.ticks
         if not session.is_waiting:
             session.traits = None
         elif traits and traits.unread_timeouts:

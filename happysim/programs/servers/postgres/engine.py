@@ -11,7 +11,6 @@ from __future__ import annotations
 from collections import Counter
 from typing import Any
 
-from happysim.model.unexplored import Caveat
 from happysim.programs.engine import Effect, Engine, Event, Handshake, ServerError, Survey
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.packets import End
@@ -34,16 +33,13 @@ _ENDS_REQUEST = (wire.QUERY, wire.SYNC, wire.FLUSH, wire.TERMINATE, wire.CALL)
 # These end a request too, unless a Sync or a Flush follows at once.
 _MAY_END_REQUEST = (wire.EXECUTE, wire.COPY_DONE, wire.COPY_FAIL)
 _ATOMIC = (
-    "each request to PostgreSQL was atomic except where it waited, also if it called a function or "
-    "had several statements; one row order was tried for a query without ORDER BY"
+    "each request to PostgreSQL was atomic and took no time except where it waited, also if it "
+    "called a function or had several statements; one row order was tried for a query without "
+    "ORDER BY"
 )
 _LATE_NOW = (
     "in the first transaction that asked PostgreSQL for the time, now() was the time of that "
     "statement, and not of BEGIN"
-)
-_SHARED_NOW = Caveat(
-    "PostgreSQL's transactions at one virtual time had the same now(), whereas in a real run a "
-    "later one has a later now(); postgres_server(latency=0.001) makes each request take time"
 )
 _OF_QUERIES = {b"default_transaction_read_only": b"on", b"timezone": b"UTC", b"datestyle": b"ISO"}
 
@@ -150,8 +146,8 @@ class Postgres(Engine):
                 replies[-1] = end, replies[-1][1] + data
             else:
                 replies.append((end, data))
-        notes = _ATOMIC, *outcome.notes, *[_SHARED_NOW] * outcome.asks_time
-        return Effect(tuple(replies), outcome.reads_clock, notes=notes)
+        notes = _ATOMIC, *outcome.notes
+        return Effect(tuple(replies), outcome.reads_clock, notes=notes, ticks=outcome.ticks)
 
     def _apply(self, given: Input) -> Outcome:
         self._load_if_settled()
@@ -310,11 +306,12 @@ class Postgres(Engine):
             leases = (database.now + HOUR_US,)
         return Survey(identity, ends, database.events(), leases, catalog.lines(contents))
 
-    def query(self, sql: str, *parameters: Any) -> list[tuple[Any, ...]]:
+    def query(self, now: int, /, sql: str, *parameters: Any) -> list[tuple[Any, ...]]:
         """Return the rows of `sql` on the committed data. `$1`, `$2`... stand for `parameters`."""
         if not isinstance(sql, str):
             raise ServerError(f"query({sql!r}): expected SQL as a string")
         self._load_if_settled()
+        self._database.begin_input(now)
         backend = self._cluster.backend(_OF_QUERIES, 1)
         request = wire.message(wire.PARSE, wire.Parse(b"", sql.encode()).body())
         request += wire.execution(b"", [*map(encoded, parameters)]) + wire.message(wire.SYNC)

@@ -73,6 +73,7 @@ def _mentions(names: Any) -> re.Pattern[bytes]:
 
 
 _SCRIPT_IS_TIMED = _mentions(_TIMED | _EXPIRY_OPTIONS)
+_SCRIPT_ASKS_TIME = _mentions({b"TIME"})
 _SCRIPT_IS_UNORDERED = _mentions({*_UNORDERED, *_SCANS})
 _SCRIPT_IS_RANDOM = re.compile(rb"%b|math\.random\b" % _mentions(RANDOM).pattern, re.IGNORECASE)
 # A command whose name is not a literal may be any.
@@ -168,6 +169,13 @@ def reads_clock(command: Command, script: bytes, reply: Frame | None) -> bool:
         is_passed = any(each.upper() in _EXPIRY_OPTIONS for each in command[3:])
         return bool(is_passed or _SCRIPT_IS_TIMED.search(script) or _SCRIPT_IS_OPEN.search(script))
     return command[0] in _TIMED or command[0].startswith(b"FCALL")
+
+
+def shows_time(command: Command, script: bytes) -> bool:
+    """Return whether `command` may have called TIME. All other times are in milliseconds."""
+    if script:
+        return bool(_SCRIPT_ASKS_TIME.search(script) or _SCRIPT_IS_OPEN.search(script))
+    return command[0] == b"TIME" or command[0].startswith(b"FCALL")
 
 
 def random_in(script: bytes) -> str:

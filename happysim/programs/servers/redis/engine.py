@@ -55,6 +55,7 @@ class _Output:
     replies: dict[End, bytes] = field(default_factory=lambda: defaultdict(bytes))
     closed: list[End] = field(default_factory=list)
     reads_clock: bool = False
+    ticks: bool = False
     draws: int = 1
     notes: list[str] = field(default_factory=list)
 
@@ -165,7 +166,7 @@ class Redis(RedisProtocol):
                 session.sock.close()
         output = self._output
         replies = (*sorted(output.replies.items()), *((end, b"") for end in output.closed))
-        return Effect(replies, output.reads_clock, output.draws, tuple(output.notes))
+        return Effect(replies, output.reads_clock, output.draws, tuple(output.notes), output.ticks)
 
     def _run(self, end: End, command: Command, pick: int) -> None:
         session, output, name = self._sessions[end], self._output, command[0]
@@ -248,6 +249,7 @@ class Redis(RedisProtocol):
         """Record the effects of a `command` that has run, and return its reply for the client."""
         name = commands.name_of(command)
         self._output.reads_clock |= commands.reads_clock(command, script, reply)
+        self._output.ticks |= commands.shows_time(command, script)
         session.follow(command, reply)
         if reply.is_error:
             return reply
@@ -352,14 +354,14 @@ class Redis(RedisProtocol):
             self._load(script)
         self._keys = keys
 
-    def query(self, *words: Any, db: int | None = None) -> Any:
+    def query(self, now: int, /, *words: Any, db: int | None = None) -> Any:
         if not words or not all(isinstance(each, str | bytes | int | float) for each in words):
             raise ServerError(f'query{words!r}: pass the words of one command: query("GET", "key")')
         words = tuple(words[0].split()) if len(words) == 1 and type(words[0]) is str else words
         db = next((each.db for each in self._read_keys()), 0) if db is None else db
         end = End("", "", 0, 0, True)
         handshake = (resp.encoded("SELECT", db),)
-        sent = dict(self.send(self._now, end, handshake, resp.encoded(*words), 0).replies)
+        sent = dict(self.send(now, end, handshake, resp.encoded(*words), 0).replies)
         found = resp.parse(sent.get(end, b""))
         if found is None or found[0].is_error:
             why = "it blocks" if found is None else resp.reply_text(sent[end])

@@ -189,35 +189,3 @@ def test_a_held_backend_and_the_folder_do_not_outlive_a_killed_search(tmp_path):
         time.sleep(0.05)
     assert not Path(folder).exists()
     assert not Path(f"/proc/{pid}/cwd").exists()
-
-
-JOBS = """
-import psycopg
-from happysim import World, postgres_server, program, quiescent
-
-def worker():
-    with psycopg.connect("postgresql://db/shop", autocommit=True) as db:
-        db.execute("insert into job default values")
-        return db.execute("select count(*) from job where at < now()").fetchone()[0]
-
-def jobs(latency=0):
-    setup = "create table job (at timestamptz default now())"
-    return World.of(postgres_server("db", setup=setup, latency=latency), program("ann", worker))
-
-@quiescent(jobs)
-def is_due_at_once(world):
-    return world["ann"].result == 1
-
-@quiescent(lambda: jobs(0.001))
-def is_due_with_latency(world):
-    return world["ann"].result == 1
-"""
-
-
-@pytest.mark.slow
-def test_a_counterexample_says_that_now_stands_still_without_latency(tmp_path):
-    (tmp_path / "jobs.py").write_text(JOBS)
-    _, output = python(tmp_path, "-m", "happysim", "check", "jobs.py")
-    assert "is_due_at_once: Broken" in output, output
-    assert "1 passed, 1 failed" in output, output
-    assert "shortest); PostgreSQL's transactions at one virtual time" in output, output

@@ -294,21 +294,21 @@ async def asyncpg_gives_up():
         await db.execute("select pg_sleep(60)", timeout=1)
     one = await db.fetchval("select 1")
     await db.close()
-    return one, round(time.monotonic())
+    return one
 
 
 async def psycopg_gives_up():
     async with await psycopg.AsyncConnection.connect(URL, autocommit=True) as db:
         with suppress(TimeoutError):
             await asyncio.wait_for(db.execute("select pg_sleep(60)"), 1)
-        return (await (await db.execute("select 1")).fetchone())[0], round(time.monotonic())
+        return (await (await db.execute("select 1")).fetchone())[0]
 
 
 @pytest.mark.parametrize("worker", [asyncpg_gives_up, psycopg_gives_up])
 def test_a_cancel_request_interrupts_the_statement(worker):
     async def timed():
-        time.monotonic()
-        return await worker()
+        began = time.monotonic()
+        return await worker(), round(time.monotonic() - began)
 
     assert outcomes(timed, allows_history=True) == {((1, 1),)}
 

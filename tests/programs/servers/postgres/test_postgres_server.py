@@ -111,12 +111,12 @@ def test_an_idle_transaction_is_ended_and_its_locks_are_released():
 def test_now_is_the_virtual_time_at_which_the_transaction_began():
     lag = "select array[now() - '2024-01-01', clock_timestamp() - now()]::text"
     found = outcomes((run, "select now()", 5, "begin", 2, lag))
-    assert found == {("{00:00:05,00:00:02}",)}
+    assert found == {("{00:00:05.000001,00:00:02.000001}",)}
 
 
 def test_the_first_now_in_an_open_transaction_is_not_stale():
     worker = timed, 5, "begin", "select 1", "select (now() - '2024-01-01')::text"
-    assert outcomes(worker) == {(("00:00:05", 5),)}
+    assert outcomes(worker) == {(("00:00:05.000001", 5),)}
 
 
 BEAT = "create table beat as select now() as at"

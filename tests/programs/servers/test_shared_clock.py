@@ -1,0 +1,146 @@
+"""Programs and servers share one clock, and a later reading is a later time, as in a real run."""
+
+import datetime as dt
+import time
+
+import pytest
+
+from happysim import World, check, postgres_server, program, quiescent, redis_server, run_programs
+from tests.support.postgres import URL, needs_postgres, outcomes
+from tests.support.redis import connect, needs_redis
+
+psycopg = pytest.importorskip("psycopg")
+
+pytestmark = [needs_postgres, needs_redis]
+JOBS = "create table job (at timestamptz default now())"
+
+
+def ask(*statements):
+    with psycopg.connect(URL, autocommit=True) as db:
+        cursors = [db.execute(each) for each in statements]
+        return [each.fetchone()[0] for each in cursors if each.description]
+
+
+def python_now():
+    return dt.datetime.now(dt.UTC)
+
+
+def redis_now():
+    whole, micro = connect().time()
+    return dt.datetime.fromtimestamp(whole, dt.UTC).replace(microsecond=micro)
+
+
+def postgres_now():
+    return ask("select now()")[0]
+
+
+def reads_all_clocks():
+    clocks = python_now, redis_now, postgres_now
+    readings = [each() for first in clocks for second in clocks for each in (first, second)]
+    assert readings == sorted(set(readings))
+    return True
+
+
+@pytest.mark.parametrize("real_clocks", [False, True])
+def test_readings_of_any_clocks_increase(real_clocks):
+    def parts():
+        ann = program("ann", reads_all_clocks, real_clocks=real_clocks)
+        return redis_server("cache"), postgres_server("db", setup=JOBS), ann
+
+    assert check(quiescent(lambda: World.of(*parts()))(lambda world: world["ann"].result)).holds
+    assert run_programs(*parts())["ann"]
+
+
+def test_a_row_that_was_just_inserted_is_due():
+    def counts():
+        return ask("insert into job default values", "select count(*) from job where at < now()")[0]
+
+    assert outcomes(counts, setup=JOBS) == {(1,)}
+
+
+def stamps_in_python():
+    ask(JOBS, f"insert into job values ('{python_now()}')")
+
+
+@pytest.mark.parametrize("setup", [f"{JOBS}; insert into job default values", stamps_in_python])
+def test_the_setup_is_in_the_past(setup):
+    def compares():
+        began = python_now()
+        return ask("select at from job")[0] < began
+
+    sql = "select at < now() from job"
+    assert outcomes(compares, setup=setup, sql=sql) == {(True, (True,))}
+
+
+def test_a_property_is_later_than_the_last_request():
+    def adds():
+        ask("insert into job default values")
+
+    assert outcomes(adds, setup=JOBS, sql="select at < now() from job") == {(None, (True,))}
+
+
+def test_a_transaction_that_began_first_misses_a_later_row():
+    def counts():
+        sql = "select count(*) || ' ' || count(*) filter (where at <= now()) from job"
+        return ask("begin", sql)[0]
+
+    def adds():
+        ask("insert into job default values")
+
+    assert outcomes(counts, adds, setup=JOBS) == {(each, None) for each in ("0 0", "1 0", "1 1")}
+
+
+def verdict_on(holds, *workers):
+    def scenario():
+        programs = (program(f"w{at}", each) for at, each in enumerate(workers))
+        return World.of(redis_server("db"), *programs)
+
+    return check(quiescent(scenario)(holds))
+
+
+def test_timestamps_are_distinct_members_of_a_sorted_set():
+    def hits():
+        for _ in range(2):
+            now = time.time()
+            connect().zadd("hits", {repr(now): now})
+
+    assert verdict_on(lambda world: world["db"].query("ZCARD hits") == 4, hits, hits).holds
+
+
+def test_rounding_puts_no_float_ahead_of_a_later_reading():
+    def reads():
+        return [time.time() for _ in range(200)][-1] < redis_now().timestamp()
+
+    assert verdict_on(lambda world: world["w0"].result, reads).holds
+
+
+def test_workers_that_sleep_until_one_time_still_race():
+    def adds_each_minute():
+        time.sleep(60 - time.time() % 60)
+        store = connect()
+        store.set("n", int(store.get("n") or 0) + 1)
+
+    workers = adds_each_minute, adds_each_minute
+    assert verdict_on(lambda world: world["db"].query("GET n") == "2", *workers).broken
+
+
+def test_zero_is_long_ago_on_the_monotonic_clocks():
+    def reads():
+        return min(time.monotonic(), time.perf_counter())
+
+    assert verdict_on(lambda world: world["w0"].result > 3600, reads).holds
+
+
+def test_a_setup_has_the_time_zone_of_the_programs(monkeypatch):
+    def stores():
+        connect().set("hour", dt.datetime.now().hour)
+
+    def scenario():
+        return World.of(redis_server("db", setup=stores), program("idle", lambda: None))
+
+    with monkeypatch.context() as patch:
+        patch.setenv("TZ", "XYZ-5")
+        time.tzset()
+        verdict = check(quiescent(scenario)(lambda world: world["db"].query("GET hour") == "0"))
+    time.tzset()
+    assert verdict.holds
