@@ -84,10 +84,6 @@ def main() -> None:
                 form, version = "workers" if as_workers else "main()", "fix" if fixed else "bug"
                 if options.only not in f"{form} {version}":
                     continue
-                # A lost reply is no substitute: a client made by `from_url` does not retry.
-                if not (as_workers or fixed) and "one crash" in (module.__doc__ or ""):
-                    print(f"{name:18} {form:8} {version}  none: a restart runs setup() again")
-                    continue
                 prop = property_of(module, kind, as_workers, fixed)
                 verdict, took = measured(lambda prop=prop: check(prop, seconds=options.seconds))
                 mark = "" if isinstance(verdict, Holds) == fixed else "  UNEXPECTED"

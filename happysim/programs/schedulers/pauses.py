@@ -1,20 +1,21 @@
 """The fault `pauses`: a program, or one of its threads, stalls as in a long garbage collection.
 
-A pause ends at any time between the first pending deadline and well after the last. It only moves
-events in the zone, so it gives a program no new states. A request in flight stalls with its sender,
-because the pause may have come just before it was sent.
+A pause ends at any time from the first pending deadline to an hour; see also `pause_limit.py`. It
+only moves events in the zone, so it gives a program no new states. A request in flight stalls with
+its sender, because the pause may have come just before it was sent.
 """
 
 from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from happysim.model.unexplored import Unexplored
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, Start, microseconds, seconds
 from happysim.programs.packets import End, Packet
+from happysim.programs.schedulers import pause_limit
 from happysim.programs.schedulers.global_state import Moment
 from happysim.programs.schedulers.search import ENDS, System
 from happysim.programs.schedulers.timeline import EPOCH, NOW, Event
@@ -24,10 +25,18 @@ from happysim.programs.states.local_state import Local
 
 # The end of a pause is a datagram to this port, which no socket can have.
 _RESUME = -2
-# A later deadline is taken for that of a cache, and not for a lease. It is also the longest pause
-# if no deadline is known, although a clock was read.
+# A later deadline is taken for that of a cache, and not for a lease. It is also how long a pause
+# may last by default.
 _HOUR_US = 3600 * US_PER_S
 _IS_OVERDUE, _IS_NOT_DUE = "past", "not past"
+
+
+class Length(NamedTuple):
+    """The microseconds that a pause may last, and its `horizon` if it may be cut short."""
+
+    least: int
+    most: int
+    horizon: int | None = None
 
 
 def _resume(name: str) -> Packet:
@@ -47,20 +56,35 @@ def _actor(event: Event, start: Start) -> str:
 class PausingChange(Change):
     """While a program is paused, none of its events is due before the end of the pause."""
 
-    def pause(self, name: str, least: int, most: int) -> None:
-        """Stall the program `name` for `least` to `most` microseconds."""
+    def pause(self, name: str, length: Length) -> None:
+        """Stall the program `name`."""
         self.spent.append("pauses")
         timeline = self.timeline
         held = [(at, each) for at, each in enumerate(timeline.events) if self._is_held(each, name)]
-        end = timeline.add(self._arrival(_resume(name)), least, most)
+        end = timeline.add(self._arrival(_resume(name)), length.least, length.most)
         for at, each in held:
             if self._is_driver_timeout(each):
-                self._move(at, at, most)
+                self._move(at, end, timeline.bound(at, 0))
             elif timeline.bound(end, at) > 0 and self._is_overdue(at, end):
                 timeline.limit(at, end, 0)
                 self._move(at, end)
             else:
                 timeline.limit(end, at, 0)
+        self._watch(end, length)
+
+    def _watch(self, stalled: int, length: Length) -> None:
+        if length.horizon is not None:
+            pause_limit.watch(self.timeline, self.spent.count("pauses"), stalled, length.horizon)
+
+    def _fire(self, event: Event) -> None:
+        if "pauses" in self.spent and _is_deadline(self.programs, event):
+            pause_limit.count(self.timeline)
+        super()._fire(event)
+
+    def outcome(self) -> tuple[str, Moment]:
+        if "pauses" in self.spent:
+            pause_limit.forget_past(self.timeline)
+        return super().outcome()
 
     def resume(self, at: int) -> None:
         """End a pause by the event at `at`. Random runs take this as rarely as a fault."""
@@ -73,7 +97,7 @@ class PausingChange(Change):
         text = self.programs[each.owner].pending[each.place].text
         return bool(self._pick({f"{_IS_OVERDUE}: {text}": True, f"{_IS_NOT_DUE}: {text}": False}))
 
-    def delay(self, at: int, least: int, most: int) -> None:
+    def delay(self, at: int, length: Length) -> None:
         """Stall the thread or task whose next event is at `at`."""
         self.spent.append("pauses")
         timeline = self.timeline
@@ -81,7 +105,7 @@ class PausingChange(Change):
         name, packet = _actor(event, self._start), event.packet
         threads = self.programs[name].waits.threads
         end = timeline.add(
-            NOW, max(least, -timeline.bound(0, at)), max(most, timeline.bound(at, 0))
+            NOW, max(length.least, -timeline.bound(0, at)), max(length.most, timeline.bound(at, 0))
         )
         timeline.limit(at, end, 0)
         for other, each in enumerate(timeline.events):
@@ -90,8 +114,9 @@ class PausingChange(Change):
             elif each.place >= 0 and each.owner == name:
                 is_own = not packet and threads[each.place] == threads[event.place]
                 if is_own or (packet and self._is_driver_timeout(each)):
-                    self._move(other, other, most)
+                    self._move(other, end, timeline.bound(other, 0))
         timeline.keep([*range(end)])
+        self._watch(at, length)
 
     def _is_held(self, each: Event, name: str) -> bool:
         return _actor(each, self._start) == name and not _is_resume(each.packet)
@@ -140,19 +165,29 @@ class PausingSystem(System):
     def __init__(self, starts: Sequence[Start], renumbers: bool = False) -> None:
         super().__init__(starts, renumbers)
         self._world = starts[0]
-        # The longest pause of each state that offered one.
-        self._longest: set[int] = set()
+        self._was_cut_short = False
 
     def _options(self, moment: Moment) -> list[Any]:
         found = super()._options(moment)
         paused = {each.owner for each in moment.timeline.events if _is_resume(each.packet)}
+        is_busy = moment.unstarted or any(each.is_busy for each in moment.programs)
         if "pauses" in moment.spent:
             found = [*self._while_paused(moment, found, paused)]
+            found = [each for each in found if is_busy or not self._has_to_wait(moment, each)]
             found.sort(key=lambda each: each[1] is PausingChange.resume)
-        is_busy = moment.unstarted or any(each.is_busy for each in moment.programs)
         if self._has(moment, "pauses") and not is_busy and found and found[0][0] != ENDS:
             found += self._pauses(moment, found, paused)
         return found
+
+    def _has_to_wait(self, moment: Moment, option: Any) -> bool:
+        if option[1] is not Change.happen or not pause_limit.has_to_wait(
+            moment.timeline, option[2]
+        ):
+            return False
+        programs = dict(zip(self.states, moment.programs, strict=True))
+        is_timer = _is_deadline(programs, moment.timeline.event(option[2]))
+        self._was_cut_short |= is_timer
+        return is_timer
 
     def _while_paused(self, moment: Moment, options: list[Any], paused: set[str]) -> Iterator[Any]:
         for option in options:
@@ -178,10 +213,9 @@ class PausingSystem(System):
             if not name or name in paused or name in self._world.servers:
                 continue
             local = programs[name]
-            if not local.is_up or not (bounds := self._bounds(moment, programs, event)):
+            if not local.is_up or not (length := self._length(moment, programs, event)):
                 continue
-            self._longest.add(bounds[1])
-            found.setdefault(name, (f"pause {name}", PausingChange.pause, name, *bounds))
+            found.setdefault(name, (f"pause {name}", PausingChange.pause, name, length))
             if event.packet is None:
                 is_of_one = bool(local.waits.threads[event.place])
             else:
@@ -190,30 +224,29 @@ class PausingSystem(System):
             if is_of_one and local.waits.is_concurrent:
                 what = "the reply " * (event.packet is not None and event.owner == name)
                 what += text if self.is_alone else text.partition(": ")[2]
-                option = f"pause {name} before {what}", PausingChange.delay, *arguments, *bounds
+                option = f"pause {name} before {what}", PausingChange.delay, *arguments, length
                 found[f"{name} {arguments[0]}"] = option
         return [*found.values()]
 
-    def _bounds(
-        self, moment: Moment, programs: dict[str, Local], event: Event
-    ) -> tuple[int, int] | None:
-        """Return the shortest and the longest pause, or None if there is nothing to outlast."""
+    def _length(self, moment: Moment, programs: dict[str, Local], event: Event) -> Length | None:
+        """Return how long a pause before `event` may last, or None if nothing could notice it."""
         timeline = moment.timeline
         times = [
             (-timeline.bound(0, at), timeline.bound(at, 0))
             for at, each in enumerate(timeline.events)
-            if each.place >= 0 and each != event and _is_deadline(programs[each.owner], each)
+            if each != event and _is_deadline(programs, each)
         ]
         least = int(min((each[0] for each in times), default=0))
         lasts = [*(each[1] for each in times), *self._leases(programs)]
         lasts = [each for each in lasts if each <= _HOUR_US]
         if self.faults.pause_max is not None:
             most = microseconds(self.faults.pause_max)
-            return min(least, most), most
-        if lasts:
-            return least, int(2 * max(lasts)) + US_PER_S
-        reads_clock = any(each.waits.reads_clock for each in programs.values())
-        return (0, _HOUR_US) if reads_clock and EPOCH in timeline.events else None
+            return Length(min(least, most), most)
+        reads_clock = self._world.servers or any(e.waits.reads_clock for e in programs.values())
+        if not lasts and not (reads_clock and EPOCH in timeline.events):
+            return None
+        horizon = int(2 * max(lasts, default=0)) + US_PER_S
+        return Length(least if lasts else 0, max(horizon, _HOUR_US), horizon)
 
     def _leases(self, programs: dict[str, Local]) -> list[int]:
         """Return the microseconds until other deadlines than timers."""
@@ -221,18 +254,21 @@ class PausingSystem(System):
 
     def assumptions(self) -> list[str]:
         found = super().assumptions()
-        if "pauses" in self._spent and self.faults.pause_max is not None:
-            found.append(f"pauses lasted up to {seconds(max(self._longest))}")
-        elif "pauses" in self._spent:
+        if "pauses" in self._spent:
+            most = self.faults.pause_max
+            found.append(f"pauses lasted up to {seconds(microseconds(most) if most else _HOUR_US)}")
+        if self._was_cut_short:
             text = (
-                "pauses only outlasted the deadlines that were pending when they began, in some "
-                f"states only up to {seconds(min(self._longest))}; set Faults(pause_max=...) to "
-                "try one length everywhere"
+                f"some pauses ended {pause_limit.TIMERS_MAX} timers after the deadlines that were "
+                "pending when they began; set Faults(pause_max=...) to try longer ones"
             )
             found.append(Unexplored(text))
         return found
 
 
-def _is_deadline(local: Local, due: Event) -> bool:
+def _is_deadline(programs: dict[str, Local], due: Event) -> bool:
+    if due.place < 0:
+        return False
+    local = programs[due.owner]
     what, of_driver = local.pending[due.place], local.waits.of_driver
     return (what.is_timer or what.least > 0) and not (of_driver and of_driver[due.place])

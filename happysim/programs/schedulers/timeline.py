@@ -48,8 +48,13 @@ def _joined(*texts: str) -> bytes:
     return "".join(f"{each}\0" for each in texts).encode("utf-8", "surrogatepass")
 
 
+def reference(name: str) -> Event:
+    """Return a time of reference. It may be in the past, and nothing happens at it."""
+    return Event(b"\0" + name.encode(), _content(name))
+
+
 # The present, and the time at which the clocks started.
-NOW, EPOCH = (Event(b"\0" + each.encode(), _content(each)) for each in ("now", "epoch"))
+NOW, EPOCH = reference("now"), reference("epoch")
 
 
 @lru_cache(maxsize=1 << 13)

@@ -102,13 +102,16 @@ class Change(Scheduler):
             counts = is_busy and self.states[name].start.overlaps != math.inf
             self.burst = Burst(True, self.burst.overlaps + counts, self.burst.is_stepwise)
         if packet is None:
-            self._step(name, DUE, self.programs[name].keys[event.place])
+            self._fire(event)
         elif self.programs[name].is_up:
             self._step(name, PACKET, packet)
         elif replies := rules.replies_while_down(packet):
             for reply in replies:
                 self._send(reply)
             self._forget()
+
+    def _fire(self, event: Event) -> None:
+        self._step(event.owner, DUE, self.programs[event.owner].keys[event.place])
 
     def cut(self, at: int) -> None:
         """The first part of a segment arrives. The rest does when the whole would have."""

@@ -219,7 +219,8 @@ class ServedSystem(PausingSystem):
         finally:
             for each in self._servers.values():
                 if each.last is not None:
-                    self._replies[name, text, reached] = each.machine.replies_text(each.last.effect)
+                    replies = each.machine.replies_text(each.last.given, each.last.effect)
+                    self._replies[name, text, reached] = replies
 
     def detail(self, before: str, text: str, after: str) -> str:
         """Return the replies in a step, and the line of the user's code that sent its request."""

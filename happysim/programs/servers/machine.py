@@ -224,7 +224,7 @@ class Machine:
         for move in way:
             again = _apply(engine, move.given, move.now, move.pick)
             if again.replies != move.effect.replies:
-                one, other = (self.replies_text(each) for each in (move.effect, again))
+                one, other = (self.replies_text(move.given, each) for each in (move.effect, again))
                 raise ServerError(
                     f"server {self.name} is not deterministic: {self.input_text(move.given)} gave "
                     f"{one or 'no reply'} in one run, and {other or 'no reply'} in another. Avoid "
@@ -255,9 +255,12 @@ class Machine:
             return given.event.text
         return self.kind.describe(given.request) if given.request else "closing a connection"
 
-    def replies_text(self, effect: Effect) -> str:
-        """Describe all replies of `effect`."""
-        return "; ".join(self.kind.describe_reply(data) for _, data in effect.replies if data)
+    def replies_text(self, given: Input, effect: Effect) -> str:
+        """Describe the replies to an input: that to its sender, and then those to others."""
+        texts = [(end, self.kind.describe_reply(data)) for end, data in effect.replies if data]
+        own = [text for end, text in texts if given.end in (end, None)]
+        others = [f"{e.client} gets {text}" for e, text in texts if given.end not in (e, None)]
+        return "; ".join(own + others)
 
 
 def _is_saved(state: State, live: _Live) -> bool:

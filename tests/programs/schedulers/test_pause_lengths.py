@@ -1,30 +1,75 @@
-"""A pause without `pause_max` is bounded by the pending deadlines, and the verdict says so."""
+"""A pause outlasts deadlines that are set meanwhile. If it is cut short, the verdict says so."""
 
 import asyncio
+import threading
+import time
 
-from happysim import Faults, World, always, explore, program
+import pytest
+
+from happysim import Faults, World, always, check, explore, program, quiescent
 from happysim.model.unexplored import Unexplored
 
 
-async def naps(*lengths):
-    for each in lengths:
-        await asyncio.sleep(each)
+def overtakes(naps):
+    """Return whether a thread that sleeps briefly can come after all `naps` of the main one."""
+    order = []
+    slow = threading.Thread(target=lambda: time.sleep(0.05) or order.append("slow"))
+    slow.start()
+    for each in naps:
+        time.sleep(each)
+    order.append("main")
+    slow.join()
+    return order == ["main", "slow"]
 
 
-def notes_with(faults):
+@pytest.mark.parametrize(
+    ("naps", "faults", "is_found"),
+    [
+        ((0.1, 2), Faults(pauses=1), True),
+        ((0.1, 60, 60, 60), Faults(pauses=1), True),
+        ((0.1, 4000), Faults(pauses=1), False),
+        ((0.1, 4000), Faults(pauses=1, pause_max=5000), True),
+        ((0.1, 2), Faults(pauses=1, pause_max=1), False),
+    ],
+)
+def test_a_pause_outlasts_later_timers_up_to_its_limit(naps, faults, is_found):
     def scenario():
-        return World.of(program("a", naps, 0.05), program("b", naps, 0.1, 2), faults=faults)
+        return World.of(program("a", overtakes, naps, latency=0), faults=faults)
 
-    report = explore(scenario, always(scenario)(lambda world: True))
-    return [note for note in report.held_fixed if note.startswith("pauses")]
-
-
-def test_the_note_gives_the_bound_that_was_tried_everywhere() -> None:
-    (note,) = notes_with(Faults(pauses=1))
-    assert isinstance(note, Unexplored)
-    assert "in some states only up to 1.2 s" in note  # twice the pending 0.1 s, and one
+    verdict = check(quiescent(scenario)(lambda world: not world["a"].result))
+    assert (verdict.broken, verdict.holds) == (is_found, not is_found)
 
 
-def test_a_given_bound_is_tried_everywhere() -> None:
-    (note,) = notes_with(Faults(pauses=1, pause_max=3))
-    assert (note, type(note)) == ("pauses lasted up to 3 s", str)
+async def naps():
+    await asyncio.sleep(0.05)
+    await asyncio.sleep(2)
+
+
+def polls():
+    slow = threading.Thread(target=time.sleep, args=[0.05])
+    slow.start()
+    while slow.is_alive():
+        time.sleep(0.5)
+
+
+def notes_with(faults, *programs):
+    def scenario():
+        return World.of(*(program(f"p{at}", e) for at, e in enumerate(programs)), faults=faults)
+
+    prop = always(scenario)(lambda world: True)
+    report = explore(scenario, prop, max_worlds=5000)
+    assert report[prop].holds
+    return [note for note in report.held_fixed if "pause" in note]
+
+
+@pytest.mark.parametrize(("longest", "shown"), [(None, 3600), (3, 3)])
+def test_the_note_gives_the_longest_pause(longest, shown):
+    (note,) = notes_with(Faults(pauses=1, pause_max=longest), naps, naps)
+    assert (note, type(note)) == (f"pauses lasted up to {shown} s", str)
+
+
+@pytest.mark.parametrize("pauses", [1, pytest.param(2, marks=pytest.mark.slow)])
+def test_a_pause_is_cut_short_if_another_thread_polls_for_its_end(pauses):
+    notes = notes_with(Faults(pauses=pauses), polls)
+    assert ["pause_max" in each for each in notes if isinstance(each, Unexplored)] == [True]
+    assert notes_with(Faults(pauses=1, pause_max=3), polls) == ["pauses lasted up to 3 s"]

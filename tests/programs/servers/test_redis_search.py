@@ -186,6 +186,43 @@ def test_a_pause_falls_between_a_check_of_the_clock_and_the_request(pauses, hold
     assert holds or "assert None" in str(verdict)  # And not a timeout of the socket.
 
 
+async def consumes(name, nap):
+    async def handle(entries):
+        for entry, _ in entries:
+            await store.incr("n")
+            await store.xack("jobs", "all", entry)
+
+    async with redis.asyncio.Redis() as store:
+        for _, entries in await store.xreadgroup("all", name, {"jobs": ">"}, 1, nap and 100):
+            await handle(entries)
+        await asyncio.sleep(nap or 0)
+        await handle((await store.xautoclaim("jobs", "all", name, 30_000))[1])
+
+
+@pytest.mark.parametrize(("nap", "pauses"), [(31, 1), (None, 2)])
+def test_a_pause_outlasts_the_idle_time_of_a_stream(nap, pauses) -> None:
+    def setup():
+        connect().xgroup_create("jobs", "all", "0", mkstream=True)
+        connect().xadd("jobs", {"a": 1})
+
+    workers = [program(name, consumes, name, nap) for name in ("ann", "bob")]
+    assert verdict_on(*workers, holds=is_count(1), setup=setup).holds
+    assert verdict_on(*workers, holds=is_count(1), setup=setup, faults=Faults(pauses=pauses)).broken
+
+
+def fills_and_takes():
+    connect().rpush("jobs", "a")
+    job = connect().blpop("jobs", 1)
+    assert job
+    connect().blpop("jobs", 1)
+
+
+def test_the_blocked_connection_of_a_crashed_client_can_take_a_job() -> None:
+    verdict = verdict_on(program("ann", fills_and_takes), faults=Faults(crashes=1))
+    assert verdict.broken
+    assert "RPUSH jobs a => 1; ann gets [jobs, a]" in show(verdict)
+
+
 def races_a_sleeper():
     store = connect()
     other = threading.Thread(target=lambda: time.sleep(0.5) or store.set("n", 1))
