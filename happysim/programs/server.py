@@ -56,6 +56,8 @@ def redis_server(
       are decoded as UTF-8 if possible. `db` defaults to the first database that has keys.
     - `run(function, *arguments)`: the result of a function that uses a driver.
 
+    For both, the time is just after the last request that depended on the clock.
+
     A world with a server can hold only programs and servers, and cannot be simulated.
 
     Args:
@@ -101,6 +103,8 @@ def postgres_server(
     - `query(sql, *parameters)`: the rows of one statement, as a list of tuples. `$1`, `$2` and so
       on stand for the parameters.
     - `run(function, *arguments)`: the result of a function that uses a driver.
+
+    For both, the time is just after the last request that depended on the clock.
 
     A world with a server can hold only programs and servers, and cannot be simulated.
 

@@ -36,7 +36,7 @@ class ServedRun(RandomRun):
         self._ticks = max((each.now - self._origin for each in self.states.values()), default=0)
         # The events that are in the agenda, each at the number of its packet.
         self._events: list[tuple[str, Event]] = []
-        if any(each.survey.events or each.survey.leases for each in self.states.values()):
+        if any(each.may_hold_times(self._origin) for each in self.states.values()):
             self.clock(False)
 
     def finish(self) -> None:

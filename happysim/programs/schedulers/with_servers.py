@@ -26,7 +26,8 @@ from happysim.programs.schedulers.picks import Picks
 from happysim.programs.schedulers.search import ENDS, Reached
 from happysim.programs.schedulers.timeline import EPOCH, Event
 from happysim.programs.schedulers.transition import Change
-from happysim.programs.servers.states import ServerLocal, ServerStates, wall_start_us
+from happysim.programs.servers.machine import Input
+from happysim.programs.servers.states import ServerLocal, ServerStates, input_of, wall_start_us
 from happysim.programs.states.local_state import Local
 from happysim.programs.states.transition_cache import States
 from happysim.sandbox.intercept import surrounded
@@ -215,12 +216,24 @@ class ServedSystem(PausingSystem):
         try:
             found = super().after(name, text, picks)
             reached = found[0].name
+            if self.mode.below is None and self.mode.given is None:
+                self._compute_ahead(found[0])
             return found
         finally:
             for each in self._servers.values():
                 if each.last is not None:
                     replies = each.machine.replies_text(each.last.given, each.last.effect)
                     self._replies[name, text, reached] = replies
+
+    def _compute_ahead(self, reached: Reached) -> None:
+        for name, each in self._servers.items():
+            if each.last is not None and each.machine.is_at(each.last.after):
+                timeline, state = reached.moment.timeline, each.last.after
+                due = (e[2] for e in reached.options.values() if e[1] is Change.happen)
+                events = [e for e in map(timeline.event, due) if e.owner == name]
+                inputs = [input_of(e.packet) for e in events if e.packet]
+                inputs += [Input(event=e) for e in state.survey.events if e.at is None]
+                each.machine.compute_ahead(state, inputs)
 
     def detail(self, before: str, text: str, after: str) -> str:
         """Return the replies in a step, and the line of the user's code that sent its request."""

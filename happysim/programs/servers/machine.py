@@ -10,7 +10,7 @@ import atexit
 import os
 import threading
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from hashlib import blake2b
 from typing import Any, NamedTuple
@@ -52,6 +52,16 @@ class State:
     saved: tuple[Engine, object] | None = field(default=None, repr=False)
     moves: dict[tuple[Input, int, int], Move] = field(default_factory=dict, repr=False)
     answers: dict[str, Any] = field(default_factory=dict, repr=False)
+
+    def may_hold_times(self, origin: int) -> bool:
+        """Return whether a setup that began at `origin` may have left a time in this state.
+
+        The clocks of a world then start with it, and not when they are first read.
+        """
+        move = self.first_move
+        while move is not None and not move.effect.reads_clock:
+            move = move.before.first_move
+        return bool(move or self.now > origin or self.survey.events or self.survey.leases)
 
 
 @dataclass
@@ -180,6 +190,22 @@ class Machine:
         if move.effect.draws > 1:
             move = self._move(state, given, move.now, draw(move.effect.draws))
         return move
+
+    def is_at(self, state: State) -> bool:
+        """Return whether the server is in `state` now."""
+        return self.kind in _LIVE and _LIVE[self.kind].at is state
+
+    def compute_ahead(self, state: State, inputs: Sequence[Input]) -> None:
+        """Take the new ones among `inputs` in turn, from a `state` that the server `is_at`.
+
+        A breadth-first search would come back for them later, and going back is the slow part.
+        """
+        with suppress(ServerError):  # It is raised again if the search takes that step.
+            for given in inputs:
+                is_possible = given.request or given.end in state.survey.sessions
+                is_possible = is_possible or given.event in state.survey.events
+                if is_possible and (given, state.now, 0) not in state.moves:
+                    state = self._move(state, given, state.now, 0).after
 
     def moved(self, state: State, now: int) -> State:
         """Return `state` at the time `now`, unless it is later already."""

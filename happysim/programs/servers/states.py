@@ -87,8 +87,8 @@ class ServerStates(States):
     def step(self, local: Any, happened: tuple[Any, ...], scheduler: Scheduler) -> Step:
         kind, what = happened[:2]
         if kind == BEGIN:
-            if self.initial.survey.events or self.initial.survey.leases:
-                scheduler.clock(False)  # Its deadlines count from now, not from the first reading.
+            if self.initial.may_hold_times(self.origin):
+                scheduler.clock(False)
             return self._step(local, self.initial, [])
         given = Input(event=local.events[what]) if kind == DUE else input_of(what)
         if kind != DUE and not given.request and given.end not in local.state.survey.sessions:

@@ -144,3 +144,32 @@ def test_a_setup_has_the_time_zone_of_the_programs(monkeypatch):
         verdict = check(quiescent(scenario)(lambda world: world["db"].query("GET hour") == "0"))
     time.tzset()
     assert verdict.holds
+
+
+def beats():
+    connect().set("beat", time.time())
+
+
+def is_beat_stale():
+    time.sleep(31)
+    return time.time() - float(connect().get("beat")) > 30
+
+
+def delivers():
+    connect().xgroup_create("jobs", "all", "0", mkstream=True)
+    connect().xadd("jobs", {"a": 1})
+    connect().xreadgroup("all", "gone", {"jobs": ">"})
+
+
+def is_entry_idle():
+    time.sleep(31)
+    return bool(connect().xautoclaim("jobs", "all", "ann", 30_000)[1])
+
+
+@pytest.mark.parametrize(("setup", "worker"), [(beats, is_beat_stale), (delivers, is_entry_idle)])
+def test_time_counts_from_a_setup_that_has_read_a_clock(setup, worker):
+    def parts():
+        return redis_server("db", setup=setup), program("ann", worker)
+
+    assert check(quiescent(lambda: World.of(*parts()))(lambda world: world["ann"].result)).holds
+    assert run_programs(*parts())["ann"]

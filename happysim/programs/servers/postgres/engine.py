@@ -213,7 +213,7 @@ class Postgres(Engine):
         elif any(each.outcome.reports for each in self._log):
             self._has_first_oids = False
         catalog, draws = self._schema.catalog, tuple(sorted(database.draws.items()))
-        is_intact = self._latest_marks() == self._marks
+        is_intact = self._latest and self._latest == self._marks
         contents = self._loaded if is_intact else catalog.contents(control)
         flags = database.keeps_time, database.isolation
         self._base = Snapshot(self._schema, contents, tuple(sessions), draws, *flags)
@@ -241,14 +241,15 @@ class Postgres(Engine):
         if restarts or self._database.has_new_schema or not is_same:
             self._rebuild(snapshot.schema, restarts or self._cluster.needs_restart)
         control, catalog = self._cluster.control, self._schema.catalog
-        marks = self._marks and self._latest_marks()
         stale = [
             at
             for at, part in enumerate(snapshot.contents)
-            if not marks or (part, marks[at]) != (self._loaded[at], self._marks[at])
+            if not self._marks
+            or part != self._loaded[at]
+            or self._latest_marks()[at] != self._marks[at]
         ]
         if stale:
-            self._has_first_oids &= not marks
+            self._has_first_oids &= not self._marks
             self._loaded = snapshot.contents
             self._marks = self._latest = catalog.load(control, snapshot.contents, stale)
         now, database = self._database.now, Database(self._cluster, catalog)

@@ -411,3 +411,14 @@ def test_two_servers_are_selected_by_their_host_names():
         return world["ann"].result in (None, [2, 0])
 
     assert check(differ).holds
+
+
+def test_a_search_goes_back_less_often_than_it_computes_a_step(monkeypatch):
+    calls = []
+    for name in ("restore", "survey"):
+        real = getattr(engine.Postgres, name)
+        counted = lambda *given, real=real: calls.append(real.__name__) or real(*given)  # noqa: E731
+        monkeypatch.setattr(engine.Postgres, name, counted)
+    workers = [(run, "begin", ADDS.format(each), logs(each), "commit") for each in (1, 2)]
+    assert outcomes(*workers) == {(None, None)}
+    assert calls.count("restore") < 0.7 * calls.count("survey")
