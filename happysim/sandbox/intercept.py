@@ -18,7 +18,7 @@ import threading
 from builtins import id
 from collections.abc import Callable
 from functools import update_wrapper
-from types import ModuleType
+from types import FunctionType, ModuleType
 from typing import Any, NamedTuple, TypeVar
 
 _T = TypeVar("_T")
@@ -154,6 +154,8 @@ _APART = sys.stdlib_module_names | {
     "pygments",
     "rich",
 }
+# The exceptions, which bind a clock for their users, also as a default argument.
+_LEND_CLOCKS = ("sched", "timeit")
 
 
 def is_exempt(module: object) -> bool:
@@ -237,15 +239,23 @@ def _put_gates(modules: list[ModuleType]) -> None:
             for kind, names in methods.items():
                 _put_methods(getattr(module, owner), kind, names.split())
     kinds = {type(real) for real in gates}
-    # Also where a module did `from time import time`, as `timeit` does for its users.
+
+    def gated(value: Any) -> Any:
+        return gates.get(value, value) if type(value) in kinds else value
+
+    # Also where a module did `from time import time`.
     for name, each in list(sys.modules.items()) if gates else ():
-        if (
-            name in GATES
-            or name == "timeit"
-            or (not is_exempt(name) and isinstance(each, ModuleType))
-        ):
+        is_searched = name in GATES or name in _LEND_CLOCKS or not is_exempt(name)
+        if is_searched and isinstance(each, ModuleType):
             held = [(name, value) for name, value in vars(each).items() if type(value) in kinds]
             vars(each).update({name: gates[value] for name, value in held if value in gates})
+            for function in _functions_of(each) if name in _LEND_CLOCKS else ():
+                function.__defaults__ = tuple(map(gated, function.__defaults__ or ())) or None
+
+
+def _functions_of(module: ModuleType) -> list[FunctionType]:
+    owners = [module, *(each for each in vars(module).values() if isinstance(each, type))]
+    return [each for owner in owners for each in vars(owner).values() if type(each) is FunctionType]
 
 
 def _put_methods(owner: type, kind: str, names: list[str]) -> None:
