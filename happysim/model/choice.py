@@ -289,7 +289,7 @@ class Faults:
             being sent. A handler that sends to n nodes has 2^n - 1 such crashes. A crash inside the
             first `Node.on_start` is explored only with this budget.
         pauses: Stalls of a program, or of one of its threads or tasks, as in a long garbage
-            collection. A pause ends at any time from the first pending timer or TTL to an hour.
+            collection. A pause ends at any time within an hour.
             Nodes are untimed, so a search of them covers every pause without this budget. A
             simulation ignores it, and has `Pause`.
         pause_max: The longest pause in seconds, instead of an hour. Without it, a pause is cut

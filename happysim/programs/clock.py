@@ -99,14 +99,13 @@ class Clock:
             self.keep_time()
             self._end_spinning()
             if self._is_shared:
-                return self._read_and_tick()
+                return self._stamp()
             self._ticks += self._loop.start.real_clocks is not None
         return self._now_us(self.looks)
 
-    def _read_and_tick(self) -> int:
-        now = self._now_us(EXACTLY)
-        self._loop.scheduler.tick()
-        self.answers = dict.fromkeys(self.answers, now + 1)
+    def _stamp(self) -> int:
+        now: int = self._loop.scheduler.stamp()
+        self.answers = {False: now + 1, True: now + 1}
         return now
 
     def delay_us(self, delay: float) -> int:

@@ -48,8 +48,9 @@ class Scheduler(Protocol):
     def clock(self, is_exact: bool) -> int:
         """Return the time in microseconds. Unless `is_exact`, the earliest possible will do."""
 
-    def tick(self) -> None:
-        """Move all clocks on by a microsecond, but no event. Only worlds with servers do this."""
+    def stamp(self) -> int:
+        """Return the exact time. With servers, all clocks then move on by a microsecond."""
+        return self.clock(True)
 
     @abstractmethod
     def port_owner(self, is_datagram: bool, port: Port) -> str:

@@ -1,8 +1,8 @@
 """The fault `pauses`: a program, or one of its threads, stalls as in a long garbage collection.
 
-A pause ends at any time from the first pending deadline to an hour; see also `pause_limit.py`. It
-only moves events in the zone, so it gives a program no new states. A request in flight stalls with
-its sender, because the pause may have come just before it was sent.
+A pause ends at any time within an hour; see also `pause_limit.py`. It only moves events in the
+zone, so it gives a program no new states. A request in flight stalls with its sender, because
+the pause may have come just before it was sent.
 """
 
 from __future__ import annotations
@@ -213,7 +213,8 @@ class PausingSystem(System):
             if not name or name in paused or name in self._world.servers:
                 continue
             local = programs[name]
-            if not local.is_up or not (length := self._length(moment, programs, event)):
+            length = self._may_pause(local, event) and self._length(moment, programs, event)
+            if not length:
                 continue
             found.setdefault(name, (f"pause {name}", PausingChange.pause, name, length))
             if event.packet is None:
@@ -228,6 +229,9 @@ class PausingSystem(System):
                 found[f"{name} {arguments[0]}"] = option
         return [*found.values()]
 
+    def _may_pause(self, local: Local, event: Event) -> bool:
+        return local.is_up
+
     def _length(self, moment: Moment, programs: dict[str, Local], event: Event) -> Length | None:
         """Return how long a pause before `event` may last, or None if nothing could notice it."""
         timeline = moment.timeline
@@ -236,17 +240,18 @@ class PausingSystem(System):
             for at, each in enumerate(timeline.events)
             if each != event and _is_deadline(programs, each)
         ]
-        least = int(min((each[0] for each in times), default=0))
+        # Only code that reads the clock can notice a pause that ends before all deadlines.
+        is_timed = any(each.waits.reads_clock for each in programs.values())
+        least = 0 if is_timed else int(min((each[0] for each in times), default=0))
         lasts = [*(each[1] for each in times), *self._leases(programs)]
         lasts = [each for each in lasts if each <= _HOUR_US]
         if self.faults.pause_max is not None:
             most = microseconds(self.faults.pause_max)
             return Length(min(least, most), most)
-        reads_clock = self._world.servers or any(e.waits.reads_clock for e in programs.values())
-        if not lasts and not (reads_clock and EPOCH in timeline.events):
+        if not lasts and not ((is_timed or self._world.servers) and EPOCH in timeline.events):
             return None
         horizon = int(2 * max(lasts, default=0)) + US_PER_S
-        return Length(least if lasts else 0, max(horizon, _HOUR_US), horizon)
+        return Length(least if lasts and least < _HOUR_US else 0, _HOUR_US, horizon)
 
     def _leases(self, programs: dict[str, Local]) -> list[int]:
         """Return the microseconds until other deadlines than timers."""

@@ -53,8 +53,10 @@ class ServedRun(RandomRun):
     def clock(self, is_exact: bool) -> int:
         return super().clock(is_exact) + self._ticks
 
-    def tick(self) -> None:
+    def stamp(self) -> int:
+        now = self.clock(True)
         self._ticks += 1
+        return now
 
     def _outlives_sender(self, what: Any) -> bool:
         """Return whether `what` in the agenda happens to a server even if its client crashes."""
@@ -89,7 +91,7 @@ class ServedRun(RandomRun):
     def _serve(self, name: str, given: Input, line: str = "") -> Move:
         start = self.servers[name]
         move: Move = start.server.step(
-            self.states[name], given, lambda: self._time(name), self.sample
+            self.states[name], given, lambda ticks: self._time(name), self.sample
         )
         self.states[name] = move.after
         self._ticks += move.effect.ticks

@@ -103,7 +103,11 @@ class Change(Scheduler):
             self.burst = Burst(True, self.burst.overlaps + counts, self.burst.is_stepwise)
         if packet is None:
             self._fire(event)
-        elif self.programs[name].is_up:
+        else:
+            self._deliver(name, packet)
+
+    def _deliver(self, name: str, packet: Packet) -> None:
+        if self.programs[name].is_up:
             self._step(name, PACKET, packet)
         elif replies := rules.replies_while_down(packet):
             for reply in replies:
@@ -359,21 +363,35 @@ class Change(Scheduler):
 
     def clock(self, is_exact: bool) -> int:
         """The earliest time that it can be; where it is to be exact, that or the latest."""
-        timeline = self.timeline
-        events = timeline.events
-        at = events.index(EPOCH) if EPOCH in events else self._add(EPOCH, 0, 0)
-        now, latest = -timeline.bound(at, 0), timeline.bound(0, at)
+        now, latest = self._elapsed()
         if is_exact and now != latest:
+            kind = "program" if self._start.server is None else "server"
             self._start.remarks.fixed.add(
-                f"clock reads of program {self._start.name} returned the earliest or the latest "
+                f"clock reads of {kind} {self._start.name} returned the earliest or the latest "
                 "possible time; times in between were not tried"
             )
-            latest = now + _LONG_US if latest == math.inf else latest
-            times = {f"early, at {seconds(int(now))}": now, f"late, at {seconds(latest)}": latest}
-            now = times[self.picks.choose(list(times), Variety.VALUES)]
-            timeline.limit(0, at, now)
-            timeline.limit(at, 0, -now)
-        return int(now)
+            return self._pick_time(now, latest)
+        return now
+
+    def _epoch(self) -> int:
+        events = self.timeline.events
+        return events.index(EPOCH) if EPOCH in events else self._add(EPOCH, 0, 0)
+
+    def _elapsed(self) -> tuple[int, int]:
+        """Return the earliest and the latest time that the clocks may show."""
+        timeline, at = self.timeline, self._epoch()
+        now, latest = int(-timeline.bound(at, 0)), timeline.bound(0, at)
+        return now, now + _LONG_US if latest == math.inf else int(latest)
+
+    def _pick_time(self, early: int, late: int, *between: int) -> int:
+        """Choose one of these times, and make it the present."""
+        times = {f"early, at {seconds(early)}": early}
+        times |= {f"{seconds(each - early)} after the earliest time": each for each in between}
+        times[f"late, at {seconds(late)}"] = late
+        now, at = times[self.picks.choose(list(times), Variety.VALUES)], self._epoch()
+        self.timeline.limit(0, at, now)
+        self.timeline.limit(at, 0, -now)
+        return now
 
     def port_owner(self, is_datagram: bool, port: Port) -> str:
         owners = rules.owners_of((name, each.ports) for name, each in self.programs.items())

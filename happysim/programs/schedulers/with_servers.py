@@ -1,8 +1,6 @@
 """A search of programs together with real servers.
 
 A request is a packet to its server, so the order of requests and their loss are ordinary choices.
-A reply takes no time. It is an event of its own only if something could come between the request's
-execution and the reply's arrival: a fault, or another event of the same program.
 """
 
 from __future__ import annotations
@@ -17,29 +15,20 @@ from happysim.model.choice import Faults
 from happysim.model.program_control import Variety
 from happysim.programs import packets
 from happysim.programs.config import Start, seconds
-from happysim.programs.engine import ServerError
 from happysim.programs.net.server_link import unpacked
 from happysim.programs.packets import Packet
 from happysim.programs.schedulers.global_state import Moment
 from happysim.programs.schedulers.pauses import PausingChange, PausingSystem
 from happysim.programs.schedulers.picks import Picks
-from happysim.programs.schedulers.search import ENDS, Reached
-from happysim.programs.schedulers.timeline import EPOCH, Event
+from happysim.programs.schedulers.search import BEGINS, ENDS, Reached
+from happysim.programs.schedulers.served_change import ServedChange, is_request, is_start
+from happysim.programs.schedulers.timeline import Event
 from happysim.programs.schedulers.transition import Change
 from happysim.programs.servers.machine import Input
 from happysim.programs.servers.states import ServerLocal, ServerStates, input_of, wall_start_us
 from happysim.programs.states.local_state import Local
 from happysim.programs.states.transition_cache import States
 from happysim.sandbox.intercept import surrounded
-
-_TICKS = (
-    "each reading of a clock took a microsecond, and readings within one step were tried in one "
-    "order"
-)
-
-
-def _is_request(each: Any, start: Start) -> bool:
-    return type(each) is Packet and each.kind == packets.DATA and each.end.owner in start.servers
 
 
 def faults_with_servers(
@@ -60,100 +49,6 @@ def faults_with_servers(
     for name in set(faults.crashable).intersection(servers):
         raise ScenarioError(f"Faults(crashable=...): {name!r} is a real server, and cannot crash")
     return replace(faults, crashable=faults.crashable or clients)
-
-
-class ServedChange(PausingChange):
-    """See the module."""
-
-    def crash_client(self, name: str) -> None:
-        """Its requests in flight are lost, as if it had crashed just before it sent them."""
-        self.crash(name)
-        lost = [e for e in self._packets() if _is_request(e, self._start) and e.end.client == name]
-        self.held = [each for each in self.held if each not in lost]
-        self._remove(lost.__contains__)
-        self._forget()
-
-    def rest(self) -> None:
-        self.is_over = True
-
-    def end(self) -> None:
-        """A request that was sent is still served after its sender has ended."""
-        self.is_over = not any(_is_request(e.packet, self._start) for e in self.timeline.events)
-
-    def clock(self, is_exact: bool) -> int:
-        """The clocks start after all that the setups have read."""
-        servers = (each for each in self.states.values() if type(each) is ServerStates)
-        return super().clock(is_exact) + max(each.initial.now - each.origin for each in servers)
-
-    def tick(self) -> None:
-        self._start.remarks.fixed.add(_TICKS)
-        self.clock(False)
-        at = self.timeline.events.index(EPOCH)
-        self._move(at, at, -1)
-
-    def _step(self, name: str, kind: str, what: Any) -> None:
-        states = self.states[name]
-        if type(states) is not ServerStates:
-            super()._step(name, kind, what)
-            return
-        self._start, self.picks.drawer = states.start, states.start.names.index(name)
-        try:
-            step = states.step(self.programs[name], (kind, what), self)
-        except ServerError as error:
-            if not _is_request(what, states.start):
-                raise
-            at = what.host and f" ({what.host})"
-            raise ServerError(f"program {what.end.client}{at}: {error}") from None
-        self._take_over(name, step)
-        for reply in step.sent:
-            flying = [each.packet for each in self.timeline.events]
-            is_due = not self._is_busy and reply in flying and not self._may_drop(reply)
-            if is_due and self.is_alone(reply):
-                self.happen(flying.index(reply))
-
-    def _may_drop(self, reply: Packet) -> bool:
-        return self._has("drops") and reply.end not in self.programs[reply.end.client].waits.spared
-
-    def is_alone(self, reply: Packet) -> bool:
-        """Return whether other events commute with the arrival and with the loss of `reply`."""
-        name = reply.end.client
-        start, local = self.states[name].start, self.programs[name]
-        may_crash = self._has("crashes") and name in start.faults.crashable
-        may_stall = self._has("pauses") and local.waits.reads_clock
-        if may_crash or may_stall or start.cuts or start.cancels or self._has("partitions"):
-            return False
-        on_link = [each for each in self._packets() if each.end in (reply.end, reply.end.other)]
-        is_pipelined = any(_is_request(each, start) for each in on_link)
-        if self.is_paused(name) or (is_pipelined and self._may_drop(reply)):
-            return False
-        if not local.waits.has_one_source:
-            return False
-        rivals = [self.timeline.event(at).packet for at in self.timeline.enabled(name)]
-        flying = [e for e in self._packets() if e.end.client == name and e.end != reply.end.other]
-        return rivals == flying == [reply]
-
-    def _send(self, packet: Packet) -> None:
-        is_reply = packet.end.server in self._start.servers and not packet.end.serves
-        if is_reply and not self._crosses(packet):
-            self._add(self._arrival(packet), 0, 0)
-        else:
-            super()._send(packet)
-
-    def _forget(self) -> None:
-        """Also leave out the closing of a connection for which its server holds no state."""
-        super()._forget()
-        found, servers = self._packets(), self._start.servers
-        busy = {each.end for each in found if each.kind == packets.DATA}
-        idle = [
-            each
-            for each in found
-            if each.end.owner in servers
-            and each.end not in busy
-            and each.end not in self.programs[each.end.owner].ends.keys()  # noqa: SIM118
-        ]
-        if idle:
-            self.held = [each for each in self.held if each not in idle]
-            self._remove(idle.__contains__)
 
 
 class ServedSystem(PausingSystem):
@@ -184,7 +79,7 @@ class ServedSystem(PausingSystem):
             some += [text for text, each in options.items() if each[1] is ServedChange.crash_client]
         else:
             due = [moment.timeline.event(e[2]) for e in options.values() if e[1] is Change.happen]
-            is_lull = not any(_is_request(each.packet, self._world) for each in due)
+            is_lull = not any(is_request(each.packet, self._world) for each in due)
             left_out: list[object] = [] if is_lull else [PausingChange.resume]
             # If the only client stalls as a whole, nobody is left to overtake it.
             has_one_client = len(self.states) == len(self._servers) + 1
@@ -238,13 +133,15 @@ class ServedSystem(PausingSystem):
     def detail(self, before: str, text: str, after: str) -> str:
         """Return the replies in a step, and the line of the user's code that sent its request."""
         packet: Any = self.packet_of(before, text)
-        line = packet.host if _is_request(packet, self._world) else ""
+        line = packet.host if is_request(packet, self._world) else ""
         replies = self._replies.get((before, text, after), "")
         return f"{replies and f' => {replies}'}{line and f' ({line})'}"
 
     def _packet_text(self, event: Event) -> str:
         packet: Any = event.packet
         end = packet.end
+        if is_start(packet):
+            return self._of(end.owner, BEGINS)
         if end.server not in self._servers or packet.kind != packets.DATA:
             return event.text
         kind = self._servers[end.server].machine.kind
@@ -262,7 +159,8 @@ class ServedSystem(PausingSystem):
             self._check_rest(moment)
             faults = [*self._faults(moment)]
             return [*[(ENDS, ServedChange.rest)] * bool(faults), *faults]
-        options = super()._options(moment)
+        starting = [(Change.restart, each.owner) for each in events if is_start(each.packet)]
+        options = [each for each in super()._options(moment) if each[1:] not in starting]
         return self._independent(moment, options) or options
 
     def _independent(self, moment: Moment, options: list[Any]) -> list[Any]:
@@ -283,7 +181,7 @@ class ServedSystem(PausingSystem):
         self, moment: Moment, packet: Packet, text: str, at: int
     ) -> Iterator[Any]:
         client = moment.programs[self._world.names.index(packet.end.client)]
-        if packet.end._replace(serves=False) in client.waits.spared:
+        if is_start(packet) or packet.end._replace(serves=False) in client.waits.spared:
             return
         if packet.end.owner not in self._servers:
             yield from super()._faults_of_packet(moment, packet, text, at)
@@ -294,6 +192,9 @@ class ServedSystem(PausingSystem):
     def _faults(self, moment: Moment) -> Iterator[Any]:
         for text, method, *arguments in super()._faults(moment):
             yield text, ServedChange.crash_client if method is Change.crash else method, *arguments
+
+    def _may_pause(self, local: Local, event: Event) -> bool:
+        return local.is_up or is_start(event.packet)
 
     def _leases(self, programs: dict[str, Local]) -> list[int]:
         states = [each.state for each in programs.values() if type(each) is ServerLocal]

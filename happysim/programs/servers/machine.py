@@ -177,16 +177,21 @@ class Machine:
             return live.greetings[handshake, request]
 
     def step(
-        self, state: State, given: Input, clock: Callable[[], int], draw: Callable[[int], int]
+        self, state: State, given: Input, clock: Callable[[bool], int], draw: Callable[[int], int]
     ) -> Move:
-        """Return the transition for an input. `clock` and `draw` are called only if needed."""
+        """Return the transition for an input. `clock` and `draw` are called only if needed.
+
+        `clock` is told whether the reading ticks.
+        """
         if given.event is not None and given.event.at is not None:
             move = self._move(state, given, max(state.now, given.event.at), 0)
+            if move.effect.ticks:
+                clock(True)
         else:
             move = self._move(state, given, state.now, 0)
             new = set(move.after.survey.events).difference(state.survey.events)
             if move.effect.reads_clock or any(each.at is not None for each in new):
-                move = self._move(state, given, max(state.now, clock()), 0)
+                move = self._move(state, given, max(state.now, clock(move.effect.ticks)), 0)
         if move.effect.draws > 1:
             move = self._move(state, given, move.now, draw(move.effect.draws))
         return move

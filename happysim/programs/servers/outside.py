@@ -80,7 +80,7 @@ class Relay:
                 state = self._machine.step(state, Input(end), self._now, _first).after
             return self._machine.moved(state, now)
 
-    def _now(self) -> int:
+    def _now(self, ticks: bool) -> int:
         now = time.time_ns() if self.has_real_clock else WALL_START_NS  # noqa: TID251
         return now // 1000
 

@@ -93,11 +93,11 @@ class ServerStates(States):
         given = Input(event=local.events[what]) if kind == DUE else input_of(what)
         if kind != DUE and not given.request and given.end not in local.state.survey.sessions:
             return self._step(local, local.state, [])
-        move = self.last = self.machine.step(
-            local.state, given, lambda: self.origin + scheduler.clock(True), scheduler.sample
-        )
-        if move.effect.ticks:
-            scheduler.tick()
+
+        def clock(ticks: bool) -> int:
+            return self.origin + (scheduler.stamp() if ticks else scheduler.clock(True))
+
+        move = self.last = self.machine.step(local.state, given, clock, scheduler.sample)
         for note in move.effect.notes:
             remarks = self.start.remarks
             (remarks.gaps if isinstance(note, Sampled) else remarks.fixed).add(note)

@@ -78,8 +78,8 @@ class Recorder(Scheduler):
     def clock(self, is_exact: bool) -> int:
         return int(self._answer("clock", is_exact))
 
-    def tick(self) -> None:
-        self._answer("tick")
+    def stamp(self) -> int:
+        return int(self._answer("stamp"))
 
     def port_owner(self, is_datagram: bool, port: Port) -> str:
         return str(self._answer("port_owner", is_datagram, port))

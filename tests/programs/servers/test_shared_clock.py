@@ -1,13 +1,24 @@
 """Programs and servers share one clock, and a later reading is a later time, as in a real run."""
 
+import asyncio
 import datetime as dt
+import socket
 import time
 
 import pytest
 
-from happysim import World, check, postgres_server, program, quiescent, redis_server, run_programs
+from happysim import (
+    Faults,
+    World,
+    check,
+    postgres_server,
+    program,
+    quiescent,
+    redis_server,
+    run_programs,
+)
 from tests.support.postgres import URL, needs_postgres, outcomes
-from tests.support.redis import connect, needs_redis
+from tests.support.redis import connect, needs_redis, redis
 
 psycopg = pytest.importorskip("psycopg")
 
@@ -90,10 +101,10 @@ def test_a_transaction_that_began_first_misses_a_later_row():
     assert outcomes(counts, adds, setup=JOBS) == {(each, None) for each in ("0 0", "1 0", "1 1")}
 
 
-def verdict_on(holds, *workers):
+def verdict_on(holds, *workers, faults=None):
     def scenario():
         programs = (program(f"w{at}", each) for at, each in enumerate(workers))
-        return World.of(redis_server("db"), *programs)
+        return World.of(redis_server("db"), *programs, faults=faults)
 
     return check(quiescent(scenario)(holds))
 
@@ -173,3 +184,77 @@ def test_time_counts_from_a_setup_that_has_read_a_clock(setup, worker):
 
     assert check(quiescent(lambda: World.of(*parts()))(lambda world: world["ann"].result)).holds
     assert run_programs(*parts())["ann"]
+
+
+def results_of(read, *workers, **options):
+    """Return what `read` gives for the workers' results, over all runs."""
+    found = set()
+
+    def holds(world):
+        return found.add(read(*(world[f"w{at}"].result for at in range(len(workers))))) or True
+
+    assert verdict_on(holds, *workers, **options).holds
+    return found
+
+
+def stamps_its_read():
+    return connect().get("n"), time.time()
+
+
+async def stamps_its_read_in_a_task():
+    async with redis.asyncio.Redis() as store:
+        return await asyncio.create_task(store.get("n")), time.time()
+
+
+def stamps_its_write():
+    connect().set("n", 1)
+    return time.time()
+
+
+@pytest.mark.parametrize("reader", [stamps_its_read, stamps_its_read_in_a_task])
+def test_others_can_run_between_a_reply_and_a_reading(reader):
+    found = results_of(lambda read, at: (read[0], read[1] > at), reader, stamps_its_write)
+    assert found == {(value, is_later) for value in (None, b"1") for is_later in (False, True)}
+
+
+def stamps():
+    return time.time()
+
+
+def test_the_first_readings_of_programs_come_in_any_order():
+    def order(*times):
+        return tuple(sorted(range(3), key=times.__getitem__))
+
+    assert len(results_of(order, stamps, stamps, stamps_its_write)) == 6
+
+
+@pytest.mark.parametrize("faults", [Faults(crashes=1), Faults(drops=1, duplicates=1)])
+def test_no_fault_repeats_or_loses_the_start_of_a_program(faults):
+    assert results_of(lambda *times: all(times), stamps, stamps, faults=faults) == {True}
+
+
+def test_a_program_that_listens_starts_before_its_clients():
+    def listens():
+        with socket.create_server(("", 80)) as listener:
+            began = time.time()
+            listener.accept()[0].close()
+        return began
+
+    def calls():
+        socket.create_connection(("w1", 80)).close()
+        return True
+
+    assert results_of(lambda called, _: called, calls, listens) == {True}
+
+
+def times_a_request():
+    began = time.monotonic()
+    connect().set("lease", 1, ex=30)
+    return round(time.monotonic() - began, 3)
+
+
+def test_a_pause_is_also_as_short_as_one_step_of_a_coarse_clock():
+    found = results_of(lambda took: took, times_a_request, faults=Faults(pauses=1))
+    assert found >= {0, 0.001, 1, 3600}
+    verdict = verdict_on(lambda world: True, times_a_request, faults=Faults(pauses=1))
+    assert "after a pause or a crash, clocks were read at only" in str(verdict)

@@ -17,7 +17,7 @@ from happysim.programs.http_clients import APP
 from happysim.programs.packets import RESET, Packet
 from happysim.programs.schedulers.node import Program
 from happysim.programs.schedulers.served_run import ServedRun
-from happysim.programs.servers.machine import Input, Move
+from happysim.programs.servers.machine import Input, Machine, Move
 from happysim.programs.shims.disk_image import Disk, File
 from happysim.programs.states.cancellation import cancel_text
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET, TURNS_MAX, Running
@@ -190,9 +190,10 @@ class _Recorded(ServedRun):
 
     def _serve(self, name: str, given: Input, line: str = "") -> Move:
         """Record a request to a server. The app may crash before it gets the reply."""
-        move, machine = super()._serve(name, given, line), self.servers[name].server
+        move = super()._serve(name, given, line)
+        machine: Machine = self.servers[name].server
         if self.records and (given.request or given.event):
-            replies = machine.replies_text(move.effect)
+            replies = machine.replies_text(given, move.effect)
             text = f"{machine.input_text(given)}{replies and f' => {replies}'}"
             self.steps.append((f"{text}{line and f' ({line})'}", ()))
         is_served = self.draw.crashes and self.draw.interrupted == self.requests - 1

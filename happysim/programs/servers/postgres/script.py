@@ -13,7 +13,7 @@ def run_script(sql: str, machine: Machine, state: State) -> State:
     end = End("setup~", machine.name, machine.kind.port, 0, serves=True)
     startup = wire.message(b"", wire.VERSION + b"user\0postgres\0\0")
     given = Input(end, wire.query(sql.encode()), (startup,))
-    move = machine.step(state, given, lambda: state.now, lambda outcomes: 0)
+    move = machine.step(state, given, lambda ticks: state.now, lambda outcomes: 0)
     said = dict(wire.messages(b"".join(data for _, data in move.effect.replies)))
     if wire.ERROR in said:
         fields = wire.fields_of(said[wire.ERROR])
@@ -27,4 +27,4 @@ def run_script(sql: str, machine: Machine, state: State) -> State:
             f"the setup of server {machine.name} does not finish; end its transaction with COMMIT, "
             "and remove any pg_sleep or COPY"
         )
-    return machine.step(move.after, Input(end), lambda: state.now, lambda outcomes: 0).after
+    return machine.step(move.after, Input(end), lambda ticks: state.now, lambda outcomes: 0).after

@@ -194,6 +194,22 @@ def test_a_pause_outlasts_a_heartbeat_whose_timeout_only_the_query_knows():
     assert found == {(True,), (False,)}
 
 
+def test_no_pause_is_longer_than_an_hour():
+    found = outcomes((timed, IS_STALE), setup=BEAT, faults=Faults(pauses=1))
+    assert max(took for ((_, took),) in found) == 3600
+
+
+def takes_a_lease():
+    now = time.time()
+    return run(f"update lease set until = {now + 1} where until < {now} returning true")
+
+
+def test_a_pause_can_delay_the_start_of_a_program():
+    setup = "create table lease as select 0::float8 as until"
+    found = outcomes(takes_a_lease, takes_a_lease, setup=setup, faults=Faults(pauses=1))
+    assert found == {(True, None), (None, True), (True, True)}
+
+
 # -- randomness ----------------------------------------------------------------------------------
 
 
