@@ -91,10 +91,20 @@ def is_aside() -> bool:
     frame: FrameType | None = sys._getframe(1)
     hooks = gc.callbacks
     while frame is not None and (module := frame.f_globals.get("__name__")) != _RUNNER:
-        if (hooks or is_free_module(module)) and is_free(frame):
+        if (hooks or is_free_module(module)) and is_free(frame) and not _runs_a_file(frame):
             return True
         frame = frame.f_back
     return False
+
+
+def _runs_a_file(frame: FrameType) -> bool:
+    """Return whether `frame` executes a module for a caller of `exec_module`, as Alembic is.
+
+    Unlike an import, that happens in each run.
+    """
+    if frame.f_code.co_name == "_call_with_frames_removed" and frame.f_back is not None:
+        frame = frame.f_back
+    return frame.f_code.co_name == "exec_module" and not (frame.f_back and is_free(frame.f_back))
 
 
 def driver_calling() -> str:

@@ -34,8 +34,9 @@ class Deadline:
         """Return `broken`, with a note if shrinking was cut short."""
         if not self._was_missed:
             return broken
+        what = "the search for a simpler run" if broken.minimal else "shrinking"
         note = (
-            f"shrinking stopped at the time limit of {self._seconds:g} s; "
+            f"{what} stopped at the time limit of {self._seconds:g} s; "
             "this is the shortest counterexample found so far"
         )
         return replace(broken, notes=(*broken.notes, note))

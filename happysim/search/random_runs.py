@@ -140,13 +140,12 @@ def _make_runs(
             found.waiting = number + 1
             if walks.stopped:
                 break
-            if number % _RUNS_A_TICK == 0:
-                if bounds.seconds is not None and time.perf_counter() - began > bounds.seconds:
-                    found.stopped = "seconds"
-                    break
-                if progress is not None:
-                    count()
-                    progress(found)
+            if bounds.seconds is not None and time.perf_counter() - began > bounds.seconds:
+                found.stopped = "seconds"
+                break
+            if number % _RUNS_A_TICK == 0 and progress is not None:
+                count()
+                progress(found)
     except KeyboardInterrupt:
         found.stopped = "interrupt"
     count()

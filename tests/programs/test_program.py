@@ -318,7 +318,7 @@ async def starts_a_thread():
         (spins, (), ProgramError, r"is busy-waiting \(test_program.py, line \d+, in spins\)"),
         (nests, (), ProgramError, r"re-enters its event loop.*test_program.py, line \d+, in nests"),
         (runs_a_child, (), ProgramError, r"starts a subprocess \(test_program.py"),
-        (waits_for_a_signal, (), ProgramError, r"waits for a signal \(test_program.py"),
+        (waits_for_a_signal, (), ProgramError, r"installs a signal handler \(test_program.py"),
         (opens_a_raw_socket, (), ProgramError, r"and type 3 \(test_program.py"),
         (starts_a_thread, (), DeterminismError, r"start_new_thread.*threading.Thread"),
     ],

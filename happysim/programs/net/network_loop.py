@@ -222,9 +222,9 @@ class SocketMethods(asyncio.BaseEventLoop):
     def add_signal_handler(self, *args: Any) -> None:
         if "processes" not in self.network.loop.start.allows:
             self.network.loop.refuse(
-                "waits for a signal",
-                "signals are never delivered, so use an asyncio.Event instead. To allow "
-                'installing a handler, write allows=["processes"] in World.of, the every_order '
+                "installs a signal handler",
+                "signals are never delivered, so do not wait for one. To allow "
+                'the handler, write allows=["processes"] in World.of, the every_order '
                 "mark or --every-order-option",
             )
 

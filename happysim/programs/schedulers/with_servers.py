@@ -28,6 +28,7 @@ from happysim.programs.servers.machine import Input
 from happysim.programs.servers.states import ServerLocal, ServerStates, input_of, wall_start_us
 from happysim.programs.states.local_state import Local
 from happysim.programs.states.transition_cache import States
+from happysim.programs.threads.thread import without_address
 from happysim.sandbox.intercept import surrounded
 
 
@@ -142,12 +143,16 @@ class ServedSystem(PausingSystem):
         end = packet.end
         if is_start(packet):
             return self._of(end.owner, BEGINS)
-        if end.server not in self._servers or packet.kind != packets.DATA:
+        if end.server not in self._servers:
             return event.text
         kind = self._servers[end.server].machine.kind
-        if end.serves:
-            return f"{end.client} -> {end.server}: {kind.describe(unpacked(packet.data)[1])}"
-        return f"{end.server} -> {end.client}: {kind.describe_reply(packet.data)}"
+        if packet.kind != packets.DATA:
+            text = "a reset" if packet.kind == packets.RESET else "close the connection"
+        elif end.serves:
+            text = kind.describe(unpacked(packet.data)[1])
+        else:
+            text = kind.describe_reply(packet.data)
+        return f"{end.other.owner} -> {end.owner}: {without_address(text)}"
 
     def _options(self, moment: Moment) -> list[Any]:
         programs = dict(zip(self.states, moment.programs, strict=True))

@@ -62,6 +62,14 @@ def _ident(around: Around, real: Any) -> int:
     return around.loop.threads.ident
 
 
+def _raw_ident(around: Around, real: Any) -> int:
+    """The locks of `importlib` need the real one, because a module is loaded outside the run."""
+    if is_aside():
+        return int(real())
+    note_identity(around.loop, sys._getframe(1).f_back)
+    return around.loop.threads.ident
+
+
 def _native_id(around: Around, real: Any) -> int:
     note_identity(around.loop, sys._getframe(1).f_back)
     return around.pid() + around.loop.threads.number
@@ -244,6 +252,7 @@ STAND_INS: dict[str, Callable[..., Any]] = {
     "threading:Event.is_set": _peek,
     "threading:_newname": lambda around, real, form: form % _serial(around),
     "threading:get_ident": _ident,
+    "_thread:get_ident": _raw_ident,
     "threading:get_native_id": _native_id,
     "threading:enumerate": _enumerate,
     "threading:active_count": lambda around, real: len(_enumerate(around, real)),

@@ -125,6 +125,11 @@ class Isolation:
         # An open file has no mark, and each run has a copy of it.
         files = {id(each) for each in hiding if issubclass(type(each), FILE_TYPES)} & copied
         hiding = [each for each in hiding if id(each) not in files]
+        # A run uses the original of a cache that only a wrapper holds, such as a `classmethod`.
+        self._caches = [
+            (each, each.cache_info()) for each in hiding if self._is_library_cache(each)
+        ]
+        hiding = [each for each in hiding if not self._is_library_cache(each)]
         self._marks = {
             id(each): (each, mark) for each in hiding if (mark := self._first_mark(each))
         }
@@ -144,6 +149,10 @@ class Isolation:
             and each is not threading.main_thread()
             and not is_pooled(each)
         ]
+
+    def _is_library_cache(self, value: Any) -> bool:
+        ownership = self.start.ownership
+        return type(value) is CACHED and ownership.of_module(value.__module__) is Owner.LIBRARY
 
     def _first_mark(self, value: Any) -> Any:
         name = f"`{self.reachable.names[id(value)]}`, a {type(value).__name__}"
@@ -283,6 +292,10 @@ class Isolation:
             raise self.rejection
         self.check_version()
         self._has_stepped = True
+        for cache, first in self._caches:
+            if cache.cache_info() != first:
+                package = cache.__module__.partition(".")[0]
+                self.start.remarks.fixed.add(f"some caches of {package} were shared by all runs")
         cannot = f"program {self.start.name} cannot be isolated"
         are_locks_same = [*map(call, self._lock_readers)] == self._lock_states
         for value, mark in self._other_marks if are_locks_same else self._marks.values():

@@ -10,6 +10,7 @@ import ctypes
 import os
 import sys
 import traceback
+from _thread import get_ident
 from collections.abc import Callable
 from types import FrameType
 from typing import Any, TypeVar
@@ -158,12 +159,12 @@ class Strand:
     def _main(self) -> None:
         body: Any = self._body
         self._body, self._pid = None, os.getpid()
-        FINALIZERS.finished.discard(_thread.get_ident())
+        FINALIZERS.finished.discard(get_ident())
         try:
             try:
                 body()
             finally:
-                FINALIZERS.finished.add(_thread.get_ident())
+                FINALIZERS.finished.add(get_ident())
         except BaseException as error:  # `resume` raises it.
             self._error = None if self.is_gone else error
         finally:

@@ -13,7 +13,7 @@ from typing import Any
 from happysim.programs.threads.strand import Strand
 from happysim.sandbox.stacks import variables_of
 
-# `threading.get_ident()` of the thread with number 0.
+# Added to the number of a thread for `threading.get_ident()`. The main thread keeps its real one.
 _FIRST_IDENT = 1000
 # The variables in which the workers of `concurrent.futures`, anyio and aiosqlite keep their job.
 _JOB_NAMES = ("func", "function", "fn", "task")
@@ -88,6 +88,14 @@ def is_pooled(face: threading.Thread) -> bool:
 def ident_of(number: int) -> int:
     """Return `threading.get_ident()` of the thread with `number`."""
     return _FIRST_IDENT + number if number else threading.main_thread().ident or 0
+
+
+def without_address(text: str) -> str:
+    """Replace the main thread's identifier in `text`, because it differs between processes.
+
+    Django names its savepoints after it.
+    """
+    return text.replace(str(ident_of(0)), str(_FIRST_IDENT))
 
 
 def job_name(frames: list[FrameType]) -> str:

@@ -36,6 +36,7 @@ class Caption:
     before: tuple[int, ...]  # the state of each column
     states: tuple[int, ...]  # and after the step
     late: bool
+    wraps: bool = False  # whether a long event goes on in further rows
 
     @property
     def lengths(self) -> tuple[int, int, int]:
@@ -75,7 +76,8 @@ def captions(
             notes = [e if name == step.drawn.node else f"{name}: {e}" for name, e in values]
             notes += step.notes
             texts = time + whose + step.event, "", tuple(notes), tuple(notes)
-            yield Caption(number, step.drawn if is_apart else choice, *texts, *states, False)
+            shown_as = step.drawn if is_apart else choice
+            yield Caption(number, shown_as, *texts, *states, False, step.is_request)
             continue
         drawn = f", choosing {choice.choosing}" if choice.choosing else ""
         drawn += f", reading {choice.reading}" if choice.reading else ""

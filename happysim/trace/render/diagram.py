@@ -59,7 +59,7 @@ def diagram(  # noqa: PLR0913 - each is a keyword that a user sets alone
         run: The run to draw. Processes that take no part in it are only listed below.
         title: A line above the diagram.
         width: The longest line; by default the terminal's width, or 100. Captions that do not fit
-            end in an ellipsis, and the reason at the end is wrapped.
+            end in an ellipsis. Requests to a server and the reason at the end are wrapped.
         color: Use ANSI colors.
         ascii: Use only ASCII characters.
         ending: What the last step did to the property: "broken", or "reached" for a witness.
@@ -203,21 +203,31 @@ class _Picture:
         if ends_here and (self.run.wrong is not None or self.error):
             style, flag = self._end_style, self.glyphs.flags[self._is_bad]
         gutter = f"{flag} {caption.number:>{self.digits}} "
+        first, *more = self._event_parts(caption)
         row: list[Span] = [
             (gutter, style or "dim"),
             (self._drawn(caption)[len(gutter) :].ljust(self.text - len(gutter)), style),
-            (clip(caption.event, self._event_room(caption), self.glyphs.dots), style),
+            (first, style),
             (caption.suffix, "late" if caption.late and not style else style),
         ]
         event, notes, _ = caption.lengths
+        lines = self._bare(self.glyphs.line, caption.states).ljust(self.text)
+        rows = [row, *([(lines, ""), (part, style)] for part in more)]
         if not notes:
-            return [row]
+            return rows
         if self._fits(event, notes, self.note):
             return [[*row, (" " * (self.note - event), ""), (", ".join(caption.notes), "note")]]
-        lines = self._bare(self.glyphs.line, caption.states).ljust(self.text)
         place = self.note if self.note + notes <= self.room else 2
         text = self._fit_notes(caption, self.room - place)
-        return [row, [(lines + " " * place, ""), (text, "note")]]
+        return [*rows, [(lines + " " * place, ""), (text, "note")]]
+
+    def _event_parts(self, caption: Caption) -> list[str]:
+        if caption.wraps and self.room >= _TEXT_MIN:
+            indent = " " * 4
+            return textwrap.wrap(
+                caption.event, self.room, subsequent_indent=indent, break_on_hyphens=False
+            )
+        return [clip(caption.event, self._event_room(caption), self.glyphs.dots)]
 
     def _event_room(self, caption: Caption) -> int:
         """What a narrow page leaves to the event: first its end goes, then all that follows it."""

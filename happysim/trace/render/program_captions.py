@@ -30,6 +30,8 @@ class ProgramStep(NamedTuple):
     drawn: Choice
     event: str
     notes: tuple[str, ...]
+    # Whether it is a request to a server, whose end has the reply and the user's line.
+    is_request: bool = False
 
 
 def columns_of(world: World) -> tuple[str, ...]:
@@ -61,7 +63,7 @@ def program_step(choice: Choice, before: World, after: World | None) -> ProgramS
     ):
         return None
     names = [name for each in nodes.values() for name in each.happysim_members or [each.name]]
-    drawn, picks = choice, picks_of(choice, ())
+    drawn, picks, detail = choice, picks_of(choice, ()), ""
     if node is None or choice.kind is not Kind.FIRE:
         word = "" if choice.kind is Kind.DELIVER else choice.kind.value
         event = f"{word} {_BOOKKEEPING.sub(')', choice.what)}".strip()
@@ -91,7 +93,7 @@ def program_step(choice: Choice, before: World, after: World | None) -> ProgramS
         texts += [f"logged {each.ending}" for each in now.logged if each not in was.logged]
         texts = [text.partition("\n")[0] for text in texts]
         notes += [text if name == drawn.node else f"{name}: {text}" for text in texts]
-    return ProgramStep(drawn, event, tuple(notes))
+    return ProgramStep(drawn, event, tuple(notes), bool(detail))
 
 
 def logged_in(world: World) -> list[Stack]:

@@ -78,6 +78,29 @@ def test_a_lost_update_is_found_and_reads_as_commands_with_their_lines() -> None
     assert f"GET n => nil (test_redis_search.py, line {line}" in show(verdict)
 
 
+def test_a_health_check_is_part_of_the_handshake() -> None:
+    def pings():
+        assert not connect(health_check_interval=25).ping()
+
+    assert len(verdict_on(program("ann", pings)).schedule) == 2
+
+
+def test_a_long_command_is_wrapped_and_keeps_its_reply() -> None:
+    def sets():
+        assert not connect().mset({f"key{each}": "x" * 9 for each in range(4)})
+
+    words = show(verdict_on(program("ann", sets)), width=60).split()
+    assert {"key3", "=>", "OK", "sets)"} <= set(words[: words.index("broken:")])
+
+
+def test_a_step_does_not_name_the_address_of_the_main_thread() -> None:
+    def sets():
+        assert not connect().set(f"s{threading.get_ident()}", 1)
+
+    verdict = verdict_on(program("ann", sets))
+    assert "SET s1000 1" in show(verdict)
+
+
 def test_watch_fixes_it() -> None:
     assert verdict_on(*pair(adds_watching), holds=is_count(2)).holds
 

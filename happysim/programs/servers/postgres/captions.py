@@ -106,7 +106,7 @@ def of_request(request: bytes) -> str:
     texts, parsed = [], dict[bytes, Parse]()
     for kind, body in found:
         if kind in (wire.QUERY, wire.DEFERRED):
-            texts.append(_statement(body[:-1]) or "an empty query")
+            texts.append(_statement(body[:-1]) or "ping (an empty query)")
         elif kind in (wire.PARSE, wire.REMINDER):
             statement = Parse.of(body)
             parsed[statement.name] = statement

@@ -10,6 +10,7 @@ import re
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from itertools import groupby
 
 from happysim.model.unexplored import Sampled
 from happysim.programs.engine import Event, ServerError
@@ -37,6 +38,7 @@ _NUMBERED_CODES, _NOT_YET_CODE = (b"40001", b"40P01", b"55P03", b"57014"), b"550
 _PREPARES = wire.PARSE + wire.DESCRIBE + wire.FLUSH + wire.SYNC
 # A waiting request is interrupted so often, before the whole server is restarted instead.
 _INTERRUPTS_MAX = 4
+_JOINT_BEGIN = "nothing came between a BEGIN that psycopg sent by itself and the next statement"
 _NOTES = {
     bootstrap.UNIQUE: "PostgreSQL's UUIDs were unique, and only one value was tried for each",
     bootstrap.RANDOM: Sampled("PostgreSQL's random() was called, and only one seed was tried"),
@@ -218,6 +220,7 @@ class Database:
             session.is_timed = (self.keeps_time or self.catalog.has_times) and not session.is_idle
             outcome.reads_clock |= session.is_timed
             outcome.ticks |= session.is_timed
+            outcome.notes += [_JOINT_BEGIN] * bool(begin and session.is_timed)
         if backend.rest is Rest.LOCKED and has_locks:  # It may become part of a deadlock.
             outcome.reads_clock = session.is_wait_timed = True
         outcome.kind = self._kind(session, sql, said, is_read, was_open)
@@ -270,7 +273,7 @@ class Database:
                 f"a request sets {min(traits.unread_timeouts)} to a computed value, and then "
                 "waits; set it in a statement of its own, or to a constant"
             )
-        self._reply(session, shown)
+        self._reply(session, _with_sorted_rows(shown) if traits and traits.is_unordered else shown)
 
     def _report(self, session: Session, code: bytes) -> None:
         if code in _NOTES:
@@ -367,6 +370,11 @@ class Database:
         for code in (wire.fields_of(body)[b"C"] for kind, body in said if kind == wire.NOTICE):
             if code in bootstrap.CODES:
                 self._report(session, code)
+
+
+def _with_sorted_rows(said: list[wire.Message]) -> list[wire.Message]:
+    runs = groupby(said, lambda each: each[0] == wire.ROW)
+    return [each for are_rows, run in runs for each in (sorted(run) if are_rows else run)]
 
 
 def _ends_transaction(said: list[wire.Message]) -> bool:

@@ -47,6 +47,8 @@ BEGIN = re.compile(r"\s*(begin|start\s+transaction)[a-z\s,]*;?\s*", _FLAGS)
 SELECT = re.compile(r"\s*select\b", _FLAGS)
 CONSTANT = re.compile(r"\s*(select|show)\b(?!.*\b(from|table)\b)", _FLAGS)
 _READ = re.compile(r"\s*(select|show|commit|rollback|savepoint|release)\b[^;]*;?\s*", _FLAGS)
+_SYSTEM_TABLE = re.compile(r"\b(information_schema|(from|join)\s+(pg_catalog\.)?pg_\w+)\b", _FLAGS)
+_ORDERED = re.compile(r"\border\s+by\b", _FLAGS)
 _NOT_READ = re.compile(r"\b(for|into|chain|prepared)\b", _FLAGS)
 
 _OUTSIDE = "it would act outside the private server"
@@ -96,6 +98,8 @@ class Traits(NamedTuple):
     changes_cluster: bool
     listens: bool
     is_read: bool
+    # Whether the order of its rows may depend on the DDL of earlier runs.
+    is_unordered: bool
     isolation: Isolation
     custom_settings: frozenset[str]
     timeouts: frozenset[tuple[str, int]]
@@ -125,6 +129,7 @@ def traits_of(sql: str, values: str, definitions: str) -> Traits:
         changes_cluster=bool(_SHARED_DDL.search(f"{code};{definitions}")),
         listens=changes_session and "listen" in WORD.findall(lower),
         is_read=not definitions and _is_read(sql),
+        is_unordered=bool(_SYSTEM_TABLE.search(code)) and not _ORDERED.search(code),
         isolation=isolation_in(lower),
         custom_settings=frozenset(each.replace('"', "").lower() for each in names),
         timeouts=timeouts,

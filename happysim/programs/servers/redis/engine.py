@@ -109,7 +109,10 @@ class Redis(RedisProtocol):
 
     def greet(self, handshake: Handshake, request: bytes) -> bytes | None:
         command = resp.commands_of(request)[0]
-        if commands.name_of(command) not in commands.HANDSHAKE:
+        # A health check comes before the client names its library. A later PING is the user's.
+        is_early = not any(b"PING" in each or b"SETINFO" in each for each in handshake)
+        is_check = is_early and command == (b"PING",)
+        if not is_check and commands.name_of(command) not in commands.HANDSHAKE:
             return None
         session = Session(self._server.connect(_SOCKET), handshake)
         with session.sock:

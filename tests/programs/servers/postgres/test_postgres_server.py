@@ -300,6 +300,16 @@ def test_state_that_no_reply_has_shown_keeps_states_apart(kind):
     assert {each[0] for each in found} == {0, 1}
 
 
+def test_the_rows_of_a_system_table_do_not_depend_on_earlier_runs():
+    def names(sql):
+        with psycopg.connect(URL) as db:
+            return tuple(each for (each,) in db.execute(sql))
+
+    sql = "select column_name::char(2) from information_schema.columns where table_name = 'wallet'"
+    assert outcomes((names, sql)) == {(("co", "id"),)}
+    assert outcomes((names, f"{sql} order by 1 desc")) == {(("id", "co"),)}
+
+
 def test_ddl_in_programs_is_undone_between_runs():
     creates = run, "create table made (by text)", "drop table wallet"
     assert outcomes(creates, (run, "table wallet")) == {(None, 1), (None, "42P01")}
