@@ -44,7 +44,7 @@ def redis_server(
 
     happysim starts a private server on a Unix socket in a temporary folder, and removes both when
     it exits. It never connects to an existing server: redis-py reaches this one whatever its URL
-    says, and programs see `REDIS_URL`. If a world has several, a host name selects one.
+    says, and programs see `REDIS_URL`. If a world has several, use their names as host names.
 
     A search explores the order of commands. `Faults` adds lost requests and replies (`drops`),
     clients that crash, and clients that stall past a lease (`pauses`). TTLs and blocking timeouts
@@ -85,8 +85,8 @@ def postgres_server(
     happysim starts a private server on a Unix socket in a temporary folder, and removes both when
     it exits. It never connects to an existing server: psycopg, psycopg2, asyncpg and SQLAlchemy
     reach this one whatever their URL says, and programs see `DATABASE_URL`. If a world has
-    several, a host name selects one. Each has one database. A user name that is not one of its
-    roles stands for the superuser, and passwords and TLS options are ignored.
+    several, the host name must be one of theirs. Each has one database. A user name that is not
+    one of its roles stands for the superuser, and passwords and TLS options are ignored.
 
     A search explores the order of requests, and which waiter gets a released lock. A request is
     atomic except where it waits, even if it has several statements or calls a function. `Faults`

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import itertools
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -17,6 +19,7 @@ from happysim import (
     check,
     explore,
     on,
+    program,
     quiescent,
     reachable,
     step_always,
@@ -162,6 +165,13 @@ def test_ctrl_c_and_time_end_a_random_search() -> None:
 
     assert "interrupted" in str(check(fine, by=uniform(1, runs=99), progress=interrupt))
     assert "time ran out" in str(check(fine, by=uniform(1, runs=99), seconds=1e-9))
+
+
+def test_the_time_limit_is_checked_after_each_run(monkeypatch) -> None:
+    clock = SimpleNamespace(perf_counter=itertools.count(step=100).__next__)
+    monkeypatch.setattr("happysim.search.random_runs.time", clock)
+    prop = always(lambda: World.of(program("idle", lambda: None)))(lambda world: True)
+    assert "in 3 random runs" in str(check(prop, by=uniform(1, runs=99), seconds=250))
 
 
 @pytest.mark.parametrize("bad", [{"runs": 0}, {"steps": 0}, {"runs": -1}, {"runs": 1.5}], ids=str)

@@ -198,7 +198,7 @@ class Socket(socket.socket):
 
     def _switch(self) -> None:
         # A driver's requests are events themselves.
-        threads, is_driver = self.network.loop.threads, self.network.server_for() is not None
+        threads, is_driver = self.network.loop.threads, bool(self.network.servers_of_caller())
         if threads.current is not None and threads.current is not threads.host and not is_driver:
             threads.switch_before_io()
 

@@ -94,15 +94,27 @@ class Network:
             f'add a stub server to the world with program("{host}", ...)',
         )
 
-    def server_for(self, host: Any = None, port: Port = 0) -> str | None:
-        """Return the real server whose driver is calling, or else the one whose `port` this is."""
+    def servers_of_caller(self) -> list[str]:
+        """Return the real servers whose driver is calling."""
         servers = self.loop.start.servers
-        if not servers:
-            return None
-        caller = driver_calling()
-        found = [name for name, each in servers.items() if caller in each.kind.drivers]
-        found = found or [name for name, each in servers.items() if each.kind.port == port]
-        return host if host in found else next(iter(found), None)
+        caller = driver_calling() if servers else ""
+        return [name for name, each in servers.items() if caller in each.kind.drivers]
+
+    def server_for(self, host: Any, port: Port = 0) -> str | None:
+        """Return the real server whose driver is calling, or else the one whose `port` this is."""
+        servers = self.loop.start.servers.items()
+        found = self.servers_of_caller() or [name for name, e in servers if e.kind.port == port]
+        return self.one_of(found, host) if found else None
+
+    def one_of(self, servers: list[str], host: Any) -> str:
+        """Return the one among some real `servers` of one kind that `host` stands for."""
+        if host in servers or not servers[1:]:
+            return str(host) if host in servers else servers[0]
+        title = self.loop.start.servers[servers[0]].kind.title
+        self.loop.refuse(
+            f"connects to {title} by an address that does not say to which server",
+            f"the world has several {title} servers, so use {' or '.join(servers)} as the host",
+        )
 
     def find(self, host: Any, port: Port, is_datagram: bool) -> str:
         """The program at an address. The loopback leads to whoever has that port."""

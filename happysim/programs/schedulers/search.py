@@ -151,7 +151,8 @@ class System(Control):
             event = timeline.event(at)
             name, start = event.owner, self.states[event.owner].start
             if not event.is_timer:
-                self._arrivals.add(name)
+                if event.packet is None or event.packet.end.server not in start.servers:
+                    self._arrivals.add(name)
                 if busy and (moment.burst.overlaps >= start.overlaps or programs[name].has_rung):
                     continue
             elif not start.reorders_timers and _is_behind(moment, at):

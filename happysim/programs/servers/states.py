@@ -76,7 +76,8 @@ class ServerStates(States):
     def __init__(self, start: Start, origin: int) -> None:
         super().__init__(start)
         self.machine: Machine = start.server
-        self.origin, self.initial = origin, self.machine.initial(origin)
+        self.origin: int = origin
+        self.initial: State = self.machine.initial(origin)
         # The last move, and all since `taken` was set.
         self.last: Move | None = None
         self.moves: list[Move] = []

@@ -25,7 +25,7 @@ from typing import Any
 
 from happysim.programs.errors import ProgramError, StartAgain
 from happysim.programs.shims.postgres import asyncpg, libpq, psycopg, psycopg2
-from happysim.programs.shims.postgres.link import server_of
+from happysim.programs.shims.postgres.link import servers_of
 from happysim.programs.shims.postgres.versions import KNOWN, check_version
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
 from happysim.sandbox.cpython import mutable
@@ -92,7 +92,7 @@ def _guarded_loop() -> Any:
 def _served_loop() -> Any:
     """Return the loop of the program that this thread runs, if its world has PostgreSQL."""
     around: Any = here.surroundings
-    return around.loop if type(around) is Around and server_of(around.loop) else None
+    return around.loop if type(around) is Around and servers_of(around.loop) else None
 
 
 def _reject(loop: Any, call: str) -> None:

@@ -287,6 +287,13 @@ def test_a_host_name_selects_one_of_two_servers() -> None:
     assert verdict_on(redis_server("other"), program("ann", writes_to_both), holds=holds).holds
 
 
+@pytest.mark.parametrize("address", [{"port": 6380}, {"unix_socket_path": "/nowhere/redis"}])
+def test_an_address_that_names_neither_of_two_servers_is_rejected(address) -> None:
+    ann = program("ann", lambda: redis.Redis(**address).get("n"))
+    with pytest.raises(ProgramError, match=r"several Redis servers.*other or db"):
+        verdict_on(redis_server("other"), ann)
+
+
 PROPERTY = """
 import redis
 from happysim import *

@@ -13,7 +13,7 @@ from typing import Any
 
 from happysim.programs.heap.fingerprint import Opaque, tell_by
 from happysim.programs.net.server_link import ServerEndpoint
-from happysim.programs.shims.postgres.link import Link, served, server_of
+from happysim.programs.shims.postgres.link import Link, served, server_at
 from happysim.programs.shims.postgres.versions import check_version, is_known
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
 from happysim.sandbox.cpython import attributes_of
@@ -28,7 +28,7 @@ def _arguments(around: Around, real: Any, **given: Any) -> Any:
     check_version(around.loop, "asyncpg")
     addresses, parameters, config = real(**given | {"ssl": False, "direct_tls": False})
     host = addresses[0][0] if isinstance(addresses[0], tuple) else None
-    return [(server_of(around.loop, host), 5432)], parameters, config
+    return [(server_at(around.loop, host), 5432)], parameters, config
 
 
 def _connection_made(around: Around, real: Any, protocol: Any, transport: Any) -> None:

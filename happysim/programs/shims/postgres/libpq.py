@@ -22,7 +22,7 @@ from happysim.programs.blame import rejection
 from happysim.programs.frames import callers, package_of
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.net.endpoint import Endpoint
-from happysim.programs.shims.postgres.link import Link, server_of
+from happysim.programs.shims.postgres.link import Link, server_at
 from happysim.programs.shims.postgres.versions import KNOWN, check_version
 from happysim.programs.threads.strand import Gone
 from happysim.programs.threads.thread import Wait
@@ -161,7 +161,7 @@ class Call:
 
     def _getaddrinfo(self) -> int:
         host = ctypes.string_at(self.args[0]).decode(errors="replace") if self.args[0] else None
-        return _resolve(self.args, [*self.loop.start.servers].index(server_of(self.loop, host)))
+        return _resolve(self.args, [*self.loop.start.servers].index(server_at(self.loop, host)))
 
     def _socket(self) -> int:
         for package in KNOWN.keys() & map(package_of, callers()):
@@ -179,7 +179,7 @@ class Call:
         number = address.partition(_SERVER_AT)[2].partition(b"\0")[0]
         by_number = {b"%d" % at: name for at, name in enumerate(self.loop.start.servers)}
         endpoint = self._endpoint()
-        self.loop.network.connect_server(endpoint, server_of(self.loop, by_number.get(number)))
+        self.loop.network.connect_server(endpoint, server_at(self.loop, by_number.get(number)))
         Link.of(endpoint)
 
     def _getsockname(self) -> None:

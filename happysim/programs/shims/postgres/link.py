@@ -30,18 +30,23 @@ _INTRODUCTION = re.compile(
 _BEGUN = wire.joined([(wire.COMPLETE, b"BEGIN\0"), (wire.READY, wire.IN_TRANSACTION)])
 
 
-def server_of(loop: Any, host: object = None) -> str | None:
-    """Return the PostgreSQL server called `host`, or else the first one in the world, or None."""
-    servers = loop.start.servers
-    found = [name for name, each in servers.items() if "psycopg" in each.kind.drivers]
-    return str(host) if host in found else next(iter(found), None)
+def servers_of(loop: Any) -> list[str]:
+    """Return the names of the world's PostgreSQL servers."""
+    return [name for name, each in loop.start.servers.items() if "psycopg" in each.kind.drivers]
+
+
+def server_at(loop: Any, host: object) -> str:
+    """Return the PostgreSQL server that `host` stands for."""
+    return str(loop.network.one_of(servers_of(loop), host))
 
 
 def served(owner: Any, name: str, instead: Callable[..., Any]) -> None:
     """Install a shim, as `stand_in` does, for the programs whose world has PostgreSQL."""
 
     def call(around: Any, real: Any, /, *args: Any, **how: Any) -> Any:
-        return instead(around, real, *args, **how) if server_of(around.loop) else real(*args, **how)
+        if not servers_of(around.loop):
+            return real(*args, **how)
+        return instead(around, real, *args, **how)
 
     stand_in(owner, name, call)
 

@@ -14,7 +14,7 @@ from typing import Any, cast
 
 from happysim.programs.heap.fingerprint import Opaque, tell_by
 from happysim.programs.shims.postgres import libpq
-from happysim.programs.shims.postgres.link import Link, served, server_of
+from happysim.programs.shims.postgres.link import Link, served, servers_of
 from happysim.programs.shims.postgres.versions import is_known
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
 from happysim.programs.threads.thread import Wait
@@ -53,7 +53,7 @@ def _locking(real: Any) -> Any:
 
     def method(owner: Any, /, *args: Any, **how: Any) -> Any:
         around: Any = here.surroundings
-        if type(around) is not Around or not server_of(around.loop):
+        if type(around) is not Around or not servers_of(around.loop):
             return real(owner, *args, **how)
         return _locked(around, real, owner, args, how)
 

@@ -448,3 +448,11 @@ def test_a_search_goes_back_less_often_than_it_computes_a_step(monkeypatch):
     workers = [(run, "begin", ADDS.format(each), logs(each), "commit") for each in (1, 2)]
     assert outcomes(*workers) == {(None, None)}
     assert calls.count("restore") < 0.7 * calls.count("survey")
+
+
+@pytest.mark.parametrize("url", ["host=neither.invalid", "host=/nowhere port=5433"])
+def test_an_address_that_names_neither_of_two_servers_is_rejected(url):
+    servers = postgres_server("one"), postgres_server("two")
+    ann = program("ann", lambda: psycopg.connect(url).close())
+    with pytest.raises(ProgramError, match=r"several PostgreSQL servers.*one or two"):
+        check(always(lambda: World.of(*servers, ann))(lambda world: True))
