@@ -147,6 +147,21 @@ class ServedChange(PausingChange):
             if is_due and self.is_alone(reply):
                 self.happen(flying.index(reply))
 
+    def serve_handshakes(self) -> None:
+        """Serve the queries by which a framework gets to know a server, if they take no time."""
+        while not (self._is_busy or self.unstarted) and (due := self._prompt_requests()):
+            packet: Any = self.timeline.event(due[0]).packet
+            server: Any = self.states[packet.end.server]
+            last = server.last
+            self.happen(due[0])
+            server.last = last
+
+    def _prompt_requests(self) -> list[int]:
+        prompt = [end for each in self.programs.values() for end in each.waits.prompt]
+        events = enumerate(self.timeline.events if prompt else ())
+        found = [at for at, each in events if each.packet and each.packet.end in prompt]
+        return [at for at in found if not self.timeline.bound(at, 0)]
+
     def _may_drop(self, reply: Packet) -> bool:
         return self._has("drops") and reply.end not in self.programs[reply.end.client].waits.spared
 
@@ -156,7 +171,8 @@ class ServedChange(PausingChange):
         start, local = self.states[name].start, self.programs[name]
         may_crash = self._has("crashes") and name in start.faults.crashable
         may_stall = self._has("pauses") and local.waits.reads_clock
-        if may_crash or may_stall or start.cuts or start.cancels or self._has("partitions"):
+        may_fail = may_crash or may_stall or start.cuts or start.cancels or self._has("partitions")
+        if may_fail and reply.end.other not in local.waits.prompt:
             return False
         on_link = [each for each in self._packets() if each.end in (reply.end, reply.end.other)]
         is_pipelined = any(is_request(each, start) for each in on_link)

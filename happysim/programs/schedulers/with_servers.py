@@ -121,6 +121,10 @@ class ServedSystem(PausingSystem):
                     replies = each.machine.replies_text(each.last.given, each.last.effect)
                     self._replies[name, text, reached] = replies
 
+    def _reached(self, change: Any) -> Reached:
+        change.serve_handshakes()
+        return super()._reached(change)
+
     def _compute_ahead(self, reached: Reached) -> None:
         for name, each in self._servers.items():
             if each.last is not None and each.machine.is_at(each.last.after):

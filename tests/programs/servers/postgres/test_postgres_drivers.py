@@ -13,7 +13,7 @@ from contextlib import closing, suppress
 
 import pytest
 
-from happysim import World, check, no_deadlock, program
+from happysim import Faults, World, always, check, no_deadlock, program, show
 from happysim.programs.errors import ProgramError
 from properties.sizes import sized
 from tests.support.postgres import URL, needs_postgres, outcomes, world_of
@@ -390,3 +390,15 @@ async def poll_a_pool():
 @pytest.mark.parametrize("worker", [(poll, psycopg.connect), (poll, psycopg2.connect), poll_a_pool])
 def test_a_polling_loop_has_finitely_many_states(worker):
     assert outcomes(worker, log_once) == {(None, None)}
+
+
+@pytest.mark.parametrize("faults", [None, Faults(crashes=1)])
+def test_sqlalchemys_first_queries_are_no_steps(faults):
+    def asks():
+        engine = sqlalchemy.create_engine(URL.replace("://", "+psycopg://"))
+        with engine.connect() as db:
+            assert not db.scalar(sqlalchemy.text("select 7"))
+
+    verdict = check(always(lambda: world_of(asks, faults=faults))(lambda world: True))
+    assert "select 7 => (7)" in show(verdict)
+    assert "version()" not in show(verdict)
