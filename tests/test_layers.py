@@ -67,7 +67,7 @@ ORDERS = {
     "programs": [
         "config errors frames packets pending",
         "blame engine heap scheduler tasks",
-        "clock",
+        "clock misplaced",
         "threads timers",
         "other_loop",
         "loop",

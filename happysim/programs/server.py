@@ -16,7 +16,7 @@ from happysim.programs.errors import StartAgain
 from happysim.programs.program import Program, program
 from happysim.programs.schedulers.served_run import ServedRun
 from happysim.programs.servers.machine import Machine, State
-from happysim.programs.servers.outside import patch_sockets, relay_of
+from happysim.programs.servers.outside import guard_drivers, relay_of
 from happysim.programs.servers.postgres.engine import Postgres
 from happysim.programs.servers.postgres.script import run_script
 from happysim.programs.servers.redis.engine import Redis
@@ -125,6 +125,11 @@ def postgres_server(
     return server(Postgres, name, setup, latency)
 
 
+# `Scenario` calls these before a function that names them, which may use a driver first.
+vars(redis_server)["happysim_before_scenario"] = partial(guard_drivers, Redis)
+vars(postgres_server)["happysim_before_scenario"] = partial(guard_drivers, Postgres)
+
+
 def server(
     kind: type[Engine],
     name: str,
@@ -141,7 +146,7 @@ def server(
         made = program(name, _no_code, latency=latency, daemon=True, overlaps=0)
     except ProtocolError as error:
         raise ProtocolError(f"{kind.function}: {error}") from None
-    patch_sockets()
+    guard_drivers(kind)
     caller = sys._getframe(2).f_globals.get("__name__")
 
     def prepare(machine: Machine, state: State) -> State:

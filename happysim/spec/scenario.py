@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import importlib
 import inspect
+import sys
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
+from types import FunctionType
 from typing import Any, Protocol, TypeVar
 
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.external_control import one_scenario
 from happysim.model.node import IN_TIME
+from happysim.sandbox.cpython import names_in
 from happysim.sandbox.intercept import Reach, Surroundings, surrounded, watch
 from happysim.worlds.program_forms import in_form
 from happysim.worlds.renumber import loosened, renumber, with_faults
@@ -118,6 +121,20 @@ class _Noted(Surroundings):
         self.kinds.add(reach.kind)
 
 
+def _announcements(function: Any) -> Iterator[Callable[[], None]]:
+    """Yield the `happysim_before_scenario` of our functions that `function` or its helpers name."""
+    package, functions = sys.modules["happysim"], [function] * (type(function) is FunctionType)
+    for each in functions:
+        if announce := vars(each).get("happysim_before_scenario"):
+            yield announce
+        elif each.__globals__ is function.__globals__:
+            names = names_in(each.__code__)
+            named = [each.__globals__.get(name) for name in names]
+            if any(value is package for value in named):
+                named += [getattr(package, name) for name in names if name in package.__all__]
+            functions += {e for e in named if type(e) is FunctionType and e not in functions}
+
+
 @dataclass(frozen=True)
 class Scenario:
     """A function that creates the initial state, together with its arguments.
@@ -216,6 +233,8 @@ class Scenario:
         watch()
         noted = _Noted()
         with one_scenario():
+            for announce in _announcements(self.function):
+                surrounded(noted, announce)
             made = surrounded(noted, partial(self.function, **dict(self.arguments)))
         vars(self)["is_drawn"] = "chance" in noted.kinds
         worlds = made if isinstance(made, Mapping) else {"": made}

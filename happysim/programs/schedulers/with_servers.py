@@ -61,6 +61,7 @@ class ServedSystem(PausingSystem):
         self._origin = wall_start_us(list(starts))
         super().__init__(starts, renumbers)
         self._servers = {n: e for n, e in self.states.items() if type(e) is ServerStates}
+        self.servers = starts[0].servers
         # By state, choice and next state, or "" for any: the replies in that step.
         self._replies: dict[tuple[str, str, str], str] = {}
 

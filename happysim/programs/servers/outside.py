@@ -23,6 +23,7 @@ from itertools import count
 from typing import Any
 from weakref import WeakSet
 
+from happysim.programs import misplaced
 from happysim.programs.engine import Engine, Handshake, ServerError
 from happysim.programs.frames import driver_calling, is_aside, own_caller, place
 from happysim.programs.net.addresses import HERE
@@ -33,7 +34,7 @@ from happysim.programs.shims.drivers import GUARD
 from happysim.programs.shims.libraries import lead_libraries
 from happysim.programs.states import late_imports
 from happysim.sandbox.finalizers import FINALIZERS
-from happysim.sandbox.intercept import here, surrounded, watch
+from happysim.sandbox.intercept import BEFORE_NETWORK, here, surrounded, watch
 from happysim.sandbox.virtual import WALL_START_NS
 
 _CHUNK_BYTES = 1 << 16
@@ -216,6 +217,20 @@ def _relay_of_caller() -> Relay | None:
     return next((relay_of(each) for each in _ACTIVE if package in each.drivers), None)
 
 
+def _check_caller() -> None:
+    if not LOCK._is_owned():  # type: ignore[attr-defined]
+        package = driver_calling()
+        if not any(package in each.drivers for each in _ACTIVE):
+            misplaced.check_driver(package)
+
+
+def guard_drivers(kind: type[Engine]) -> None:
+    """Keep the drivers of `kind` from real servers in the running scenario, and its properties."""
+    surrounded(None, patch_sockets)
+    surrounded(None, GUARD.guard_entries)
+    misplaced.declare(kind)
+
+
 def _connect(real: Any, sock: socket.socket, address: Any) -> Any:
     if (relay := _relay_of_caller()) is None:
         return real(sock, address)
@@ -249,6 +264,7 @@ def patch_sockets() -> None:
     """Patch the functions for good, on top of the sandbox's own patches."""
     watch()
     lead_libraries()
+    BEFORE_NETWORK.append(_check_caller)
     _patch(socket.socket, "connect", _connect)
     _patch(socket.socket, "connect_ex", _connect)
     _patch(socket.socket, "setsockopt", _set_option)

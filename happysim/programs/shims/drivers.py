@@ -24,6 +24,7 @@ from functools import cache, partial, update_wrapper
 from typing import Any
 
 from happysim.programs.errors import ProgramError, StartAgain
+from happysim.programs.misplaced import check_driver
 from happysim.programs.shims.postgres import asyncpg, libpq, psycopg, psycopg2
 from happysim.programs.shims.postgres.link import servers_of
 from happysim.programs.shims.postgres.versions import KNOWN, check_version
@@ -59,7 +60,6 @@ _DRIVERS = {
     "grpc.aio._server": "Server",
     "zmq.sugar.socket": "Socket.connect Socket.bind Socket.send Socket.recv",
 }
-_SHIMS = {"psycopg": psycopg.install, "psycopg2": psycopg2.install, "asyncpg": asyncpg.install}
 # Their threads must not wait for the GIL in an interceptor: its holder may be waiting for them.
 _THREADED = ("zmq", "grpc", "rdkafka")
 # Python's own sockets are rejected by `sandbox/intercept.py`.
@@ -179,9 +179,28 @@ def _guarded(real: Any, title: str) -> Any:
             _reject(loop, f"{title}()")
         else:
             FINALIZERS.check()
+            _check_outside(package)
         return real(*args, **how)
 
     return update_wrapper(call, real, updated=())
+
+
+def _check_outside(package: str) -> None:
+    if type(here.surroundings) is not Around and not libpq.RELAYS:
+        check_driver(package)
+
+
+def _install_psycopg() -> None:
+    """`psycopg.connect` is a method that was bound at import, so guard what it calls."""
+    module: Any = sys.modules["psycopg.connection"]
+    if (real := getattr(module, "conninfo_attempts", None)) is not None:
+
+        def attempts(*args: Any, **how: Any) -> Any:
+            _check_outside("psycopg")
+            return real(*args, **how)
+
+        module.conninfo_attempts = update_wrapper(attempts, real)
+    psycopg.install()
 
 
 def _reject_entry(module: Any, path: str) -> None:
@@ -211,6 +230,8 @@ def _reject_method(kind: type, name: str) -> None:
         setattr(kind, name, classmethod(made) if is_of_class else made)
 
 
+_SHIMS = {"psycopg": _install_psycopg, "psycopg2": psycopg2.install, "asyncpg": asyncpg.install}
+
 # -- both ----------------------------------------------------------------------------------------
 
 
@@ -227,10 +248,14 @@ class _Guard:
         self._modules = self._depth = self._holds = 0
         self._loaders: Any = None
 
-    def arm(self) -> None:
-        """Intercept all libraries, including those that are loaded before `disarm`."""
+    def guard_entries(self) -> None:
+        """Guard the entry points of the drivers that are loaded by now."""
         if len(sys.modules) != self._modules:
             self._scan()
+
+    def arm(self) -> None:
+        """Intercept all libraries, including those that are loaded before `disarm`."""
+        self.guard_entries()
         self._depth += 1
         if self._depth == 1:
             for slot, _, interceptor in self._slots:
