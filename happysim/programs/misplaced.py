@@ -16,17 +16,22 @@ from happysim.sandbox.intercept import Surroundings, here
 
 # By the surroundings in which a scenario function runs: the kinds of its servers.
 _OF_SCENARIOS = WeakKeyDictionary[Surroundings, set[type[Engine]]]()
+# The drivers of all servers that this process has declared.
+_DRIVERS: set[str] = set()
 _NOT_SENT = "it would reach the server in its URL, so nothing was sent"
 
 
 def declare(kind: type[Engine]) -> None:
     """Record that the scenario which is running, if any, has a server of `kind`."""
+    _DRIVERS.update(kind.drivers)
     if here.surroundings is not None:
         _OF_SCENARIOS.setdefault(here.surroundings, set()).add(kind)
 
 
 def check_driver(package: str) -> None:
     """Raise `ServerError` if the driver `package`, outside any program, must not connect now."""
+    if package not in _DRIVERS:
+        return
     for kind in _OF_SCENARIOS.get(here.surroundings, ()) if here.surroundings else ():
         if package in kind.drivers:
             raise ServerError(
