@@ -12,7 +12,7 @@ from functools import cache
 from types import CodeType, FrameType
 from typing import Any
 
-from happysim.programs.config import US_PER_S, microseconds, whole_milliseconds
+from happysim.programs.config import US_PER_S, microseconds, whole_milliseconds, without_ticks
 from happysim.programs.frames import package_of
 from happysim.programs.scheduler import UNSCHEDULED
 from happysim.sandbox.stacks import variables_of
@@ -156,4 +156,5 @@ class Clock:
             now = self._loop.scheduler.clock(is_exact)
             # An exact reading fixes the time for rough readers too.
             self.answers |= dict.fromkeys({False, is_exact}, now)
-        return self.answers[is_exact] + self._ticks
+        now = self.answers[is_exact] + self._ticks
+        return without_ticks(now) if self._is_shared and not is_exact else now

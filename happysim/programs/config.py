@@ -98,3 +98,8 @@ def microseconds(delay: float) -> int:
 def whole_milliseconds(delay_us: int) -> int:
     """Round a delay up, so that two which were computed from successive readings stay equal."""
     return delay_us + -delay_us % 1000
+
+
+def without_ticks(time_us: int) -> int:
+    """Round a rough reading down, so that the number of exact ones keeps no states apart."""
+    return time_us - time_us % 1000

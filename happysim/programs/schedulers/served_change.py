@@ -15,7 +15,7 @@ from typing import Any
 
 from happysim.model.unexplored import Unexplored
 from happysim.programs import packets
-from happysim.programs.config import US_PER_S, Start
+from happysim.programs.config import US_PER_S, Start, without_ticks
 from happysim.programs.engine import ServerError
 from happysim.programs.packets import End, Packet
 from happysim.programs.schedulers.branches import Branch
@@ -74,7 +74,8 @@ class ServedChange(PausingChange):
     def clock(self, is_exact: bool) -> int:
         """The clocks start after all that the setups have read."""
         servers = (each for each in self.states.values() if type(each) is ServerStates)
-        return super().clock(is_exact) + max(each.initial.now - each.origin for each in servers)
+        now = super().clock(is_exact) + max(each.initial.now - each.origin for each in servers)
+        return now if is_exact else without_ticks(now)
 
     def stamp(self) -> int:
         self._start.remarks.fixed.add(_TICKS)

@@ -258,3 +258,13 @@ def test_a_pause_is_also_as_short_as_one_step_of_a_coarse_clock():
     assert found >= {0, 0.001, 1, 3600}
     verdict = verdict_on(lambda world: True, times_a_request, faults=Faults(pauses=1))
     assert "after a pause or a crash, clocks were read at only" in str(verdict)
+
+
+def test_a_frameworks_readings_do_not_show_the_readings_of_others():
+    anyio = pytest.importorskip("anyio")
+
+    async def reads():
+        time.time()
+        return anyio.current_time()
+
+    assert len(results_of(lambda at, _: at, reads, stamps)) == 1
