@@ -98,7 +98,7 @@ def is_aside() -> bool:
 
 
 def _runs_a_file(frame: FrameType) -> bool:
-    """Return whether `frame` executes a module for a caller of `exec_module`, as Alembic is.
+    """Return whether `frame` executes a module for a caller of `exec_module`, such as Alembic.
 
     Unlike an import, that happens in each run.
     """

@@ -22,8 +22,8 @@ _NS_PER_S = 1_000_000_000
 # The wall clock starts at 2024-01-01 00:00 UTC, and UTC is the local time zone.
 WALL_START = 1_704_067_200
 WALL_START_NS = WALL_START * _NS_PER_S
-# A machine has been up for a while, so code may use 0 for "long ago". `time.monotonic()` starts at
-# 0 all the same, because saved traces and programs depend on that.
+# A machine has been up for a while, so code may use 0 for "long ago". Without a real server,
+# `time.monotonic()` starts at 0 all the same, because saved traces and programs depend on that.
 UPTIME_NS = 86_400 * _NS_PER_S
 # A draw with at most this many outcomes is enumerated.
 OUTCOMES_MAX = 64

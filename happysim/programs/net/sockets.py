@@ -108,8 +108,10 @@ class Network:
 
     def one_of(self, servers: list[str], host: Any) -> str:
         """Return the one among some real `servers` of one kind that `host` stands for."""
-        if host in servers or not servers[1:]:
-            return str(host) if host in servers else servers[0]
+        if host in servers:
+            return str(host)
+        if len(servers) == 1:
+            return servers[0]
         title = self.loop.start.servers[servers[0]].kind.title
         self.loop.refuse(
             f"connects to {title} by an address that does not say to which server",

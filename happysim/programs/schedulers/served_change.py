@@ -9,7 +9,6 @@ is therefore also an event of its own if it leads to a reading.
 
 from __future__ import annotations
 
-import copy
 from collections.abc import Callable
 from typing import Any
 
@@ -18,9 +17,7 @@ from happysim.programs import packets
 from happysim.programs.config import US_PER_S, Start, without_ticks
 from happysim.programs.engine import ServerError
 from happysim.programs.packets import End, Packet
-from happysim.programs.schedulers.branches import Branch
 from happysim.programs.schedulers.pauses import PausingChange
-from happysim.programs.schedulers.picks import Mode, Picks
 from happysim.programs.schedulers.transition import Change
 from happysim.programs.servers.states import ServerStates
 
@@ -52,7 +49,7 @@ def _has_several_clients(start: Start) -> bool:
 class ServedChange(PausingChange):
     """See the module."""
 
-    _has_stamped = False
+    _stamps = 0
 
     def crash_client(self, name: str) -> None:
         """Its requests in flight are lost, as if it had crashed just before it sent them."""
@@ -85,29 +82,16 @@ class ServedChange(PausingChange):
             self._pick_time(early, late, *(early + each for each in _RESOLUTIONS_US))
         now, at = self.clock(True), self._epoch()
         self._move(at, at, -1)
-        self._has_stamped = True
+        self._stamps += 1
         return now
 
     def _trial(self, name: str, take: Callable[[ServedChange], None]) -> ServedChange | None:
         """Return a copy after `take`, if that step of the program `name` may read the clock."""
-        trial, states = copy.copy(self), self.states[name]
-        trial.programs, trial.timeline = dict(self.programs), self.timeline.copy()
-        trial.spent, trial.held, trial.records = [*self.spent], [*self.held], []
-        trial.picks, trial._has_stamped = Picks(Branch([]), Mode()), False
-        trial.picks.drawn = self.picks.drawn
-        taken, states.taken = states.taken, None
-        try:
-            take(trial)
-        except Exception as error:
-            # What the program raises comes again when it really takes the step.
-            if not hasattr(error, "happysim_place"):
-                raise
-        finally:
-            states.taken = taken
+        trial = self._tried(name, take)
         after = trial.programs[name]
         may_read = after.waits.reads_clock or self.programs[name].waits.reads_clock
         is_open = may_read and (trial.picks.has_picked or after.is_busy)
-        return trial if trial._has_stamped or is_open else None
+        return trial if trial._stamps > self._stamps or is_open else None
 
     def _begin(self, name: str, has_crashed: bool) -> None:
         """A program that listens starts at once, because others expect that."""

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import copy
 import math
 from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
 from hashlib import blake2b
 from itertools import count
 from operator import attrgetter
-from typing import Any, TypeVar
+from typing import Any, Self, TypeVar
 
 from happysim.model.program_control import Variety
 from happysim.model.unexplored import Sampled
@@ -80,16 +81,27 @@ class Change(Scheduler):
             self._begin(name, has_crashed)
 
     def _start_picks(self) -> bool:
-        """Return whether the next program makes a pick when it starts, by trying it on a copy."""
-        picks = Picks(Branch([]), Mode())
-        trial = type(self)(self.states, self.outcome()[1], picks)
+        """Return whether the next program makes a pick when it starts."""
+        name, has_crashed = self.unstarted[0]
+        return self._tried(name, lambda each: each._begin(name, has_crashed)).picks.has_picked
+
+    def _tried(self, name: str, take: Callable[[Self], None]) -> Self:
+        """Return a copy in which the program `name` has taken a step, with the first picks."""
+        trial, states = copy.copy(self), self.states[name]
+        trial.programs, trial.timeline = dict(self.programs), self.timeline.copy()
+        trial.spent, trial.held, trial.records = [*self.spent], [*self.held], []
+        trial.picks = Picks(Branch([]), Mode())
+        trial.picks.drawn = self.picks.drawn
+        taken, states.taken = states.taken, None
         try:
-            trial._begin(*self.unstarted[0])
+            take(trial)
         except Exception as error:
-            # What the program raises comes again when it is really started.
+            # What the program raises comes again when it really takes the step.
             if not hasattr(error, "happysim_place"):
                 raise
-        return picks.has_picked
+        finally:
+            states.taken = taken
+        return trial
 
     def go_on(self, name: str) -> None:
         self._step(name, GO_ON, None)

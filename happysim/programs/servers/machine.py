@@ -181,7 +181,7 @@ class Machine:
     ) -> Move:
         """Return the transition for an input. `clock` and `draw` are called only if needed.
 
-        `clock` is told whether the reading ticks.
+        The argument of `clock` is the `Effect.ticks` of the input.
         """
         if given.event is not None and given.event.at is not None:
             move = self._move(state, given, max(state.now, given.event.at), 0)
