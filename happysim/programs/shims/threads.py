@@ -254,6 +254,7 @@ STAND_INS: dict[str, Callable[..., Any]] = {
     "threading:get_ident": _ident,
     "_thread:get_ident": _raw_ident,
     "threading:get_native_id": _native_id,
+    "_thread:get_native_id": _native_id,
     "threading:enumerate": _enumerate,
     "threading:active_count": lambda around, real: len(_enumerate(around, real)),
     "concurrent.futures.thread:ThreadPoolExecutor.__init__": _executor,

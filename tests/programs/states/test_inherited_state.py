@@ -25,6 +25,13 @@ def test_both_spellings_of_get_ident_give_the_thread_that_owns_the_locals():
     assert run_programs(program("main", idents))["main"] == (True, True)
 
 
+def test_both_spellings_of_get_native_id_agree():
+    def agree():
+        return _thread.get_native_id() == threading.get_native_id()
+
+    assert run_programs(program("main", agree))["main"]
+
+
 def test_a_thread_can_import_a_package_that_imports_itself(tmp_path, monkeypatch):
     (folder := tmp_path / "circular_package").mkdir()
     (folder / "__init__.py").write_text("import circular_package.part")
