@@ -127,7 +127,8 @@ def test_rounding_puts_no_float_ahead_of_a_later_reading():
 
 def test_workers_that_sleep_until_one_time_still_race():
     def adds_each_minute():
-        time.sleep(60 - time.time() % 60)
+        now = max(time.time_ns() for _ in range(5))
+        time.sleep(60 - now % (60 * 10**9) / 10**9)
         store = connect()
         store.set("n", int(store.get("n") or 0) + 1)
 
@@ -228,9 +229,17 @@ def test_the_first_readings_of_programs_come_in_any_order():
     assert len(results_of(order, stamps, stamps, stamps_its_write)) == 6
 
 
-@pytest.mark.parametrize("faults", [Faults(crashes=1), Faults(drops=1, duplicates=1)])
-def test_no_fault_repeats_or_loses_the_start_of_a_program(faults):
-    assert results_of(lambda *times: all(times), stamps, stamps, faults=faults) == {True}
+@pytest.mark.parametrize("faults", [Faults(crashes=1, crashable=("w0",)), Faults(duplicates=1)])
+def test_no_fault_repeats_the_start_of_a_program(faults):
+    def counts():
+        time.time()
+        return connect().incr("n")
+
+    assert results_of(lambda _, count: count, stamps, counts, faults=faults) == {1}
+
+
+def test_no_fault_loses_the_start_of_a_program():
+    assert results_of(lambda *times: all(times), stamps, stamps, faults=Faults(drops=1)) == {True}
 
 
 def test_a_program_that_listens_starts_before_its_clients():
