@@ -334,6 +334,8 @@ class Faults:
             raise ScenarioError(f"Faults(pause_max={longest!r}): give a number of seconds above 0")
         for name in ("crashes", "fills", "pauses"):
             self._check_budget(name)
+        if longest is not None and not self.pauses:
+            raise ScenarioError(f"Faults(pause_max={longest!r}) allows no pause; add pauses=1")
         if self.restarts is None:
             object.__setattr__(self, "restarts", self.crashes + self.fills)
         if self.heals is None:

@@ -50,5 +50,7 @@ def test_bad_input_is_rejected() -> None:
         Faults(pauses=-1)
     with pytest.raises(ScenarioError, match="seconds above 0"):
         Faults(pauses=1, pause_max=0)
+    with pytest.raises(ScenarioError, match="add pauses=1"):
+        Faults(pause_max=5)
     with pytest.raises(ScenarioError, match="untimed"):
         World.of(program("a", measures), Script("b", lambda: (yield)), faults=Faults(pauses=1))

@@ -10,7 +10,7 @@ from uuid import UUID
 import pytest
 
 from happysim import Faults, Unknown, World, always, check, postgres_server, program
-from happysim.errors import ScenarioError
+from happysim.errors import HappysimError, ScenarioError
 from happysim.programs.errors import ProgramError
 from happysim.programs.servers.postgres import engine
 from tests.support.postgres import URL, WALLETS, explored, needs_postgres, outcomes, world_of
@@ -412,6 +412,13 @@ def test_a_query_that_writes_fails_or_waits_is_an_error(sql, message):
 
     with pytest.raises(Exception, match=message):
         check(reads)
+
+
+def test_common_slips_get_a_remedy():
+    with pytest.raises(HappysimError, match="or SQL as one string"):
+        world_of(run, setup=["select 1"])
+    with pytest.raises(HappysimError, match=r"write \$1"):
+        world_of(run)["db"].query("select %s", 1)
 
 
 def test_a_setup_that_fails_names_its_line():
