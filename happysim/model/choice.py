@@ -329,13 +329,9 @@ class Faults:
     droppable: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
-        longest = self.pause_max
-        if longest is not None and not (type(longest) in (int, float) and 0 < longest < unlimited):
-            raise ScenarioError(f"Faults(pause_max={longest!r}): give a number of seconds above 0")
         for name in ("crashes", "fills", "pauses"):
             self._check_budget(name)
-        if longest is not None and not self.pauses:
-            raise ScenarioError(f"Faults(pause_max={longest!r}) allows no pause; add pauses=1")
+        self._check_pause_max()
         if self.restarts is None:
             object.__setattr__(self, "restarts", self.crashes + self.fills)
         if self.heals is None:
@@ -358,6 +354,13 @@ class Faults:
             _check_names("splits", self.splits)
         for side in self.splits:
             _check_names("splits", side)
+
+    def _check_pause_max(self) -> None:
+        longest = self.pause_max
+        if longest is not None and not (type(longest) in (int, float) and 0 < longest < unlimited):
+            raise ScenarioError(f"Faults(pause_max={longest!r}): give a number of seconds above 0")
+        if longest is not None and not self.pauses:
+            raise ScenarioError(f"Faults(pause_max={longest!r}) allows no pause; add pauses=1")
 
     def _check_budget(self, name: str) -> None:
         budget = getattr(self, name)
