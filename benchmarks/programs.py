@@ -26,7 +26,7 @@ from pathlib import Path
 
 from happysim import World, bfs, program, run_programs, show
 from happysim.front.reporting.replays import evidence_of
-from happysim.search.until_raised import until_raised
+from happysim.search.programs.until_raised import until_raised
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay
 from happysim.trace.searches import Effort

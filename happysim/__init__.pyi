@@ -100,16 +100,16 @@ from happysim.protocols.swim import MembershipProtocol
 from happysim.real.errors import SpawnError
 from happysim.real.spawn import spawn
 from happysim.real.spawned import Spawned
-from happysim.search.bfs import bfs
 from happysim.search.check import check, explore
-from happysim.search.delays import delays
-from happysim.search.dfs import dfs
-from happysim.search.pct import pct
-from happysim.search.portfolio import portfolio
-from happysim.search.replay import replay
 from happysim.search.schedule import Run
-from happysim.search.shrink import shrink
-from happysim.search.uniform import uniform
+from happysim.search.shrinking.shrink import shrink
+from happysim.search.strategies.bfs import bfs
+from happysim.search.strategies.delays import delays
+from happysim.search.strategies.dfs import dfs
+from happysim.search.strategies.pct import pct
+from happysim.search.strategies.portfolio import portfolio
+from happysim.search.strategies.replay import replay
+from happysim.search.strategies.uniform import uniform
 from happysim.sim.faults import Fault
 from happysim.sim.faults.disk import (
     FillDisk,

@@ -100,6 +100,11 @@ _MOVES = {
     ),
     ("spec", "spec"): "orders>linearizability",
     ("histories", "spec.linearizability"): "locks queues",
+    ("search", "search.strategies"): "bfs dfs uniform pct delays portfolio replay",
+    ("search", "search.checkpoint"): "checkpoint_file>file module_digests",
+    ("search", "search.shrinking"): "shrink shortest delayed deadline",
+    ("search", "search.programs"): "program_rounds>rounds sampling until_raised",
+    ("search", "search.runs"): "random_runs walk lazy_walk mixed_runs",
     ("search", "content.snapshots"): "monitor_copy>snapshot",
 }
 

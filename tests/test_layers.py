@@ -102,7 +102,7 @@ ORDERS = {
 }
 # What a class offers though a layer above does it: that is imported once it is asked for.
 OFFERED = {
-    ("happysim.search.mixed_runs", "happysim.sim.declared_swarm"),
+    ("happysim.search.runs.mixed_runs", "happysim.sim.declared_swarm"),
     ("happysim.worlds.history", "happysim.histories.files"),
 }
 # What only `front` may know: the test runner, the command line, the terminal and the browser.

@@ -10,14 +10,14 @@ from inspect import signature
 from typing import Any, get_args
 
 from happysim.front.options import UsageError, count, positive
-from happysim.search.bfs import bfs  # noqa: F401 - a policy registers itself; so do those below
 from happysim.search.check import group_by_scenario
-from happysim.search.delays import delays  # noqa: F401
-from happysim.search.dfs import dfs  # noqa: F401
 from happysim.search.exhaustive import Memory
-from happysim.search.pct import pct  # noqa: F401
-from happysim.search.portfolio import portfolio  # noqa: F401
-from happysim.search.uniform import uniform  # noqa: F401
+from happysim.search.strategies.bfs import bfs  # noqa: F401 - a policy registers itself; so do those below
+from happysim.search.strategies.delays import delays  # noqa: F401
+from happysim.search.strategies.dfs import dfs  # noqa: F401
+from happysim.search.strategies.pct import pct  # noqa: F401
+from happysim.search.strategies.portfolio import portfolio  # noqa: F401
+from happysim.search.strategies.uniform import uniform  # noqa: F401
 from happysim.sim.nemesis import At, Randomly
 from happysim.sim.policy import (
     Simulated,

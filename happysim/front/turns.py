@@ -10,10 +10,10 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
-from happysim.search.bfs import Bfs
-from happysim.search.dfs import Dfs
-from happysim.search.portfolio import Portfolio
-from happysim.search.random_runs import RandomRuns
+from happysim.search.runs.random_runs import RandomRuns
+from happysim.search.strategies.bfs import Bfs
+from happysim.search.strategies.dfs import Dfs
+from happysim.search.strategies.portfolio import Portfolio
 from happysim.sim.policy import Simulated
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, Sort

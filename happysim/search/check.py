@@ -17,17 +17,17 @@ from happysim.model.external_control import children_stopped
 from happysim.model.program_control import WrongMerge
 from happysim.model.unexplored import Unexplored
 from happysim.sandbox.watchdog import OutOfBudget, Watch
-from happysim.search.bfs import Bfs
 from happysim.search.covered import coverage_of, handlers_run, tracing_handlers
-from happysim.search.dfs import Dfs
 from happysim.search.exhaustive import OBJECTS_A_COLLECTION, SHARE_OF_MEMORY
 from happysim.search.external_nodes import audited, errors_traced
 from happysim.search.judged_search import Progress
 from happysim.search.liveness.policies import searches_runs, with_runs
-from happysim.search.portfolio import Portfolio
-from happysim.search.random_runs import RandomRuns
-from happysim.search.replay import Replay
-from happysim.search.sampling import with_samples
+from happysim.search.programs.sampling import with_samples
+from happysim.search.runs.random_runs import RandomRuns
+from happysim.search.strategies.bfs import Bfs
+from happysim.search.strategies.dfs import Dfs
+from happysim.search.strategies.portfolio import Portfolio
+from happysim.search.strategies.replay import Replay
 from happysim.spec.branches import Arcs
 from happysim.spec.kept_outside import ownership_of
 from happysim.spec.policy import Policy

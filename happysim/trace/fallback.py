@@ -6,9 +6,9 @@ from dataclasses import dataclass, replace
 
 from happysim.errors import HappysimError
 from happysim.search.check import explore
-from happysim.search.dfs import Dfs
-from happysim.search.portfolio import Portfolio
-from happysim.search.random_runs import RandomRuns
+from happysim.search.runs.random_runs import RandomRuns
+from happysim.search.strategies.dfs import Dfs
+from happysim.search.strategies.portfolio import Portfolio
 from happysim.sim.policy import Simulated
 from happysim.sim.runtime.event_queue import NS
 from happysim.spec.policy import Policy

@@ -19,8 +19,8 @@ from happysim.errors import CheckpointError, HappysimError
 from happysim.front.cli import main
 from happysim.kernel.contract import Plan
 from happysim.kernel.switch import VARIABLE, kernel
-from happysim.search.bfs import Bfs
 from happysim.search.judge import PropertyJudge
+from happysim.search.strategies.bfs import Bfs
 from happysim.worlds.tables import Tables
 from properties.sizes import sized, thinned
 from tests.kernel.test_kernels_agree import (
@@ -506,7 +506,7 @@ def test_a_full_disk_is_told_before_the_search_and_the_older_checkpoint_stays(
     def full(_: int) -> None:
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr("happysim.search.checkpoint_file.os.fsync", full)
+    monkeypatch.setattr("happysim.search.checkpoint.file.os.fsync", full)
     with pytest.raises(CheckpointError, match="written there: No space left on device; name a"):
         first_worlds(file)
     assert {path.name: path.read_bytes() for path in tmp_path.iterdir()} == {file.name: before}
@@ -518,7 +518,7 @@ def test_a_checkpoint_that_cannot_be_written_later_leaves_the_older_one(
     file = tmp_path / "search.checkpoint"
     first_worlds(file)
     before = file.read_bytes()
-    monkeypatch.setattr("happysim.search.bfs.check_writable", lambda _: None)
+    monkeypatch.setattr("happysim.search.strategies.bfs.check_writable", lambda _: None)
     (tmp_path / "search.checkpoint.part").mkdir()
     report = first_worlds(file)
     assert any("no checkpoint could be written: " in each for each in report.warnings)

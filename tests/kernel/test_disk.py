@@ -12,8 +12,8 @@ import pytest
 
 from happysim import Host, Node, ScenarioError, World, action, always, bfs, check, explore
 from happysim.kernel.switch import VARIABLE
-from happysim.search.bfs import Bfs
 from happysim.search.exhaustive import Memory
+from happysim.search.strategies.bfs import Bfs
 from happysim.worlds.tables import Tables
 from tests.kernel.test_native import ROOT, dials
 from tests.oracles.models import two_phase

@@ -33,9 +33,9 @@ from happysim import (
 from happysim.kernel import contract, reference
 from happysim.kernel.contract import Exploration, Numbers, Plan
 from happysim.kernel.switch import VARIABLE, kernel
-from happysim.search.delays import delays
 from happysim.search.judge import PropertyJudge
-from happysim.search.pct import pct
+from happysim.search.strategies.delays import delays
+from happysim.search.strategies.pct import pct
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, Sort
 from properties.sizes import sized

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import assume, given
 
 from happysim import bfs, explore, replay
-from happysim.search.portfolio import Portfolio
+from happysim.search.strategies.portfolio import Portfolio
 from properties.sizes import sized
 from tests.kernel.test_kernels_agree import drawn
 from tests.oracles.test_naive_agrees import Case, cases, properties

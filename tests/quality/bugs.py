@@ -11,7 +11,7 @@ import pytest
 from happysim import Choice, Kind, Property, check, explore, simulate
 from happysim.front.plugin.property_items import PropertyItem
 from happysim.front.plugin.shared_searches import searches_of
-from happysim.search.shrink import shrink
+from happysim.search.shrinking.shrink import shrink
 from happysim.spec.property import Sort
 from happysim.trace.file.record import home_of
 

@@ -6,7 +6,7 @@ import pytest
 
 from properties.sizes import sized
 
-_SHRINK = importlib.import_module("happysim.search.shrink")
+_SHRINK = importlib.import_module("happysim.search.shrinking.shrink")
 
 
 @pytest.fixture(autouse=True)

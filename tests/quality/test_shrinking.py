@@ -29,7 +29,7 @@ from happysim import (
 )
 from happysim.content.prng import Random
 from happysim.search.schedule import first_world, follow
-from happysim.search.shrink import measure
+from happysim.search.shrinking.shrink import measure
 from properties.broken import crdt, lock, raft
 from properties.sizes import sized
 
@@ -171,7 +171,7 @@ def followed(monkeypatch: pytest.MonkeyPatch) -> list[tuple[Choice, ...]]:
         found.append(run.schedule)
         return run
 
-    monkeypatch.setattr(sys.modules["happysim.search.shrink"], "follow", counted)
+    monkeypatch.setattr(sys.modules["happysim.search.shrinking.shrink"], "follow", counted)
     return found
 
 

@@ -30,7 +30,7 @@ async def main(given):
 
 clock = time.monotonic
 from happysim import World, program
-from happysim.search.until_raised import until_raised
+from happysim.search.programs.until_raised import until_raised
 
 print(until_raised(lambda: World.of(program("main", main, clock, folder="data")))[0])
 """

@@ -15,8 +15,8 @@ _NATIVE_FIRST = {
         "liveness/test_fairness.py",
         "liveness/test_monitors.py",
         "test_covered.py",
-        "test_portfolio.py",
-        "test_shrink.py",
+        "strategies/test_portfolio.py",
+        "shrinking/test_shrink.py",
     )
 }
 

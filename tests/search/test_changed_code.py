@@ -17,7 +17,7 @@ from happysim import Report, bfs, check, explore
 from happysim.errors import CheckpointError
 from happysim.kernel.switch import VARIABLE
 from happysim.search import checkpoint
-from happysim.search.bfs import Bfs
+from happysim.search.strategies.bfs import Bfs
 from tests.search.checkpoints import adding, two_syncs
 from tests.support.kernels import needs_native
 

@@ -35,8 +35,8 @@ from happysim import (
 )
 from happysim.model.choice import Kind
 from happysim.search.check import group_by_scenario
-from happysim.search.random_runs import RandomRuns
-from happysim.search.walk import Enabled, Picker
+from happysim.search.runs.random_runs import RandomRuns
+from happysim.search.runs.walk import Enabled, Picker
 from happysim.spec.policy import Policy
 from happysim.spec.scenario import Bounds
 from tests.support.nodes import Ping, fork

@@ -7,8 +7,8 @@ import pytest
 from happysim.model.choice import Faults
 from happysim.model.host import Host
 from happysim.model.node import Node, durable, on
-from happysim.search.bfs import bfs
 from happysim.search.check import check
+from happysim.search.strategies.bfs import bfs
 from happysim.smt.prove import smt
 from happysim.spec.property import Property, Sort, always
 from happysim.worlds.world import World

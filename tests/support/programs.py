@@ -7,7 +7,7 @@ from functools import partial
 
 from happysim import World, always, bfs, check, program
 from happysim.programs.loop import settle
-from happysim.search.until_raised import until_raised
+from happysim.search.programs.until_raised import until_raised
 
 
 def verdict_on(*programs, **world):

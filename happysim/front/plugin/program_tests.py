@@ -34,8 +34,8 @@ from happysim.programs.schedulers.nontermination import NeverEnds
 from happysim.programs.schedulers.single_run import run_programs
 from happysim.programs.states.instance import PytestOutcome
 from happysim.sandbox.watchdog import OutOfBudget, Watch
-from happysim.search.uniform import uniform
-from happysim.search.until_raised import until_raised
+from happysim.search.programs.until_raised import until_raised
+from happysim.search.strategies.uniform import uniform
 from happysim.sim.policy import simulated
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict

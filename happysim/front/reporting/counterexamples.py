@@ -16,7 +16,7 @@ from happysim.model.choice import Choice
 from happysim.model.external_control import children_stopped
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import first_world
-from happysim.search.shrink import shrink
+from happysim.search.shrinking.shrink import shrink
 from happysim.smt.prove import smt
 from happysim.spec.verdict import Broken, Holds, Verdict
 from happysim.trace.file.format import TraceError

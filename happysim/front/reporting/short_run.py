@@ -13,7 +13,7 @@ from fractions import Fraction
 
 from happysim.model.choice import Choice
 from happysim.search.schedule import first_world, follow
-from happysim.search.shrink import shrink
+from happysim.search.shrinking.shrink import shrink
 from happysim.sim.replay.guide import BEFALLS, Guide
 from happysim.sim.runtime.event_queue import NS
 from happysim.smt.realise import Realised, realise_schedule

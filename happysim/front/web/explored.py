@@ -17,12 +17,12 @@ from happysim.front.reporting.counterexamples import replay_command
 from happysim.front.reporting.errors_as_text import short_path
 from happysim.front.web.html_page import lasso_data, page_data
 from happysim.model.choice import Choice
-from happysim.search.bfs import Bfs
 from happysim.search.check import explore
 from happysim.search.liveness.lassos import lasso_of
 from happysim.search.run_judge import judge_of
 from happysim.search.schedule import Run, first_world, follow
-from happysim.search.shrink import shrink
+from happysim.search.shrinking.shrink import shrink
+from happysim.search.strategies.bfs import Bfs
 from happysim.sim.policy import Simulated
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.scenario import Scenario

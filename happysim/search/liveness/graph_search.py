@@ -11,7 +11,7 @@ from happysim.search.liveness.explorer import PlainExplorer, explorer_of
 from happysim.search.liveness.graph import ASKED, HOT, Path
 from happysim.search.liveness.run_search import RunSearch
 from happysim.search.liveness.walk import Walk
-from happysim.search.random_runs import RandomRuns
+from happysim.search.runs.random_runs import RandomRuns
 from happysim.spec.stopped import Stop
 from happysim.spec.verdict import Holds, Unknown, Verdict
 

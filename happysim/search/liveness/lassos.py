@@ -9,10 +9,10 @@ from typing import TypeVar
 
 from happysim.errors import NoClock, NotReproduced
 from happysim.model.choice import Choice
-from happysim.search.deadline import Deadline
 from happysim.search.liveness.space import Space
 from happysim.search.liveness.walk import HOT_STEPS, Lasso, Walk
 from happysim.search.schedule import Run, first_world, follow
+from happysim.search.shrinking.deadline import Deadline
 from happysim.spec.property import Property
 from happysim.spec.verdict import Broken, Holds
 from happysim.worlds.world import World

@@ -13,13 +13,13 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from happysim.sandbox.watchdog import ended_by_the_watch
-from happysim.search.bfs import Bfs
-from happysim.search.dfs import Dfs
 from happysim.search.liveness.graph_search import GraphSearch
 from happysim.search.liveness.run_search import RunSearch
-from happysim.search.portfolio import Portfolio
-from happysim.search.random_runs import RandomRuns
-from happysim.search.uniform import uniform
+from happysim.search.runs.random_runs import RandomRuns
+from happysim.search.strategies.bfs import Bfs
+from happysim.search.strategies.dfs import Dfs
+from happysim.search.strategies.portfolio import Portfolio
+from happysim.search.strategies.uniform import uniform
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report

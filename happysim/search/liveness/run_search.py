@@ -15,8 +15,8 @@ from happysim.search.liveness.explorer import new_graph
 from happysim.search.liveness.memory import shared_by
 from happysim.search.liveness.space import Offer, Space
 from happysim.search.liveness.walk import HOT_STEPS, Lasso, Walk
-from happysim.search.random_runs import RandomRuns
-from happysim.search.walk import Picker
+from happysim.search.runs.random_runs import RandomRuns
+from happysim.search.runs.walk import Picker
 from happysim.spec.property import Property, PropertyError
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario

@@ -12,9 +12,9 @@ import time
 from dataclasses import replace
 from typing import Any
 
-from happysim.search.bfs import bfs
 from happysim.search.check import explore
 from happysim.search.schedule import first_world, follow
+from happysim.search.strategies.bfs import bfs
 from happysim.smt.runs.answer import Answer
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Bounds, Scenario

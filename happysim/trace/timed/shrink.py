@@ -19,8 +19,8 @@ from happysim.errors import ProtocolError
 from happysim.model.choice import Choice, Kind
 from happysim.model.external_control import children_stopped
 from happysim.model.raised import is_deadlock, site_of
-from happysim.search.deadline import Deadline
 from happysim.search.schedule import first_world, follow
+from happysim.search.shrinking.deadline import Deadline
 from happysim.sim.losses import losses
 from happysim.sim.replay.guide import Trip, crashes_apart, ends_of, in_force
 from happysim.sim.runtime.event_queue import ns_of

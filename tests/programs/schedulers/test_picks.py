@@ -88,7 +88,7 @@ def test_sampling_goes_on_while_the_budget_lasts():
 
 
 def test_a_turn_is_not_a_budget_to_use_up(monkeypatch):
-    monkeypatch.setattr("happysim.search.sampling._SAMPLES", 3)
+    monkeypatch.setattr("happysim.search.programs.sampling._SAMPLES", 3)
     prop = never_raises(jitters)
     report = in_turn(lambda seconds: explore(prop.scenario, prop, seconds=seconds), None, None, 30)
     assert "3 random samples" in str(report[prop])

@@ -39,7 +39,7 @@ from happysim import (
     uniform_latency,
 )
 from happysim.errors import HandlerRaised
-from happysim.search.until_raised import until_raised
+from happysim.search.programs.until_raised import until_raised
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay as replay_trace
 from tests.programs.net.test_network import Store, ask

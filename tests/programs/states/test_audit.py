@@ -13,7 +13,7 @@ from happysim.programs.heap.fingerprint_rules import tell_by
 from happysim.programs.states.instance import Running
 from happysim.sandbox import watchdog
 from happysim.search import program_rounds
-from happysim.search.mixed_runs import MixedRuns
+from happysim.search.runs.mixed_runs import MixedRuns
 from happysim.spec.stopped import stop_in
 from tests.support.programs import arrival, verdict_on
 

@@ -14,7 +14,7 @@ from happysim.programs.states import local_state as local
 from happysim.programs.states import transition_cache as states
 from happysim.programs.states.instance import Running
 from happysim.search import program_rounds
-from happysim.search.until_raised import until_raised
+from happysim.search.programs.until_raised import until_raised
 from tests.support.programs import arrival, assert_holds, verdict_on
 
 ACTS = "ask", "post", "hurry", "sleep", "job", "race"

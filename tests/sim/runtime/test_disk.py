@@ -18,10 +18,10 @@ from happysim.model.message import message
 from happysim.model.network import ordered, unordered
 from happysim.model.node import Node, durable, on
 from happysim.model.topology import Network
-from happysim.search.bfs import bfs
 from happysim.search.check import check
 from happysim.search.schedule import follow
-from happysim.search.shrink import shrink
+from happysim.search.shrinking.shrink import shrink
+from happysim.search.strategies.bfs import bfs
 from happysim.sim.faults import Fault
 from happysim.sim.faults.disk import (
     FillDisk,

@@ -17,13 +17,13 @@ from typing import Any
 
 from happysim.errors import ScenarioError
 from happysim.kernel.contract import Exploration
-from happysim.search.bfs import Bfs
 from happysim.search.delegated import also_of_runs
 from happysim.search.exhaustive import Exhaustive
 from happysim.search.judged_search import JudgedSearch, Progress
-from happysim.search.mixed_runs import MixedRuns
-from happysim.search.program_rounds import ProgramRounds
-from happysim.search.random_runs import check_seed
+from happysim.search.programs.rounds import ProgramRounds
+from happysim.search.runs.mixed_runs import MixedRuns
+from happysim.search.runs.random_runs import check_seed
+from happysim.search.strategies.bfs import Bfs
 from happysim.spec.policy import register_policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report

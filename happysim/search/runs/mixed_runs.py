@@ -13,13 +13,13 @@ from typing import Any
 
 from happysim.errors import HappysimError
 from happysim.kernel.contract import Exploration
-from happysim.search.delays import delays
 from happysim.search.judge import Finding
 from happysim.search.judged_search import JudgedSearch
-from happysim.search.pct import pct
-from happysim.search.random_runs import RandomRuns, Schedules
+from happysim.search.runs.random_runs import RandomRuns, Schedules
 from happysim.search.schedule import follow
-from happysim.search.uniform import uniform
+from happysim.search.strategies.delays import delays
+from happysim.search.strategies.pct import pct
+from happysim.search.strategies.uniform import uniform
 from happysim.spec.property import Property
 from happysim.spec.verdict import Verdict
 from happysim.step.process import NodeProcess

@@ -14,8 +14,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from happysim.content.prng import Random
-from happysim.search.random_runs import RandomRuns, check_counts, check_seed
-from happysim.search.walk import Enabled, Picker
+from happysim.search.runs.random_runs import RandomRuns, check_counts, check_seed
+from happysim.search.runs.walk import Enabled, Picker
 from happysim.spec.policy import register_policy
 from happysim.worlds.rows import Move
 

@@ -14,10 +14,10 @@ from dataclasses import replace
 
 from happysim.kernel.contract import Exploration
 from happysim.model.unexplored import Sampled
-from happysim.search.bfs import Bfs
 from happysim.search.judged_search import Progress
-from happysim.search.random_runs import RandomRuns
-from happysim.search.uniform import uniform
+from happysim.search.runs.random_runs import RandomRuns
+from happysim.search.strategies.bfs import Bfs
+from happysim.search.strategies.uniform import uniform
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report

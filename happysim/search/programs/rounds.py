@@ -16,11 +16,11 @@ from functools import cached_property, partial
 from happysim.model.program_control import Variety
 from happysim.model.unexplored import Sampled
 from happysim.sandbox.watchdog import ended_by_the_watch
-from happysim.search.bfs import Bfs
 from happysim.search.judge import is_decided
 from happysim.search.judged_search import JudgedSearch, Progress
-from happysim.search.mixed_runs import MixedRuns
-from happysim.search.sampling import EARLY, Samples
+from happysim.search.programs.sampling import EARLY, Samples
+from happysim.search.runs.mixed_runs import MixedRuns
+from happysim.search.strategies.bfs import Bfs
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario

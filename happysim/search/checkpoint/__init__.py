@@ -7,7 +7,7 @@ A search resumes if the current code gives the same results, whatever its text:
   `within` constraint are evaluated on everything that they saw, and must give the same answers.
 
 Only the way that happysim builds states from local steps (networks, fault budgets, quiescence) is
-trusted. A change to that must raise the version in `checkpoint_file.py` and reject older versions.
+trusted. A change to that must raise the version in `file.py` and reject older versions.
 
 Version 1 does not record what the properties saw, so it requires the user's modules to be
 unchanged. happysim's own modules may differ.
@@ -22,9 +22,9 @@ from typing import Any
 
 from happysim.errors import CheckpointError
 from happysim.search import judgements
-from happysim.search.checkpoint_file import read_head
+from happysim.search.checkpoint.file import read_head
+from happysim.search.checkpoint.module_digests import digests_of_modules
 from happysim.search.judge import PropertyJudge
-from happysim.search.module_digests import digests_of_modules
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 from happysim.worlds.journal import (

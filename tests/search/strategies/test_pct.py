@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from happysim import Host, Node, ScenarioError, World, action, check, on, reachable, uniform
-from happysim.search.pct import pct
+from happysim.search.strategies.pct import pct
 from happysim.spec.policy import Policy
 from properties.sizes import sized
 from tests.support.kernels import one_kernel

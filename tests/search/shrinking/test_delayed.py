@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from happysim import Broken, Host, Node, World, always, bfs, check, message, on, replay, shrink
-from happysim.search.delayed import count_delayed
 from happysim.search.schedule import follow
+from happysim.search.shrinking.delayed import count_delayed
 
 
 @message

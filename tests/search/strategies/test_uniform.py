@@ -169,7 +169,7 @@ def test_ctrl_c_and_time_end_a_random_search() -> None:
 
 def test_the_time_limit_is_checked_after_each_run(monkeypatch) -> None:
     clock = SimpleNamespace(perf_counter=itertools.count(step=100).__next__)
-    monkeypatch.setattr("happysim.search.random_runs.time", clock)
+    monkeypatch.setattr("happysim.search.runs.random_runs.time", clock)
     prop = always(lambda: World.of(program("idle", lambda: None)))(lambda world: True)
     assert "in 3 random runs" in str(check(prop, by=uniform(1, runs=99), seconds=250))
 

@@ -11,10 +11,10 @@ from happysim.errors import NoClock
 from happysim.model.choice import BUDGETS, Choice
 from happysim.model.disk import LIES_KEPT
 from happysim.model.raised import site_of
-from happysim.search.bfs import Bfs
 from happysim.search.check import explore
-from happysim.search.deadline import Deadline
 from happysim.search.schedule import first_world
+from happysim.search.shrinking.deadline import Deadline
+from happysim.search.strategies.bfs import Bfs
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario

@@ -52,7 +52,7 @@ from happysim import (
 )
 from happysim.content.prng import Random
 from happysim.search.schedule import Run, first_world, follow
-from happysim.search.shrink import _Shrinker, measure
+from happysim.search.shrinking.shrink import _Shrinker, measure
 from happysim.spec.property import no_handler_raises
 from properties.sizes import sized, thinned
 from tests.support.kernels import one_kernel
@@ -347,7 +347,7 @@ def test_a_shorter_schedule_that_the_search_finds_is_told_too() -> None:
 
 
 SEEDS = """
-from tests.search.test_shrink import Kind, long_ones, never, shrink, thinned
+from tests.search.shrinking.test_shrink import Kind, long_ones, never, shrink, thinned
 
 for prop in thinned([never(Kind.DELIVER), never(Kind.HEAL), never(Kind.CRASH)], 3):
     (broken,) = long_ones(prop)
@@ -650,7 +650,7 @@ def test_a_monitor_that_can_be_copied_shrinks_to_the_same_with_less_effort(
         return made[-1]
 
     monkeypatch.setattr("happysim.search.run_judge.KEPT_EVERY", every)
-    monkeypatch.setattr("happysim.search.shrink.follow", counted)
+    monkeypatch.setattr("happysim.search.shrinking.shrink.follow", counted)
     found = []
     for prop in (never_ten_turns_of_an_iterator, never_ten_turns):
         made.clear()

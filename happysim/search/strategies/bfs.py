@@ -19,7 +19,7 @@ from happysim.search.checkpoint import (
     SearchIdentity,
     read,
 )
-from happysim.search.checkpoint_file import check_writable
+from happysim.search.checkpoint.file import check_writable
 from happysim.search.delegated import also_of_runs
 from happysim.search.distributed import Distributed
 from happysim.search.exhaustive import Exhaustive, Memory, check_memory, check_reduce

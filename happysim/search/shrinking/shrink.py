@@ -25,12 +25,12 @@ from happysim.errors import NotReproduced, ProtocolError
 from happysim.model.choice import Choice, Kind
 from happysim.model.external_control import children_stopped
 from happysim.model.raised import site_of
-from happysim.search.deadline import Deadline
-from happysim.search.delayed import count_delayed, less_delayed
 from happysim.search.liveness.lassos import shrink_lasso
 from happysim.search.run_judge import ResumableMonitor
 from happysim.search.schedule import Run, first_world, follow
-from happysim.search.shortest import measure, shortest
+from happysim.search.shrinking.deadline import Deadline
+from happysim.search.shrinking.delayed import count_delayed, less_delayed
+from happysim.search.shrinking.shortest import measure, shortest
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.verdict import Broken, Verdict

@@ -18,8 +18,8 @@ from happysim.kernel.switch import kernel
 from happysim.model.choice import Choice
 from happysim.search.delegated import also_of_runs
 from happysim.search.judged_search import JudgedSearch, Progress
-from happysim.search.lazy_walk import LazyWalks
-from happysim.search.walk import Picker, PlainWalks, Walks, choices_at
+from happysim.search.runs.lazy_walk import LazyWalks
+from happysim.search.runs.walk import Picker, PlainWalks, Walks, choices_at
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario

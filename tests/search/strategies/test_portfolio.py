@@ -34,8 +34,8 @@ from happysim.front.reporting.growth import growth_in
 from happysim.kernel import reference
 from happysim.kernel.switch import VARIABLE
 from happysim.search.judged_search import JudgedSearch
-from happysim.search.mixed_runs import MixedRuns
-from happysim.search.portfolio import Portfolio
+from happysim.search.runs.mixed_runs import MixedRuns
+from happysim.search.strategies.portfolio import Portfolio
 from happysim.sim.declared_swarm import DeclaredSwarm
 from happysim.spec.scenario import Bounds
 from properties.broken import craq, raft

@@ -14,7 +14,7 @@ from functools import partial
 from happysim.content.prng import Random
 from happysim.model.choice import Choice, Kind
 from happysim.model.network import Inbox
-from happysim.search.walk import Drawing, Enabled, Picker, PlainWalks
+from happysim.search.runs.walk import Drawing, Enabled, Picker, PlainWalks
 from happysim.step.local_step import Event
 from happysim.worlds.joint import JointTables
 from happysim.worlds.rows import CRASH, FREE, NOWHERE, Effect, Move, is_ignored

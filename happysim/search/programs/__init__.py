@@ -1,0 +1,1 @@
+"""The parts of a search that only scenarios with programs need."""

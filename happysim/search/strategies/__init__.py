@@ -1,0 +1,1 @@
+"""The search strategies that `by=` accepts, one module each."""
