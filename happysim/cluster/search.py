@@ -26,7 +26,7 @@ from tempfile import mkdtemp
 from happysim.cluster import files, tasks
 from happysim.cluster.executors import Workers
 from happysim.cluster.tasks import Chunk, Gathered, Job
-from happysim.kernel.contract import Exploration, Judge, Model, Numbers, Plan
+from happysim.kernel.contract import Exploration, Judge, Model, Numbers, Plan, Search
 from happysim.kernel.memory import used_mib
 from happysim.kernel.switch import native
 
@@ -52,6 +52,12 @@ class ClusterKernel:
     # Of the search that goes on, or was the last.
     found: Exploration | None = None
 
+    def start(
+        self, model: Model, starts: Sequence[Numbers], judge: Judge, plan: Plan, progress: _Progress
+    ) -> Search:
+        """Run the whole search at once, because it cannot pause between rounds."""
+        return _Ended(self.explore(model, starts, judge, plan, progress))
+
     def explore(
         self, model: Model, starts: Sequence[Numbers], judge: Judge, plan: Plan, progress: _Progress
     ) -> Exploration:
@@ -69,6 +75,19 @@ class ClusterKernel:
             self.workers.close()
             self.workers.everywhere(tasks.forget, search.job.folder)
         return found
+
+
+@dataclass(frozen=True)
+class _Ended:
+    """A `Search` that has run to its end."""
+
+    found: Exploration
+
+    def advance(self, expanded: int | None = None) -> Exploration:
+        return self.found
+
+    def finish(self) -> Exploration:
+        return self.found
 
 
 class _Search:

@@ -15,7 +15,7 @@ Numbers = tuple[int, ...]
 
 # Raised with each change of this file, or of what else Python uses of the native library: one that
 # was built for another version is refused.
-VERSION = 18
+VERSION = 19
 
 
 class Move(Protocol):
@@ -310,6 +310,33 @@ class Exploration:
     path: Callable[[int], list[Numbers]] = field(default=lambda index: [], repr=False)
 
     @property
+    def expanded(self) -> int:
+        """The number of states whose steps have all been taken."""
+        return self.worlds - self.waiting
+
+    @property
     def complete(self) -> bool:
         """True where every reachable world inside the bounds was visited."""
         return self.stopped is None and not self.depth_limited
+
+
+class Search(Protocol):
+    """A search that a kernel's `start` has begun. Pausing it changes nothing that it finds.
+
+    The time limit of its plan also runs between calls. After `finish`, or after a call has raised,
+    it must not be used again.
+    """
+
+    def advance(self, expanded: int | None = None) -> Exploration:
+        """Search until `Exploration.expanded` is at least `expanded`; return the counts so far.
+
+        It returns earlier if the search ends: no state is left, the checker has decided every
+        property, a limit is reached, or Ctrl-C is pressed. With `None` it returns only then. A
+        kernel may overshoot by any amount, so no result may depend on where it pauses.
+        """
+
+    def finish(self) -> Exploration:
+        """End the search, and return its final counts and its paths.
+
+        A search that had not ended counts as interrupted, and writes its checkpoint.
+        """

@@ -25,6 +25,7 @@ from happysim.kernel.contract import (
     Model,
     Numbers,
     Plan,
+    Search,
 )
 from happysim.kernel.memory import used_mib
 from happysim.kernel.orbits import Orbits
@@ -122,7 +123,7 @@ class _SeenOrbits(set[int]):
 
 
 class _Search:
-    """One exploration. `run` is the loop; the other methods are what it does now and then."""
+    """One exploration. `advance` is the loop; the other methods are what it does now and then."""
 
     def __init__(
         self,
@@ -257,17 +258,28 @@ class _Search:
 
     # -- the loop --------------------------------------------------------------------------------
 
-    def run(self) -> Exploration:
-        """Expand worlds until none is left or a limit is met; Ctrl-C is a limit."""
+    def advance(self, expanded: int | None = None) -> Exploration:
+        """See `Search`. It pauses only at a tick."""
+        found = self.found
         try:
-            until_tick = _WORLDS_A_TICK
-            while self.queue and self.found.stopped is None:
-                self.expand(*self.take())
-                until_tick -= 1
-                if not until_tick:
-                    until_tick = _WORLDS_A_TICK
+            self.count()
+            while self.queue and found.stopped is None:
+                if expanded is not None and found.expanded >= expanded:
+                    break
+                for _ in range(_WORLDS_A_TICK):
+                    if not self.queue or found.stopped is not None:
+                        break
+                    self.expand(*self.take())
+                else:
                     self.tick()
         except KeyboardInterrupt:
+            found.stopped = "interrupt"
+        self.count()
+        return found
+
+    def finish(self) -> Exploration:
+        """See `Search`."""
+        if self.queue and self.found.stopped is None:
             self.found.stopped = "interrupt"
         if self.nearest is not None:
             # Some worlds at the limit were met again nearer to the start.
@@ -415,6 +427,21 @@ class _Search:
         self.found.waiting = len(self.queue)
 
 
+def start(
+    model: Model,
+    starts: Sequence[Numbers],
+    judge: Judge,
+    plan: Plan | None = None,
+    progress: Callable[[Exploration], None] | None = None,
+) -> Search:
+    """Start a search that visits every state reachable from `starts`, once each.
+
+    Counts are exact, because whole states are compared even if `plan` allows fingerprints. The path
+    to each state is kept.
+    """
+    return _Search(model, starts, judge, plan or Plan(), progress)
+
+
 def explore(
     model: Model,
     starts: Sequence[Numbers],
@@ -422,9 +449,7 @@ def explore(
     plan: Plan | None = None,
     progress: Callable[[Exploration], None] | None = None,
 ) -> Exploration:
-    """Visit every world that can be reached from `starts`, once each.
-
-    Counts are exact: whole worlds are compared, not hashes, whatever the plan allows; and the way
-    to each is kept. Ctrl-C ends the search early.
-    """
-    return _Search(model, starts, judge, plan or Plan(), progress).run()
+    """Run the search of `start` to its end. Ctrl-C ends it early."""
+    search = start(model, starts, judge, plan, progress)
+    search.advance()
+    return search.finish()

@@ -17,7 +17,7 @@ VARIABLE = "HAPPYSIM_KERNEL"
 
 
 def kernel() -> Any:
-    """The kernel to use: a module with a `name` and an `explore`, as `happysim.kernel.reference`.
+    """The kernel to use: a module with `name`, `start` and `explore`, as `kernel/reference.py`.
 
     Raises `ImportError` where the native one is asked for and cannot be had.
     """

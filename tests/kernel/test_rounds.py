@@ -7,6 +7,7 @@ beside a protocol, so that one local step comes up in many worlds of a round.
 from __future__ import annotations
 
 from dataclasses import replace
+from itertools import count
 
 import pytest
 
@@ -150,6 +151,54 @@ def test_any_number_of_threads_does_what_the_reference_does(search):
         assert found_by(kernel_named("native"), replace(plan, threads=threads), **judged) == wanted
 
 
+class Pausing:
+    """A kernel whose searches pause after every 700 states, and record where they did."""
+
+    def __init__(self, kernel):
+        self.kernel, self.pauses = kernel, []
+
+    def explore(self, *arguments):
+        search = self.kernel.start(*arguments)
+        for wanted in count(700, 700):
+            explored = search.advance(wanted)
+            if explored.stopped or not explored.waiting:
+                return search.finish()
+            assert wanted <= explored.expanded < wanted + 1024
+            self.pauses.append(explored.expanded)
+
+
+@pytest.mark.parametrize("search", [*thinned(list(SEARCHES), 2), "depth first"])
+def test_pauses_change_nothing(search):
+    planned, judged = SEARCHES.get(search, ({"depth_first": True}, {}))
+    plan, native = Plan(histories=False, **planned), kernel_named("native")
+    wanted = found_by(native, plan, **judged)
+    for kernel, threads in ((reference, 1), (native, 1), (native, 3)):
+        pausing = Pausing(kernel)
+        assert found_by(pausing, replace(plan, threads=threads), **judged) == wanted
+        assert pausing.pauses
+
+
+def test_pauses_change_nothing_on_a_disk(tmp_path):
+    plan = Plan(histories=False, threads=3, disk=str(tmp_path), spill_bytes=30_000)
+    pausing = Pausing(kernel_named("native"))
+    assert found_by(pausing, plan) == found_by(pausing.kernel, plan)
+    assert pausing.pauses
+
+
+@pytest.mark.parametrize("name", ["reference", "native"])
+def test_a_search_that_is_finished_early_is_interrupted_and_keeps_its_paths(name):
+    first = adders()
+    judge = PropertyJudge(first.tables, [holds], None, False)
+    search = kernel_named(name).start(first.tables, [first.numbers], judge, Plan(histories=False))
+    assert (search.advance(0).worlds, search.advance(0).expanded) == (1, 0)
+    paused = replace(search.advance(1000))
+    assert (paused.stopped, paused.waiting > 0) == (None, True)
+    assert search.advance(1000) == paused
+    explored = search.finish()
+    assert (explored.stopped, explored.worlds) == ("interrupt", paused.worlds)
+    assert len(explored.path(explored.worlds - 1)) == explored.depth
+
+
 @pytest.mark.parametrize("search", thinned([each for each in SEARCHES if each != "interrupted"], 2))
 def test_so_does_a_search_on_a_disk_but_that_it_runs_handlers_earlier(search, tmp_path):
     planned, judged = SEARCHES[search]
@@ -166,7 +215,7 @@ def test_so_does_a_search_on_a_disk_but_that_it_runs_handlers_earlier(search, tm
 def test_worlds_that_a_round_claimed_and_never_came_to_are_met_later(memory, monkeypatch, tmp_path):
     native, file = kernel_named("native"), tmp_path / "checkpoint"
     monkeypatch.setenv(VARIABLE, "native")
-    whole, search = explore(adders, holds, by=bfs(memory)), native.explore
+    whole, search = explore(adders, holds, by=bfs(memory)), native.start
 
     def tick(found):
         if found.worlds > whole.worlds // 2:
@@ -175,7 +224,7 @@ def test_worlds_that_a_round_claimed_and_never_came_to_are_met_later(memory, mon
     def in_rounds(model, starts, judge, plan, _):
         return search(model, starts, judge, replace(plan, threads=3), None if plan.resume else tick)
 
-    monkeypatch.setattr(native, "explore", in_rounds)
+    monkeypatch.setattr(native, "start", in_rounds)
     fresh = holds.over(adders)
     assert explore(fresh.scenario, fresh, by=bfs(memory, checkpoint=file)).stopped == "interrupt"
     fresh = holds.over(adders)

@@ -48,22 +48,19 @@ mod parents;
 use std::path::PathBuf;
 
 use pyo3::exceptions::{PyIndexError, PyMemoryError, PyOverflowError, PyValueError};
-use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 
 use layout::Layout;
-use checkpoint::Saved;
-use orbits::Orbits;
 use search::{Exit, Checkpointer, Plan, Search, Stop, WORLDS_MIN};
 use seen::{Fingerprint, OutOfMemory, Whole};
 use context::Context;
 use store::{Sink, Store};
-use tables::{Exports, Tables};
+use tables::Exports;
 use parents::Parents;
 
 /// The version of the contract that this kernel was built for; see `contract.VERSION`.
-const CONTRACT: u32 = 18;
+const CONTRACT: u32 = 19;
 
 /// Worlds of any width, kept whole (`W`) or as fingerprints (`F`).
 macro_rules! worlds {
@@ -102,6 +99,9 @@ macro_rules! worlds {
 }
 
 worlds!(1 W1 F1, 2 W2 F2, 3 W3 F3, 4 W4 F4, 6 W6 F6, 8 W8 F8, 16 W16 F16, 32 W32 F32);
+
+// Declared here because it uses `with_store!`.
+mod resumable;
 
 impl Worlds {
     /// The same worlds, packed as another layout says; nothing is left here then.
@@ -199,7 +199,7 @@ impl Paths {
     }
 }
 
-/// Visits worlds until the search ends, packing them anew where a number outgrows its field.
+/// Visits worlds until the search ends or pauses, packing them anew where a number outgrows its field.
 fn drive(search: &mut Search, context: &mut Context, mut worlds: Worlds) -> (Worlds, Result<(), Stop>) {
     loop {
         let ended = with_store!(&mut worlds, store => search.run(context, store));
@@ -263,105 +263,12 @@ fn plan_of(plan: &Bound<'_, PyAny>) -> PyResult<Plan> {
     })
 }
 
-/// Visit every world that can be reached from `starts`, once each; as `reference.explore`.
-#[pyfunction]
-#[pyo3(signature = (model, starts, judge, plan=None, progress=None))]
-fn explore<'py>(
-    py: Python<'py>,
-    model: Bound<'py, PyAny>,
-    starts: Vec<Vec<i64>>,
-    judge: &Bound<'py, PyAny>,
-    plan: Option<Bound<'py, PyAny>>,
-    progress: Option<Py<PyAny>>,
-) -> PyResult<Bound<'py, PyAny>> {
-    let contract = py.import(intern!(py, "happysim.kernel.contract"))?;
-    let plan = plan.map_or_else(|| contract.getattr("Plan")?.call0(), Ok)?;
-    let histories = plan.getattr("histories")?.is_truthy()?;
-    let partitions = plan.getattr("partitions")?.is_truthy()?;
-    let found = contract.getattr("Exploration")?.call0()?;
-    let slots = starts.first().map_or(0, Vec::len).checked_sub(2);
-    let slots = slots.ok_or_else(|| PyValueError::new_err("a search needs a first world"))?;
-
-    let symmetric = plan.getattr("symmetric")?.is_truthy()?;
-    let mut orbits = if symmetric { Some(Orbits::new(&model, slots)?) } else { None };
-    let mut tables = Tables::new(model, slots, partitions, histories)?;
-    let mut packed = Vec::new();
-    for mut start in starts {
-        if !histories {
-            start[slots + 1] = 0;
-        }
-        let start: Vec<u32> = start.into_iter().map(u32::try_from).collect::<Result<_, _>>()?;
-        packed.push(tables.import(py, &start)?);
-    }
-    for start in &packed {
-        if let Some(orbits) = &mut orbits {
-            orbits.look(&mut tables, start)?;
-        }
-    }
-    let layout = layout_of(&tables.largest)?;
-    let mut context = Context::new(tables, layout);
-    let parents = Parents::new(plan.getattr("traces")?.is_truthy()?);
-    let mut saved = match plan.getattr("resume")?.extract::<Option<(PathBuf, u64)>>()? {
-        None => None,
-        Some((path, start)) => Some(Saved::open(&path, start)?),
-    };
-    if let Some(saved) = &mut saved {
-        saved.context(py, &mut context).map_err(refusal)?;
-    }
-    let plan = plan_of(&plan)?;
-    let no_memory = |_| PyMemoryError::new_err("no memory to begin a search");
-    let worlds = Worlds::new(context.layout.words, plan.fingerprints, plan.cut(), plan.threads).map_err(no_memory)?;
-    let exports = Exports::new(py, &context.tables);
-    let mut search = Search::new(exports, plan, parents, orbits, judge, progress, found.clone().unbind())?;
-
-    let (mut worlds, ended) = py.detach(|| {
-        let mut worlds = worlds;
-        let began = with_store!(&mut worlds, store => match &mut saved {
-            Some(saved) => saved.search(&mut search, &mut context, store),
-            None => search.start(&mut context, store, &packed),
-        });
-        match began {
-            // Before the first step there is nothing to keep.
-            Err(stop) => (worlds, Err((stop, true))),
-            Ok(()) => {
-                let (worlds, ended) = drive(&mut search, &mut context, worlds);
-                (worlds, ended.map_err(|stop| (stop, false)))
-            }
-        }
-    });
-    match ended {
-        Ok(()) => {}
-        Err((stop, true)) => return Err(refusal(stop)),
-        Err((stop, _)) => search.end_early(py, stop)?,
-    }
-    let bytes = with_store!(&mut worlds, store => {
-        if let Err(stop) = search.look_beyond(&mut context, store) {
-            search.end_early(py, stop)?;
-        }
-        search.report(py, search.waiting(store))?;
-        if matches!(search.stopped, Some("interrupt" | "seconds" | "memory" | "disk full" | "disk")) {
-            search.write_checkpoint(&context, store, true)?;
-        }
-        store.bytes() + search.sleep_sets.bytes_max()
-    });
-    drop(worlds);
-    if search.plan.fingerprints {
-        found.setattr("fingerprint_bits", 64)?;
-    }
-    if let Some(orbits) = &search.orbits {
-        found.setattr("in_full", orbits.in_full)?;
-    }
-    let Search { exports, parents, .. } = search;
-    let paths = Paths { context, exports, starts: packed, parents, bytes };
-    found.setattr("path", Bound::new(py, paths)?.getattr("path")?)?;
-    Ok(found)
-}
-
 #[pymodule]
 fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add("name", "native")?;
     module.add("CONTRACT", CONTRACT)?;
-    module.add_function(wrap_pyfunction!(explore, module)?)?;
+    module.add_function(wrap_pyfunction!(resumable::explore, module)?)?;
+    module.add_function(wrap_pyfunction!(resumable::start, module)?)?;
     module.add_function(wrap_pyfunction!(events::record_events, module)?)?;
     module.add_function(wrap_pyfunction!(order_search::numbering::group_rows, module)?)?;
     module.add_function(wrap_pyfunction!(order_search::numbering::number_calls, module)?)?;

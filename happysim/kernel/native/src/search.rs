@@ -134,6 +134,9 @@ pub struct Search {
     pub outside_met: bool,
     pub depth_limited: bool,
     pub stopped: Option<&'static str>,
+    /// The loop is `paused` at the first tick at which this many worlds have been expanded.
+    pub pause_at: usize,
+    pub paused: bool,
     until_tick: u32,
     memory_seen_at: Option<Instant>,
     started: Instant,
@@ -182,6 +185,8 @@ impl Search {
             outside_met: false,
             depth_limited: false,
             stopped: None,
+            pause_at: usize::MAX,
+            paused: false,
             until_tick: WORLDS_A_TICK,
             memory_seen_at: None,
             started: Instant::now(),
@@ -191,7 +196,7 @@ impl Search {
         })
     }
 
-    /// Expands worlds until none is left, a limit is met, or a number outgrows its field.
+    /// Expands worlds until none is left, a limit is met, the search is paused, or a number outgrows its field.
     pub fn run<const W: usize, E: Entry<W>>(
         &mut self,
         context: &mut Context,
@@ -199,7 +204,7 @@ impl Search {
     ) -> Result<Exit, Stop> {
         let mut batch = Batch::new();
         let mut rounds = Rounds::new(self.plan.threads);
-        while self.stopped.is_none() && self.waiting(store) > 0 {
+        while self.stopped.is_none() && !self.paused && self.waiting(store) > 0 {
             if self.may_spill() {
                 self.spill(store)?;
             }
@@ -286,7 +291,7 @@ impl Search {
         for item in &batch.items {
             self.expand(context, store, item, depth, &batch.successors)?;
             self.after_worlds(store, 1)?;
-            if self.stopped.is_some() {
+            if self.stopped.is_some() || self.paused {
                 break;
             }
         }
@@ -295,6 +300,10 @@ impl Search {
 
     pub fn waiting<const W: usize, E: Entry<W>>(&self, store: &Store<W, E>) -> usize {
         if self.plan.depth_first { store.stack.len() } else { store.queue.len() }
+    }
+
+    pub fn expanded(&self, waiting: usize) -> usize {
+        self.parents.count.saturating_sub(waiting)
     }
 
     /// The depth of the world to expand next.

@@ -72,6 +72,7 @@ impl Search {
     /// Looks at signals, the clock and the memory, and reports how far the search is.
     #[inline(never)]
     pub fn tick<const W: usize, E: Entry<W>>(&mut self, store: &Store<W, E>) -> PyResult<()> {
+        self.paused = self.expanded(self.waiting(store)) >= self.pause_at;
         if self.plan.seconds.is_some_and(|most| self.started.elapsed().as_secs_f64() > most) {
             self.stopped = Some("seconds");
         }

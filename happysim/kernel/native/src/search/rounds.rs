@@ -167,7 +167,7 @@ impl Search {
                 }
             }
             let is_whole = self.cursor == store.claims.first + store.claims.deferred.len();
-            if is_whole || self.stopped.is_some() || self.is_checkpoint_due() {
+            if is_whole || self.stopped.is_some() || self.paused || self.is_checkpoint_due() {
                 return Ok(Exit::Finished);
             }
         }
