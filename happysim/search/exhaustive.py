@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
 from functools import cached_property, partial
 from types import MappingProxyType
@@ -13,17 +14,17 @@ from typing import Any, Literal, get_args
 from happysim.content.collector import rare_collection
 from happysim.errors import ScenarioError
 from happysim.kernel import reference
-from happysim.kernel.contract import OUTSIDE, Exploration, Numbers, Plan
+from happysim.kernel.contract import OUTSIDE, Exploration, Numbers, Plan, Search
 from happysim.kernel.memory import machine_mib
 from happysim.kernel.switch import kernel_for
 from happysim.model.choice import Choice
-from happysim.sandbox.debugger import PROMPT
 from happysim.sandbox.watchdog import ended_by_the_watch
 from happysim.search.dead_messages import ReducedModel
 from happysim.search.endless import places_round, way_round
 from happysim.search.judge import Finding, PropertyJudge
 from happysim.search.judged_search import JudgedSearch, Progress
 from happysim.search.path import choices_along, raising_here
+from happysim.search.traversal import Traversal
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stopped import Stop
@@ -44,8 +45,8 @@ NEEDS_END = "; if the state space is infinite, bound it with @bounded(within=...
 # Steps that a note shows of a run without end.
 _SHOWN = 4
 
-# What ends a search that will be made no more.
-_BROKEN_OFF = ("seconds", "memory", "disk full", "disk", "interrupt")
+# Causes of a stop that depend on the machine or the user. No further work follows them.
+BROKEN_OFF = ("seconds", "memory", "disk full", "disk", "interrupt")
 
 
 def check_memory(policy: str, memory: Memory) -> Memory:
@@ -67,7 +68,7 @@ class Exhaustive(JudgedSearch):
     """A search that visits every world, in an order that a `Plan` says.
 
     With `reduce` it visits worlds without dead messages. Raises `ScenarioError` or `PropertyError`
-    where that would not be sound. Where `progress` has a method `follow`, that is given the search.
+    where that would not be sound.
     """
 
     def __init__(
@@ -91,10 +92,6 @@ class Exhaustive(JudgedSearch):
         if self.reduced is not None:
             # There may have been worlds in which a dead message was lost.
             self.hidden = ("drops", "duplicates")
-        # What the kernel said at the end.
-        self.explored: Exploration | None = None
-        if progress is not None and hasattr(progress, "follow"):
-            progress.follow(self)
 
     def judge_of(self, properties: Sequence[Property]) -> PropertyJudge:
         return PropertyJudge(
@@ -178,36 +175,41 @@ class Exhaustive(JudgedSearch):
         may be none, for a message that was left out may lead on.
         """
         if self.reduced is None:
-            self.explored = self._visit_unpaused(plan, self.telling(plan))
-            return self.explored
+            return self._visit_all(plan)
         began, found = time.perf_counter(), dict(self.judge.findings)
         while True:
             left = plan.seconds and max(1e-9, plan.seconds - (time.perf_counter() - began))
-            explored = self._visit_unpaused(replace(plan, seconds=left), self.progress)
+            explored = self._visit_all(replace(plan, seconds=left))
             self.worlds_in_all += explored.worlds
             self.settled = self.reduced.learn()
             if self.settled:
                 return explored
-            if explored.stopped in _BROKEN_OFF:
+            if explored.stopped in BROKEN_OFF:
                 self.judge.forget(Sort.QUIESCENT)
                 return explored
             self.judge.reopen(found)
 
-    def _visit_unpaused(self, plan: Plan, progress: Progress | None) -> Exploration:
-        """Search once, or again if time at a debugger's prompt has used up the time limit.
+    def _visit_all(self, plan: Plan) -> Exploration:
+        with self.start(plan) as search:
+            search.advance()
+            return search.finish()
 
-        The native kernel has its own clock, which does not stop at the prompt.
+    @contextmanager
+    def start(self, plan: Plan) -> Iterator[Search]:
+        """Start one pass over the states, to be advanced and finished inside the context.
+
+        Runs that share the tables belong inside it too, so that their steps are checked for
+        symmetry and the watchdog ends them. With `reduce` one pass may not suffice; use `visit`.
         """
-        began, found, left = time.perf_counter(), dict(self.judge.findings), plan.seconds
-        while True:
-            paused = PROMPT.seconds
+        progress = self.telling(plan) if self.reduced is None else self.progress
+
+        def start_kernel(attempt: Plan) -> Search:
             if self.reduced is not None:
                 self.reduced.begin()
-            explored = self.visit_once(self.judge, replace(plan, seconds=left), progress)
-            left = (plan.seconds or 0) - (time.perf_counter() - began)
-            if explored.stopped != "seconds" or paused == PROMPT.seconds or left <= 0:
-                return explored
-            self.judge.reopen(found)
+            return self._start_kernel(self.judge, progress, attempt)
+
+        with self._searching(plan, _PATIENCE):
+            yield Traversal(start_kernel, plan, self.judge, self._has_whole_orbits)
 
     def telling(self, plan: Plan) -> Progress | None:
         """What is called with progress, and hears at once what is found if it asks to.
@@ -243,25 +245,30 @@ class Exhaustive(JudgedSearch):
 
         return look
 
-    def visit_once(
-        self, judge: PropertyJudge, plan: Plan, progress: Progress | None = None
-    ) -> Exploration:
-        """One search. Without `reduce`, the only one."""
-        model = self.tables if self.reduced is None else self.reduced
-        starts = [self.shown(world.numbers) for world in self.starts.values()]
+    @contextmanager
+    def _searching(self, plan: Plan, patience: float) -> Iterator[None]:
+        """Set up the tables, the garbage collector and the watchdog for a kernel."""
         with (
             rare_collection(OBJECTS_A_COLLECTION),
             self.looking(),
             self.tables.checking_symmetry(plan.symmetric),
-            ended_by_the_watch(_PATIENCE if judge is self.judge else math.inf),
+            ended_by_the_watch(patience),
         ):
-            explored: Exploration = self.kernel_for(plan).explore(
-                model, starts, judge, plan, progress
-            )
-        if self.symmetry is not None and not self.symmetry.is_closed(starts):
-            # From a first world that has no image among them only some of an orbit are reached.
-            explored.in_full = None
-        return explored
+            yield
+
+    def _start_kernel(self, judge: PropertyJudge, progress: Progress | None, plan: Plan) -> Search:
+        model = self.tables if self.reduced is None else self.reduced
+        kernel = self.kernel_for(plan)
+        search: Search = kernel.start(model, self._initial(), judge, plan, progress)
+        return search
+
+    def _initial(self) -> list[Numbers]:
+        """Return the initial states as a kernel sees them."""
+        return [self.shown(world.numbers) for world in self.starts.values()]
+
+    def _has_whole_orbits(self) -> bool:
+        """Return False if an initial state has a symmetric image that is not an initial state."""
+        return self.symmetry is None or self.symmetry.is_closed(self._initial())
 
     def kernel_for(self, plan: Plan) -> Any:
         """What visits the worlds."""
@@ -274,7 +281,10 @@ class Exhaustive(JudgedSearch):
     def visit_again(self, plan: Plan, last: int) -> Exploration:
         """The same search up to the world at `last`, this time with the ways to its worlds."""
         again = replace(plan, traces=True, worlds=last + 1, seconds=None, memory_mib=None)
-        return self.visit_once(self.judge_of([]), again)
+        with self._searching(again, patience=math.inf):
+            search = self._start_kernel(self.judge_of([]), None, again)
+            search.advance()
+            return search.finish()
 
     def verdict_found(
         self, prop: Property, finding: Finding, exploration: Exploration, nearest: bool
@@ -337,7 +347,7 @@ class Exhaustive(JudgedSearch):
             return ()
         model: Any = self.tables if self.reduced is None else self.reduced
         judge = self.judge_of([])
-        starts = [self.shown(world.numbers) for world in self.starts.values()]
+        starts = self._initial()
         misses = self.tables.misses
         with self.looking():
             found = way_round(

@@ -6,7 +6,7 @@ a clock or from what the tables know already, so the series is the same everywhe
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -21,6 +21,7 @@ from happysim.search.strategies.delays import delays
 from happysim.search.strategies.pct import pct
 from happysim.search.strategies.uniform import uniform
 from happysim.spec.property import Property
+from happysim.spec.report import Report
 from happysim.spec.verdict import Verdict
 from happysim.step.process import NodeProcess
 
@@ -43,7 +44,7 @@ _STEPS, _DOUBLINGS, _LONGER_IN_TIME = 25, 4, 40
 
 
 class MixedRuns:
-    """Runs on the tables of a search, with a judge of their own; `found` is what they decided."""
+    """A `Sampler` of random and simulated runs, with the tables and the checker of `search`."""
 
     def __init__(self, search: JudgedSearch, seed: int) -> None:
         self.search, self.seed = search, seed
@@ -78,6 +79,16 @@ class MixedRuns:
         """Runs in time know no local states, so the others tell whether there are few."""
         are_many = self._walks.calls >= _MANY_CALLS and 4 * self._stale_runs < self.runs
         return 1 if are_many else _STALE_STEP
+
+    def advance(self, work: int) -> Iterator[None]:
+        """See `Sampler`."""
+        while self.work < work:
+            self.run()
+            yield
+
+    def report(self) -> Report:
+        """See `Sampler`."""
+        return self.search.report(self.explored, {})
 
     def run(self) -> None:
         """Make the next run, in the way that has had least."""

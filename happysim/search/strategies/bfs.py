@@ -10,7 +10,7 @@ from typing import Any, ClassVar
 
 from happysim.cluster.executors import check_executor
 from happysim.errors import CheckpointError, ScenarioError
-from happysim.kernel.contract import BadCheckpoint, Plan
+from happysim.kernel.contract import BadCheckpoint, Exploration, Plan
 from happysim.kernel.switch import kernel
 from happysim.search.checkpoint import (
     Checkpoint,
@@ -94,6 +94,13 @@ class Bfs:
             return anew.explore(scenario, properties, whole, progress)
 
     def _report(self, search: Exhaustive, saved: Checkpoint | None) -> Report:
+        """Run `search`, from the checkpoint `saved` if there is one, and return its report."""
+        return self._run(search, saved, search.visit)
+
+    def _run(
+        self, search: Exhaustive, saved: Checkpoint | None, visit: Callable[[Plan], Exploration]
+    ) -> Report:
+        """Plan `search`, have `visit` carry out the plan, and return the report."""
         plan, warnings = search.plan(), list[str]()
         if search.tables.joint and (self.disk or self.checkpoint or self.executor):
             raise ScenarioError(
@@ -115,7 +122,7 @@ class Bfs:
             saved.restore(checkpointer)
             resume = saved.path, saved.start
         try:
-            exploration = search.visit(replace(plan, checkpointer=checkpointer, resume=resume))
+            exploration = visit(replace(plan, checkpointer=checkpointer, resume=resume))
         except BadCheckpoint:
             raise CheckpointError(f"{self.resume}: the checkpoint is inconsistent") from None
         if checkpointer is not None and checkpointer.trouble:

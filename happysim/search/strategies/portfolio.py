@@ -1,9 +1,9 @@
-"""The portfolio: breadth first and, once that goes on for long, random runs in turn with it.
+"""The portfolio: breadth-first search, interleaved with random runs once it has grown large.
 
-There is one search, which never begins again: the runs are made while it tells how far it is. A
-turn is due at a *mark*, a number of worlds whose steps have all been taken. Kernels differ in how
-soon after a mark they tell, so what the search has found beyond the mark is not looked at in a
-turn, and turns that are due at its end are still had. Then no result depends on a kernel.
+One loop advances the search to a *mark*, a number of expanded states, and then gives the samplers
+the work that is due at that mark. A kernel may overshoot a mark, even to the end of the search. So
+a turn ignores what the search has found beyond its mark, and every mark that the search has passed
+gets its turn. That keeps the results independent of the kernel and of its threads.
 """
 
 from __future__ import annotations
@@ -16,13 +16,15 @@ from functools import partial
 from typing import Any
 
 from happysim.errors import ScenarioError
-from happysim.kernel.contract import Exploration
+from happysim.kernel.contract import Exploration, Plan
+from happysim.search.checkpoint import Checkpoint
 from happysim.search.delegated import also_of_runs
-from happysim.search.exhaustive import Exhaustive
-from happysim.search.judged_search import JudgedSearch, Progress
+from happysim.search.exhaustive import BROKEN_OFF, Exhaustive
+from happysim.search.judged_search import JudgedSearch
 from happysim.search.programs.rounds import ProgramRounds
 from happysim.search.runs.mixed_runs import MixedRuns
 from happysim.search.runs.random_runs import check_seed
+from happysim.search.runs.sampler import Sampler
 from happysim.search.strategies.bfs import Bfs
 from happysim.spec.policy import register_policy
 from happysim.spec.property import Property, Sort
@@ -61,20 +63,17 @@ class Portfolio(Bfs):
             return super().explore(scenario, properties, bounds, progress)
         rounds = ProgramRounds(scenario, properties, bounds, progress, self.seed)
         if not rounds.programs or self.checkpoint or self.resume:
-            return self._in_turns(scenario, properties, bounds, progress)
+            return super().explore(scenario, properties, bounds, progress)
         return rounds.joined(
-            rounds.report() or self._in_turns(scenario, properties, rounds.left(), progress)
+            rounds.report() or super().explore(scenario, properties, rounds.left(), progress)
         )
 
-    def _in_turns(
-        self,
-        scenario: Scenario,
-        properties: Sequence[Property],
-        bounds: Bounds,
-        progress: Progress | None,
-    ) -> Report:
-        turns = _Turns(self, properties, bounds, progress)
-        return turns.joined(super().explore(scenario, properties, bounds, turns))
+    def _report(self, search: Exhaustive, saved: Checkpoint | None) -> Report:
+        has_properties = len(search.properties) > 1  # The last one is `no_handler_raises`.
+        if not has_properties or self.reduce or self.executor is not None:
+            return super()._report(search, saved)
+        interleaving = _Interleaving(self, search)
+        return interleaving.joined(self._run(search, saved, interleaving.visit))
 
     def limited(self, bounds: Bounds) -> Bounds:
         """The bounds, with no more time than the portfolio has."""
@@ -83,130 +82,134 @@ class Portfolio(Bfs):
         return replace(bounds, seconds=min(self.seconds, bounds.seconds or math.inf))
 
 
-class _AllDecided(KeyboardInterrupt):
-    """Ends a search from within, with what it has found."""
+class _Interleaving:
+    """An exhaustive search and the samplers that take turns with it."""
 
+    def __init__(self, policy: Portfolio, search: Exhaustive) -> None:
+        self.policy, self.search = policy, search
+        self.properties = search.properties[:-1]
+        self.deadline = search.began + (search.bounds.seconds or math.inf)
+        self.mark = policy.head_start
+        # Created at the first mark. If several find a property, the first in the list counts.
+        self.samplers: list[Sampler] = []
+        self.announced: set[Property] = set()
+        self.is_decided = self.is_interrupted = False
 
-class _Turns:
-    """Listens to a search, and makes the random runs that are due."""
+    def visit(self, plan: Plan) -> Exploration:
+        """Alternate between the search and the samplers, until it ends or all is decided."""
+        with self.search.start(plan) as search:
+            try:
+                while True:
+                    explored = search.advance(self.mark + 1)
+                    if explored.expanded <= self.mark or explored.stopped in BROKEN_OFF:
+                        break
+                    self.samplers = self.samplers or self.new_samplers()
+                    for sampler in self.samplers:
+                        self.take_turn(sampler, explored)
+                    if not self.undecided():
+                        self.is_decided = True
+                        break
+                    self.mark += (self.mark + 1) // 2
+            except KeyboardInterrupt:
+                self.is_interrupted = True
+            return search.finish()
 
-    def __init__(
-        self,
-        policy: Portfolio,
-        properties: Sequence[Property],
-        bounds: Bounds,
-        progress: Progress | None,
-    ) -> None:
-        self.seed, self.mark = policy.seed, policy.head_start
-        self.has_checkpoints = bool(policy.checkpoint or policy.resume)
-        self.properties, self.progress = properties, progress
-        self.worlds_a_unit = _WORLDS_A_UNIT_TO_A_DEPTH if bounds.max_depth else _WORLDS_A_UNIT
-        self.began = time.perf_counter()
-        self.deadline = self.began + (bounds.seconds or math.inf)
-        # See `explore`: what the search finds is told past this.
-        self.found = getattr(progress, "found", None)
-        self.told: set[Property] = set()
-        self.search: Exhaustive | None = None
-        self.mixed: MixedRuns | None = None
-        self.is_decided = False
+    def new_samplers(self) -> list[Sampler]:
+        search = self.search
+        search.tables.states_in_order = [len(each) for each in search.tables.states]
+        return [MixedRuns(self.side_search(), self.policy.seed)]
 
-    def follow(self, search: Exhaustive) -> None:
-        """See `Exhaustive`."""
-        self.search = search
-
-    def __call__(self, explored: Exploration) -> None:
-        if self.progress is not None:
-            self.progress(explored)
-        if self.search is not None:
-            self.take_turns(self.search, explored)
-
-    def take_turns(self, search: Exhaustive, explored: Exploration) -> None:
-        """Those that are due. Raises `_AllDecided`."""
-        while self.mark < explored.worlds - explored.waiting:
-            mixed = self.mixed = self.mixed or self.mixed_runs(search)
-            undecided = set(self.properties) - self.searched_out(search)
-            while undecided - mixed.found.keys() and mixed.work * self.worlds_a_unit < self.mark:
-                if time.perf_counter() > self.deadline:
-                    return
-                mixed.run()
-                self.tell(search, mixed, explored)
-            if undecided <= mixed.found.keys():
-                self.is_decided = True
-                raise _AllDecided
-            self.mark += (self.mark + 1) // 2
-
-    def mixed_runs(self, search: Exhaustive) -> MixedRuns:
+    def side_search(self) -> JudgedSearch:
+        """Return the context for a sampler: the search's tables, and findings of its own."""
+        search = self.search
         bounds = replace(
             search.bounds, max_worlds=None, history=search.history, uses_up=search.uses_up
         )
-        search.tables.states_in_order = [len(each) for each in search.tables.states]
-        beside = JudgedSearch(search.scenario, self.properties, bounds)
-        beside.properties, beside.judge = search.properties, search.judge.fork()
-        beside.needs_all_steps |= self.has_checkpoints
-        return MixedRuns(beside, self.seed)
+        side = JudgedSearch(search.scenario, self.properties, bounds)
+        side.properties, side.judge = search.properties, search.judge.fork()
+        side.needs_all_steps |= bool(self.policy.checkpoint or self.policy.resume)
+        return side
 
-    def searched_out(self, search: Exhaustive) -> set[Property]:
-        """What the search has broken or reached before the mark."""
-        return {prop for prop, found in search.judge.findings.items() if found.at < self.mark}
+    def take_turn(self, sampler: Sampler, explored: Exploration) -> None:
+        """Give `sampler` the work that is due at the mark."""
+        progress = self.search.progress
+        per_unit = _WORLDS_A_UNIT_TO_A_DEPTH if self.search.bounds.max_depth else _WORLDS_A_UNIT
+        if not self.wants_runs():
+            return
+        for _ in sampler.advance(math.ceil(self.mark / per_unit)):
+            self.announce(sampler)
+            if progress is not None and sampler.runs % _RUNS_A_TICK == 0:
+                progress(explored)
+            if not self.wants_runs():
+                return
 
-    def tell(self, search: Exhaustive, mixed: MixedRuns, explored: Exploration) -> None:
-        for prop in mixed.found:
-            if self.found and prop not in self.told and prop not in search.judge.findings:
-                self.told.add(prop)
-                self.found(prop, partial(mixed.found.__getitem__, prop))
-        if self.progress is not None and mixed.runs % _RUNS_A_TICK == 0:
-            self.progress(explored)
+    def wants_runs(self) -> bool:
+        return bool(self.undecided()) and time.perf_counter() <= self.deadline
+
+    def undecided(self) -> set[Property]:
+        """Return the properties that neither a sampler nor the search before the mark has found."""
+        sampled = (each.found for each in self.samplers)
+        return set(self.properties).difference(self.found_before_mark(), *sampled)
+
+    def found_before_mark(self) -> set[Property]:
+        """Return the properties that the search has violated or reached before the mark."""
+        findings = self.search.judge.findings
+        return {prop for prop, found in findings.items() if found.at < self.mark}
+
+    def announce(self, sampler: Sampler) -> None:
+        """Pass new verdicts to `progress.found`, unless the search will announce its own."""
+        found = getattr(self.search.progress, "found", None)
+        for prop in sampler.found:
+            if found and prop not in self.announced and prop not in self.search.judge.findings:
+                self.announced.add(prop)
+                found(prop, partial(sampler.found.__getitem__, prop))
 
     def joined(self, report: Report) -> Report:
-        """The report of the search, with what the runs add to it."""
-        search = self.search
-        if search is None or search.explored is None:
-            return report
-        if report.stopped in (None, "done", "worlds"):
-            try:
-                self.take_turns(search, search.explored)
-            except KeyboardInterrupt:
-                report = report.stopped_by("interrupt")
-        verdicts = {prop: self.verdict(search, report, prop) for prop in report.verdicts}
-        if self.mixed is not None:
-            if self.is_decided:
-                # How far the search was beyond the mark depends on the kernel.
-                report = self.mixed.search.report(self.mixed.explored, {})
-            report = replace(report, runs=self.mixed.runs)
-        return replace(report, verdicts=verdicts, seconds=time.perf_counter() - self.began)
+        """Return the `report` of the search with the results of the samplers."""
+        if self.is_interrupted and report.stopped != "interrupt":
+            report = report.stopped_by("interrupt")
+        verdicts = {prop: self.verdict(report, prop) for prop in report.verdicts}
+        if self.is_decided:
+            # The counts of the search depend on how far the kernel overshot the mark.
+            report = self.samplers[0].report()
+        runs = sum(each.runs for each in self.samplers)
+        seconds = time.perf_counter() - self.search.began
+        return replace(report, verdicts=verdicts, runs=runs, seconds=seconds)
 
-    def verdict(self, search: Exhaustive, report: Report, prop: Property) -> Verdict:
-        """A schedule of the search comes first, for there is no shorter one."""
-        verdict, mixed = report[prop], self.mixed
-        if self.is_decided and prop not in self.searched_out(search):
+    def verdict(self, report: Report, prop: Property) -> Verdict:
+        """Return the verdict on `prop`. The search's schedule is preferred: it is shortest."""
+        verdict = report[prop]
+        if self.is_decided and prop not in self.found_before_mark():
             verdict = Unknown(prop, reason="the search ended when every other property was decided")
         if isinstance(verdict, Broken | Holds) and verdict.schedule is not None:
             return verdict
-        if mixed is not None and prop in mixed.found:
-            return mixed.found[prop]
+        for sampler in self.samplers:
+            if prop in sampler.found:
+                return sampler.found[prop]
         is_cut_short = report.stopped in STOPPED and not self.is_decided
         if isinstance(verdict, Unknown) and is_cut_short:
-            return _with_what_was_covered(verdict, report, search.bounds, mixed)
+            return _with_what_was_covered(verdict, report, self.search.bounds, self.samplers)
         return verdict
 
 
 def _with_what_was_covered(
-    verdict: Unknown, report: Report, bounds: Bounds, mixed: MixedRuns | None
+    verdict: Unknown, report: Report, bounds: Bounds, samplers: Sequence[Sampler]
 ) -> Unknown:
     """The verdict of a search that a budget has ended."""
     # The first world has depth 1, and the deepest level was only begun. Whether a world is at rest
     # shows one level later, when its steps are looked for.
     choices = report.depth - 2 - (verdict.of.sort is Sort.QUIESCENT)
-    if mixed is None and (choices < 1 or report.stopped != "seconds"):
+    if not samplers and (choices < 1 or report.stopped != "seconds"):
         return verdict
     runs = f"run of up to {max(choices, 0):,} step{'s' * (choices != 1)}"
     runs += " within the state constraint" * (bounds.within is not None)
     is_sought = verdict.of.sort is Sort.REACHABLE
     covered = f"no {runs} reaches it" if is_sought else f"no violation in any {runs}"
-    if mixed is not None:
-        drawn = f"{mixed.runs:,} random run{'s' * (mixed.runs != 1)}"
+    if samplers:
+        made = sum(each.runs for each in samplers)
+        drawn = f"{made:,} random run{'s' * (made != 1)}"
         covered += f", {'nor do' if is_sought else 'nor in'} {drawn}"
-    notes = (*verdict.notes, *(() if mixed is None else mixed.notes))
+    notes = (*verdict.notes, *(note for each in samplers for note in each.notes))
     stop = stop_in(verdict.reason)
     if stop is None:
         return replace(verdict, reason=f"{verdict.reason}; {covered}", notes=notes)

@@ -1,0 +1,40 @@
+"""The interface of an incomplete search that takes turns with the portfolio's exhaustive one."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Protocol
+
+from happysim.spec.property import Property
+from happysim.spec.report import Report
+from happysim.spec.verdict import Verdict
+
+
+class Sampler(Protocol):
+    """An endless, deterministic series of runs.
+
+    One unit of work is about what an exhaustive search spends on one state. It must be computed
+    from the runs alone, not from a clock or from what the tables have cached, because results must
+    not depend on the machine or the kernel.
+    """
+
+    @property
+    def found(self) -> Mapping[Property, Verdict]:
+        """The verdicts on the properties that a run has violated or reached."""
+
+    @property
+    def runs(self) -> int:
+        """The number of runs so far."""
+
+    @property
+    def notes(self) -> tuple[str, ...]:
+        """Remarks for the verdicts that stay `Unknown`."""
+
+    def advance(self, work: int) -> Iterator[None]:
+        """Make runs until their total work is at least `work`, and yield after each.
+
+        The caller may stop iterating at any time. A later call continues the same series.
+        """
+
+    def report(self) -> Report:
+        """Return a report with the counts of the runs, and without verdicts."""

@@ -1,0 +1,57 @@
+"""One pass of a kernel over the states of an exhaustive search, advanced by an amount of work."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from dataclasses import replace
+
+from happysim.kernel.contract import Exploration, Plan, Search
+from happysim.sandbox.debugger import PROMPT
+from happysim.search.judge import PropertyJudge
+
+
+class Traversal:
+    """A kernel's `Search` that starts over if time at a debugger's prompt used up its time limit.
+
+    The native kernel has its own clock, which does not stop at the prompt.
+
+    Args:
+        start: Starts a kernel's search with a plan.
+        plan: The plan of the first attempt.
+        judge: The checker that the kernel calls. Its findings are reset for a further attempt.
+        has_whole_orbits: Returns whether every state of a visited orbit is reachable. If not, the
+            number of states without symmetry reduction is unknown.
+    """
+
+    def __init__(
+        self,
+        start: Callable[[Plan], Search],
+        plan: Plan,
+        judge: PropertyJudge,
+        has_whole_orbits: Callable[[], bool],
+    ) -> None:
+        self._has_whole_orbits = has_whole_orbits
+        self._start, self._plan, self._judge = start, plan, judge
+        self._findings = dict(judge.findings)
+        self._began, self._prompt_seconds = time.perf_counter(), PROMPT.seconds
+        self._search = start(plan)
+
+    def advance(self, expanded: int | None = None) -> Exploration:
+        """See `Search`."""
+        while True:
+            explored = self._search.advance(expanded)
+            left = (self._plan.seconds or 0) - (time.perf_counter() - self._began)
+            if explored.stopped != "seconds" or self._prompt_seconds == PROMPT.seconds or left <= 0:
+                return explored
+            self._search.finish()
+            self._judge.reopen(self._findings)
+            self._prompt_seconds = PROMPT.seconds
+            self._search = self._start(replace(self._plan, seconds=left))
+
+    def finish(self) -> Exploration:
+        """See `Search`."""
+        explored = self._search.finish()
+        if not self._has_whole_orbits():
+            explored.in_full = None
+        return explored
