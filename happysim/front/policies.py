@@ -19,16 +19,10 @@ from happysim.search.strategies.pct import pct  # noqa: F401
 from happysim.search.strategies.portfolio import portfolio  # noqa: F401
 from happysim.search.strategies.uniform import uniform  # noqa: F401
 from happysim.sim.nemesis import At, Randomly
-from happysim.sim.policy import (
-    Simulated,
-    simulated,  # noqa: F401
-)
-from happysim.sim.swarm import (
-    Swarm,
-    swarm,  # noqa: F401
-)
+from happysim.sim.policy import simulated  # noqa: F401
+from happysim.sim.swarm import swarm  # noqa: F401
 from happysim.smt.prove import smt  # noqa: F401
-from happysim.spec.policy import POLICIES, Policy
+from happysim.spec.policy import POLICIES, Policy, capabilities
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 
@@ -226,9 +220,10 @@ def group_by_policy(
 
 def loses_faults(own: Policy | None, instead: Policy | None) -> bool:
     """Return whether the policy `own` injects faults that the policy `instead` cannot."""
-    if isinstance(own, Swarm) and not isinstance(instead, Swarm):
+    before, after = capabilities(own), capabilities(instead)
+    if before.drawn_faults is not None and after.drawn_faults is None:
         return True
-    return isinstance(own, Simulated) and bool(own.faults) and not isinstance(instead, Simulated)
+    return bool(before.faults) and not after.is_timed
 
 
 def policy_text(policy: Policy) -> str:

@@ -10,12 +10,8 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
-from happysim.search.runs.random_runs import RandomRuns
-from happysim.search.strategies.bfs import Bfs
-from happysim.search.strategies.dfs import Dfs
 from happysim.search.strategies.portfolio import Portfolio
-from happysim.sim.policy import Simulated
-from happysim.spec.policy import Policy
+from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Turn
@@ -68,9 +64,9 @@ def in_turn(
     The report is stopped by "turn" if the budget leaves more time. A policy that does not report
     a timeout in `Report.stopped`, such as a solver, is never set aside.
     """
-    whole = _least(own, policy.seconds if isinstance(policy, Portfolio) else None)
-    takes_turns = policy is None or isinstance(policy, Bfs | Dfs | RandomRuns | Simulated)
-    if turn is None or not takes_turns or (whole is not None and whole <= turn):
+    can = capabilities(Portfolio() if policy is None else policy)
+    whole = _least(own, can.seconds_max)
+    if turn is None or not can.can_pause or (whole is not None and whole <= turn):
         return search(own)
     report = search(turn if whole else Turn(turn))
     return replace(report, stopped="turn") if report.stopped == "seconds" else report

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
@@ -21,16 +22,12 @@ from happysim.search.covered import coverage_of, handlers_run, tracing_handlers
 from happysim.search.exhaustive import OBJECTS_A_COLLECTION, SHARE_OF_MEMORY
 from happysim.search.external_nodes import audited, errors_traced
 from happysim.search.judged_search import Progress
-from happysim.search.liveness.policies import searches_runs, with_runs
+from happysim.search.liveness.policies import with_runs
 from happysim.search.programs.sampling import with_samples
-from happysim.search.runs.random_runs import RandomRuns
-from happysim.search.strategies.bfs import Bfs
-from happysim.search.strategies.dfs import Dfs
 from happysim.search.strategies.portfolio import Portfolio
-from happysim.search.strategies.replay import Replay
 from happysim.spec.branches import Arcs
 from happysim.spec.kept_outside import ownership_of
-from happysim.spec.policy import Policy
+from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, PropertyError, Sort, check_property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario, scenario_of
@@ -170,8 +167,9 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         samples=samples,
     )
     _check_bounds(bounds)
-    if isinstance(policy, Portfolio):
-        bounds = policy.limited(bounds)  # So that the watch knows of it.
+    can = capabilities(policy)
+    if can.seconds_max is not None:  # The watchdog enforces it too.
+        bounds = replace(bounds, seconds=min(can.seconds_max, bounds.seconds or math.inf))
     for prop in properties:
         if _is_refused(prop, policy):
             raise PropertyError(
@@ -180,7 +178,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     for each in (subject, *(prop.scenario for prop in properties)):
         each.renew()
     budget_mib = bounds.memory_mib or SHARE_OF_MEMORY * machine_mib()
-    has_tables, traced = isinstance(policy, Bfs | Dfs | RandomRuns), dict[str, Arcs]()
+    has_tables, traced = can.uses_tables, dict[str, Arcs]()
     with children_stopped(), Watch(bounds.seconds, budget_mib) as watch, ExitStack() as stack:
         try:
             if coverage and has_tables:
@@ -207,7 +205,7 @@ def _search_all(
     properties: Sequence[Property], progress: Progress | None, scenario: Scenario, bounds: Bounds
 ) -> Report:
     # Rounds, samples and audits make many objects between the searches, too.
-    is_search = isinstance(bounds.by, Bfs | Dfs | RandomRuns)
+    is_search = capabilities(bounds.by).uses_tables
     with rare_collection(OBJECTS_A_COLLECTION if is_search else 0):
         return with_runs(properties, bounds, partial(_search, scenario, progress=progress))
 
@@ -223,7 +221,7 @@ def _search(
     while True:
         try:
             report: Report = bounds.by.explore(scenario, properties, bounds, progress)
-            if not isinstance(bounds.by, Bfs | Dfs | RandomRuns | Replay):
+            if not capabilities(bounds.by).confirms_schedules:
                 _confirm_all(scenario, report)
             return _audited(scenario, with_samples(report, bounds, progress))
         except WrongMerge as error:
@@ -301,20 +299,22 @@ def _said_why(report: Report, watch: Watch) -> Report:
 
 
 def _is_refused(prop: Property, by: Policy | None) -> bool:
-    """True for a property of single runs where the policy judges none of these; see `Policy`.
+    """Return whether `prop` is a monitor or liveness property that the policy cannot check.
 
     The policy is `by`, or else the scenario's own.
     """
     if not prop.sort.is_of_runs:
         return False
-    policy = by if by is not None else prop.scenario.bounds.by or Portfolio()
-    return not getattr(policy, "judges_runs", True) and not searches_runs(policy)
+    can = capabilities(by if by is not None else prop.scenario.bounds.by or Portfolio())
+    return not can.judges_runs and can.liveness_search is None
 
 
 def _apart(prop: Property, by: Policy | None) -> Property | None:
-    """The property, where it shares its search with no other."""
-    is_searched = searches_runs(by or prop.scenario.bounds.by or Portfolio())
-    return prop if prop.sort.is_of_runs and (is_searched or not prop.liveness.in_time) else None
+    """Return `prop` if it shares its search with no other property, else None."""
+    if not prop.sort.is_of_runs:
+        return None
+    can = capabilities(by or prop.scenario.bounds.by or Portfolio())
+    return prop if can.liveness_search is not None or not prop.liveness.in_time else None
 
 
 def _how_in_time(prop: Property) -> str:

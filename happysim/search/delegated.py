@@ -8,7 +8,8 @@ from functools import wraps
 from importlib import import_module
 from typing import Any, TypeVar, cast
 
-from happysim.spec.property import Property
+from happysim.spec.policy import capabilities
+from happysim.spec.property import Property, PropertyError
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 
@@ -28,6 +29,11 @@ def also_of_runs(explore: _Explore) -> _Explore:
     ) -> Report:
         if not any(prop.sort.is_of_runs for prop in properties):
             return explore(self, scenario, properties, bounds, progress)
+        if capabilities(self).liveness_search is None:
+            raise PropertyError(
+                f"{type(self).__name__} has no liveness_search, so it cannot check monitors and "
+                "liveness properties; declare one, or check them in its own explore()"
+            )
 
         def search(some: Sequence[Property], given: Bounds) -> Report:
             return cast(Report, given.by.explore(scenario, some, given, progress))

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Any
+from typing import Any, ClassVar
 
 from happysim.cluster.executors import check_executor
 from happysim.cluster.runs import results_on
@@ -78,6 +78,24 @@ class Simulated:
     keep_going: bool = False
     workers: int | None = field(default=None, compare=False)
     executor: Any = field(default=None, compare=False, repr=False)
+
+    # See `Capabilities`.
+    is_timed: ClassVar[bool] = True
+    can_pause: ClassVar[bool] = True
+
+    @property
+    def has_fixed_runs(self) -> bool:
+        """See `Capabilities`. A subclass may draw its runs, as `Swarm` does."""
+        return type(self) is Simulated
+
+    def for_replay(self, runs_max: int | None) -> Simulated:
+        """See `Capabilities`."""
+        runs = self.runs if runs_max is None else min(runs_max, self.runs)
+        return replace(self, runs=runs, keep_going=False, executor=None)
+
+    def in_one_process(self) -> Simulated:
+        """See `Capabilities`."""
+        return replace(self, workers=1)
 
     def drawer(self, scenario: Scenario) -> Callable[[int], Knobs]:
         """What each run is made with, by its number."""

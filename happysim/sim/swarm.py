@@ -64,6 +64,11 @@ class Swarm(Simulated):
     arguments: tuple[tuple[str, tuple[Any, ...]], ...] = ()
     loss_max: float = 0.3
 
+    @property
+    def drawn_faults(self) -> tuple[Any, ...]:
+        """See `Capabilities`."""
+        return tuple(fault for _, fault in self.menu)
+
     def drawer(self, scenario: Scenario) -> Callable[[int], Knobs]:
         """How to draw the knobs of each run: a function of the seed and its number."""
         first = next(iter(self._typical(scenario).worlds.values()))

@@ -1,13 +1,16 @@
-"""Policies: which runs of a scenario are looked at, and in which order. A policy is a value.
+"""Search strategies ("policies"): which runs of a scenario are explored, and in which order.
 
-All have one method, `explore`, whatever layer they belong to. To add one, write its file, export it
-from `happysim`, import it in `front/policies.py`, and test it. One that searches worlds lies in
-`search/`, one that makes runs in virtual time in `sim/`, one that asks a solver in `smt/`.
+A policy is a value with the method `explore`. It may also declare `Capabilities`; nothing else asks
+which kind of policy it is. To add one, write its file, export it from `happysim`, import it in
+`front/policies.py`, and test it. State searches are in `search/`, simulations in `sim/`, and proofs
+in `smt/`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass, fields
+from inspect import getattr_static
 from typing import Any, Protocol, TypeVar
 
 from happysim.spec.property import Property
@@ -18,8 +21,14 @@ from happysim.spec.scenario import Bounds, Scenario
 class Policy(Protocol):
     """The interface of a search strategy, as passed to `by=`.
 
-    A policy with the attribute `judges_runs = False` is not given `monitor` and `eventually`
-    properties. The built-in liveness search checks those instead.
+    Only `explore` is required. Optional attributes declare what else a strategy can do::
+
+        class Mine:
+            uses_tables = True  # Reports have coverage.
+            can_pause = True  # A long search is set aside while other scenarios are checked.
+
+    `happysim.spec.policy.Capabilities` lists them all. A subclass of a built-in strategy inherits
+    its declarations.
     """
 
     def explore(
@@ -36,9 +45,99 @@ class Policy(Protocol):
         """
 
 
+@dataclass(frozen=True)
+class LivenessSearch:
+    """How the built-in search checks `monitor` and `eventually` properties on behalf of a policy.
+
+    Attributes:
+        is_exhaustive: Whether to build the state graph and look for fair cycles in it.
+        runs: A random strategy such as `uniform()`. Its runs are the whole search, or alternate
+            with an exhaustive one.
+        limitations: Options of the policy that this search ignores. Each completes the warning
+            "PROPERTY was searched ...".
+
+    Raises:
+        ValueError: If the search is neither exhaustive nor has `runs`.
+    """
+
+    is_exhaustive: bool = True
+    runs: Any = None
+    limitations: tuple[str, ...] = ()
+
+    def __post_init__(self) -> None:
+        if not self.is_exhaustive and self.runs is None:
+            raise ValueError("LivenessSearch(is_exhaustive=False) needs runs=, such as uniform()")
+
+
+@dataclass(frozen=True)
+class Capabilities:
+    """What a policy may declare, each by an attribute or a property of the same name.
+
+    Attributes:
+        uses_tables: It takes its steps in the worlds of the scenario, in this process. Coverage,
+            and which handlers ran, are then read from their cache of steps.
+        can_pause: It stops after `bounds.seconds` with `Report.stopped == "seconds"`, and may be
+            started again. `happysim check` and pytest then give other scenarios a turn.
+        seconds_max: Its own wall-clock limit, which lowers `bounds.seconds`.
+        confirms_schedules: It has replayed its counterexamples on the real programs, so they need
+            not be replayed again.
+        is_sampling: It makes a limited number of random runs, and then reports `stopped == "runs"`.
+            A program's large random draws are then sampled by runs too, and a replay whose trace no
+            longer fails tries this policy before the portfolio.
+        is_depth_first: It is exhaustive and reaches deep states early, so such a replay tries it
+            instead of the portfolio.
+        liveness_search: How `monitor` and `eventually` properties are checked. If it is set,
+            `explore` is not given these properties.
+        judges_runs: If False, and there is no `liveness_search`, these properties are rejected.
+        is_timed: It runs in virtual time. The attributes below count only if it does.
+        faults: The faults that it injects in each run, each made by `at` or `randomly`.
+        drawn_faults: The faults from which it draws others for each run; None if it draws none.
+        has_fixed_runs: Its runs may have user-defined faults that a trace does not record, so a
+            replay repeats those runs.
+        for_replay: A method that takes a limit on runs, or None. It returns a policy that stops at
+            the first violation and needs no executor.
+        in_one_process: A method that returns a policy which starts no worker processes.
+    """
+
+    uses_tables: bool = False
+    can_pause: bool = False
+    seconds_max: float | None = None
+    confirms_schedules: bool = False
+    is_sampling: bool = False
+    is_depth_first: bool = False
+    liveness_search: LivenessSearch | None = None
+    judges_runs: bool = True
+    is_timed: bool = False
+    faults: Sequence[Any] = ()
+    drawn_faults: Sequence[Any] | None = None
+    has_fixed_runs: bool = False
+    for_replay: Callable[[int | None], Policy] | None = None
+    in_one_process: Callable[[], Policy] | None = None
+
+
+_NAMES = tuple(each.name for each in fields(Capabilities))
+_UNTIMED_NAMES = _NAMES[: _NAMES.index("is_timed")]
+
+
+def capabilities(policy: object) -> Capabilities:
+    """Return what `policy` declares, with the defaults for the rest.
+
+    Only `judges_runs` may come from a `__getattr__`. A wrapper that forwards attributes would
+    otherwise be bypassed by the methods and the liveness search of the policy that it wraps.
+    """
+
+    def declared(name: str) -> Any:
+        return None if getattr_static(policy, name, None) is None else getattr(policy, name)
+
+    names = _NAMES if declared("is_timed") else _UNTIMED_NAMES
+    found = {name: value for name in names if (value := declared(name)) is not None}
+    found["judges_runs"] = getattr(policy, "judges_runs", True)
+    return Capabilities(**found)
+
+
 _Maker = TypeVar("_Maker", bound=Callable[..., Policy])
 
-# What makes a policy, by name: for whoever lets people choose one, as the command line does.
+# The functions that make policies, by the name that `--by` accepts.
 POLICIES: dict[str, Callable[..., Policy]] = {}
 
 

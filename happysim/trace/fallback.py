@@ -6,12 +6,10 @@ from dataclasses import dataclass, replace
 
 from happysim.errors import HappysimError
 from happysim.search.check import explore
-from happysim.search.runs.random_runs import RandomRuns
-from happysim.search.strategies.dfs import Dfs
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.sim.policy import Simulated
 from happysim.sim.runtime.event_queue import NS
-from happysim.spec.policy import Policy
+from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
@@ -47,9 +45,10 @@ def search_worlds(prop: Property, has_programs: bool) -> ScenarioSearch:
     if declared.seconds is not None:
         own_limit = min(own_limit, limit)
     policies: list[tuple[Policy, int | None]] = [(Portfolio(), own_limit)]
-    if isinstance(declared.by, Dfs):
+    can = capabilities(declared.by)
+    if can.is_depth_first:
         policies = [(declared.by, own_limit)]
-    elif isinstance(declared.by, RandomRuns):
+    elif can.is_sampling:
         is_counted = declared.seconds is None
         policies = [(declared.by, None if is_counted else own_limit), (Portfolio(), limit)]
     runs = 0
@@ -68,9 +67,10 @@ def search_in_time(prop: Property, course: Course | None, steps_per_run: int) ->
     """Make the scenario's simulated runs. If it declares none, make some without faults."""
     declared = prop.scenario.bounds
     runs = max(_RUNS_MIN, min(_RUNS_MAX, SIMULATED_STEPS_MAX // max(steps_per_run, 1)))
-    if isinstance(declared.by, Simulated):
-        runs = declared.by.runs if declared.seconds is None else min(runs, declared.by.runs)
-        policy = replace(declared.by, runs=runs, keep_going=False, executor=None)
+    can = capabilities(declared.by)
+    if can.is_timed:
+        runs_max = None if declared.seconds is None else runs
+        policy: Policy = can.for_replay(runs_max) if can.for_replay else declared.by
     elif course is None or not prop.liveness.in_time:
         return ScenarioSearch()
     else:

@@ -8,7 +8,7 @@ from functools import partial
 
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run
-from happysim.sim.policy import Simulated
+from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.verdict import Broken, Course, Holds
 from happysim.trace.divergence.nearby import NearbySearch
@@ -73,7 +73,7 @@ class Searches:
     def result(self) -> Searched:
         """Search as far as `effort` says. If nothing is found, `run` stands unless impossible."""
         trace, prop = self.trace, self.prop
-        is_simulated = isinstance(prop.scenario.bounds.by, Simulated)
+        is_simulated = capabilities(prop.scenario.bounds.by).is_timed
         # A witness needs no clock, and an error of a handler is one at any time.
         is_error = self.run.wrong in (prop.scenario.errors or {})
         if prop.sort is not Sort.REACHABLE and not is_error:
@@ -90,7 +90,7 @@ class Searches:
     @property
     def _has_fixed_runs(self) -> bool:
         """Whether the scenario's runs may have faults of the user's own, which no trace holds."""
-        return type(self.prop.scenario.bounds.by) is Simulated
+        return capabilities(self.prop.scenario.bounds.by).has_fixed_runs
 
     def _nearby(self) -> tuple[NearbySearch, int, int]:
         """Return the search without time, and its budgets before and after the scenario's."""
@@ -163,7 +163,7 @@ class Searches:
     def _scenario_of_simulation(self, steps_per_run: int) -> ScenarioSearch:
         prop = self.prop
         timed = self._shared(partial(search_in_time, prop, self.trace.course, steps_per_run))
-        if timed.found is not None or isinstance(prop.scenario.bounds.by, Simulated):
+        if timed.found is not None or capabilities(prop.scenario.bounds.by).is_timed:
             return timed
         # A search without time cannot see a fix of timing, and demands liveness of other runs.
         if self.run.wrong is not None or prop.sort is Sort.EVENTUALLY:
@@ -176,7 +176,7 @@ class Searches:
         trace, bounds = self.trace, self.prop.scenario.bounds
         key: tuple[object, ...] = (trace.prop, trace.scenario, repr(trace.arguments), search.func)
         if search.func is search_in_time and (
-            bounds.seconds is not None or not isinstance(bounds.by, Simulated)
+            bounds.seconds is not None or not capabilities(bounds.by).is_timed
         ):
             key += search.args[1:]  # The trace says how many runs there are, and how long.
         result = self.shared.get(key) or search()

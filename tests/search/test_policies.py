@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 import pytest
 
+import happysim
 from happysim import (
     Host,
     Node,
@@ -37,7 +40,8 @@ from happysim.model.choice import Kind
 from happysim.search.check import group_by_scenario
 from happysim.search.runs.random_runs import RandomRuns
 from happysim.search.runs.walk import Enabled, Picker
-from happysim.spec.policy import Policy
+from happysim.search.strategies.bfs import Bfs
+from happysim.spec.policy import Capabilities, LivenessSearch, Policy, capabilities
 from happysim.spec.scenario import Bounds
 from tests.support.nodes import Ping, fork
 
@@ -148,6 +152,80 @@ def test_a_policy_may_refuse_what_is_judged_along_one_run() -> None:
 
     with pytest.raises(PropertyError, match="MovesOnce can only be checked in a simulation"):
         check(MovesOnce, by=OfWorlds(bfs(), dfs()))
+
+
+class Plain:
+    """Subclasses no built-in strategy, declares nothing, and records what it is given."""
+
+    def __init__(self) -> None:
+        self.given: list[tuple[list[str], float | None]] = []
+
+    def explore(self, scenario: Any, properties: Any, bounds: Any, progress: Any) -> Report:
+        self.given.append(([each.name for each in properties], bounds.seconds))
+        return bfs().explore(scenario, properties, bounds, progress)
+
+
+def test_a_policy_gets_coverage_by_declaring_that_it_uses_the_tables() -> None:
+    class Covered(Plain):
+        uses_tables = True
+
+    wanted = explore(fork, by=bfs(), coverage=True)
+    report = explore(fork, by=Covered(), coverage=True)
+    assert wanted.coverage is not None
+    assert (report.coverage, report.handlers) == (wanted.coverage, wanted.handlers)
+    assert explore(fork, by=Plain(), coverage=True).coverage is None
+
+
+def test_a_policy_may_declare_a_time_limit() -> None:
+    class Limited(Plain):
+        seconds_max = 50.0
+
+    policy = Limited()
+    for seconds in (None, 20.0, 90.0):
+        explore(fork, by=policy, seconds=seconds)
+    assert [seconds for _, seconds in policy.given] == [50.0, 20.0, 50.0]
+
+
+@pytest.mark.parametrize(
+    ("how", "like"),
+    [(LivenessSearch(), bfs()), (LivenessSearch(False, uniform(3, 40)), uniform(3, 40))],
+)
+def test_a_policy_declares_how_its_monitors_are_checked(how: LivenessSearch, like: Policy) -> None:
+    class Declaring(Plain):
+        liveness_search = how
+
+    policy = Declaring()
+    report = explore(fork, is_never_bad, MovesOnce, by=policy)
+    wanted = explore(fork, MovesOnce, by=like)[MovesOnce]
+    assert policy.given == [(["is_never_bad"], None)]
+    assert wanted.broken
+    assert (str(report[MovesOnce]), report[MovesOnce].schedule) == (str(wanted), wanted.schedule)
+
+
+def test_a_liveness_search_that_cannot_work_is_rejected() -> None:
+    class Without(Bfs):
+        liveness_search = None  # type: ignore[assignment]
+
+    with pytest.raises(PropertyError, match="Without has no liveness_search"):
+        Without().explore(MovesOnce.scenario, [MovesOnce], Bounds())
+    with pytest.raises(ValueError, match="needs runs="):
+        LivenessSearch(is_exhaustive=False)
+
+
+def test_forwarded_attributes_and_faults_without_time_declare_nothing() -> None:
+    class Forwarding(Plain):
+        faults = 3
+
+        def __getattr__(self, name: str) -> Any:
+            return getattr(swarm(), name)
+
+    assert capabilities(Forwarding()) == capabilities(None) == Capabilities()
+
+
+def test_no_code_tests_the_class_of_a_strategy() -> None:
+    asks = re.compile(r"isinstance\(.*\b(Bfs|Dfs|RandomRuns|Simulated|Portfolio|Swarm|Replay)\b")
+    files = Path(happysim.__file__).parent.rglob("*.py")
+    assert [each.name for each in files if asks.search(each.read_text(encoding="utf-8"))] == []
 
 
 @dataclass(frozen=True)

@@ -33,7 +33,7 @@ from happysim.front.reporting.results import ResultStatus
 from happysim.front.reporting.terminal import diagram_options, print_picture
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run, follow
-from happysim.sim.policy import Simulated
+from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.fallback import PROGRAM_WORLDS_MAX, WORLDS_MAX
@@ -184,7 +184,7 @@ def _untimed(trace: Trace, shared: SharedResults) -> _Result:
     replayed = replay(trace, Path.cwd(), Effort.FULL, shared)
     verdict = verdict_of(replayed) if replayed.broken else None
     prop, lines = replayed.prop, details_of(replayed)
-    if verdict is not None and isinstance(prop.scenario.bounds.by, Simulated):
+    if verdict is not None and capabilities(prop.scenario.bounds.by).is_timed:
         lines += [_NO_TIMES] * (not is_timed(verdict))
     run = replayed.run if verdict is None else run_of(verdict)
     return _Result(prop, run, replayed.start, verdict, summary_of(replayed), lines, replayed)

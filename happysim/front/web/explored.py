@@ -23,7 +23,7 @@ from happysim.search.run_judge import judge_of
 from happysim.search.schedule import Run, first_world, follow
 from happysim.search.shrinking.shrink import shrink
 from happysim.search.strategies.bfs import Bfs
-from happysim.sim.policy import Simulated
+from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken, Holds
@@ -106,7 +106,7 @@ class Explored:
         prop, bounds = self._property(name), self.scenario.bounds
         run = self._follow(start, path)
         # What is found in time needs faults that this scenario may not have.
-        policy = Bfs() if isinstance(bounds.by, Simulated) else bounds.by
+        policy = Bfs() if capabilities(bounds.by).is_timed else bounds.by
         if run.schedule:
             prop = prop.over(run.world, name)
         report = explore(

@@ -1,8 +1,8 @@
-"""How each policy judges properties of runs: each property in a search of its own.
+"""Checks monitors and liveness properties, each in its own search, as a policy declares it.
 
-Such a search uses no symmetry, no `reduce` and no fingerprints. Each of them keeps which worlds can
-be reached, and not which cycles are fair: up to symmetry, one node that starves looks like two that
-take turns.
+Such a search uses no symmetry reduction, no `reduce` and no fingerprints. They preserve which
+states are reachable, but not which cycles are fair: up to symmetry, one node that starves looks
+like two that alternate.
 """
 
 from __future__ import annotations
@@ -16,11 +16,7 @@ from happysim.sandbox.watchdog import ended_by_the_watch
 from happysim.search.liveness.graph_search import GraphSearch
 from happysim.search.liveness.run_search import RunSearch
 from happysim.search.runs.random_runs import RandomRuns
-from happysim.search.strategies.bfs import Bfs
-from happysim.search.strategies.dfs import Dfs
-from happysim.search.strategies.portfolio import Portfolio
-from happysim.search.strategies.uniform import uniform
-from happysim.spec.policy import Policy
+from happysim.spec.policy import LivenessSearch, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
@@ -31,32 +27,28 @@ from happysim.spec.verdict import Unknown
 _PATIENCE = 2.0
 
 
-def searches_runs(policy: object) -> bool:
-    """True for a policy under which properties of runs are judged here."""
-    return isinstance(policy, Bfs | Dfs | Portfolio | RandomRuns)
-
-
 def with_runs(
     properties: Sequence[Property],
     bounds: Bounds,
     search: Callable[[Sequence[Property], Bounds], Report],
 ) -> Report:
-    """One report on all properties; `search` judges some of them, by the policy of its bounds.
+    """Return one report on all `properties`. `search` checks some of them, by `bounds.by`.
 
-    Where there are several searches, they share the time, and the counts are those of the first.
+    If there are several searches, they share the time, and the counts are those of the first.
     """
     of_runs = [prop for prop in properties if prop.sort.is_of_runs]
-    if not of_runs or not searches_runs(bounds.by):
+    how = capabilities(bounds.by).liveness_search if of_runs else None
+    if how is None:
         warnings = _not_in_time(of_runs)
         report = search(properties, bounds)
         return replace(report, warnings=(*report.warnings, *warnings)) if warnings else report
-    turns = [([prop], _OfRuns(bounds.by)) for prop in of_runs]
+    groups = [([prop], _OfRuns(how)) for prop in of_runs]
     if others := [prop for prop in properties if not prop.sort.is_of_runs]:
-        turns.insert(0, (others, bounds.by))
+        groups.insert(0, (others, bounds.by))
     began, reports = time.perf_counter(), list[Report]()
-    for at, (some, policy) in enumerate(turns):
+    for at, (some, policy) in enumerate(groups):
         spent = time.perf_counter() - began
-        share = bounds.seconds and max(1e-9, bounds.seconds - spent) / (len(turns) - at)
+        share = bounds.seconds and max(1e-9, bounds.seconds - spent) / (len(groups) - at)
         reports.append(search(some, replace(bounds, by=policy, seconds=share)))
         if reports[-1].stopped == "interrupt":
             break
@@ -64,7 +56,7 @@ def with_runs(
 
 
 def _not_in_time(properties: Sequence[Property]) -> list[str]:
-    """What only a search judges: warnings, or `PropertyError` where nothing else is left."""
+    """Return warnings for what only a search checks; raise `PropertyError` if that is all."""
     for prop in properties:
         prop.check_in_time()
     hot = [prop for prop in properties if prop.sort is Sort.MONITOR and prop.is_of_liveness]
@@ -90,9 +82,9 @@ def _together(properties: Sequence[Property], reports: list[Report]) -> Report:
 
 @dataclass(frozen=True)
 class _OfRuns:
-    """A policy, as it judges one property of runs."""
+    """The policy that checks one monitor or liveness property."""
 
-    by: Policy
+    how: LivenessSearch
 
     def explore(
         self,
@@ -108,20 +100,17 @@ class _OfRuns:
             return search.conclude(
                 Unknown(prop, reason="no initial state satisfies the constraint `within`")
             )
-        if isinstance(self.by, RandomRuns):
-            return _at_random(search, self.by)
-        random = uniform(self.by.seed) if isinstance(self.by, Portfolio) else None
-        exhaustive = GraphSearch(search, random)
+        limitations = [f"{prop.name} was searched {each}" for each in self.how.limitations]
+        if not self.how.is_exhaustive:
+            return search.conclude(_at_random(search, self.how.runs), *limitations)
+        exhaustive = GraphSearch(search, self.how.runs)
         _until_interrupted(search, exhaustive.run)
-        warnings = exhaustive.vacuous()
-        if isinstance(self.by, Bfs) and (self.by.disk or self.by.checkpoint):
-            warnings.append(f"{prop.name} was searched in memory, and without checkpoints")
-        if isinstance(self.by, Bfs) and self.by.executor is not None:
-            warnings.append(f"{prop.name} was searched in this process, without the executor")
+        warnings = [*exhaustive.vacuous(), *limitations]
         return search.conclude(exhaustive.verdict(), *warnings)
 
 
-def _at_random(search: RunSearch, policy: RandomRuns) -> Report:
+def _at_random(search: RunSearch, policy: RandomRuns) -> Unknown:
+    """Make the runs of `policy`. Return the verdict that applies if they found nothing."""
     done, most = search.exploration, search.bounds.max_worlds
 
     def make_runs() -> None:
@@ -135,7 +124,7 @@ def _at_random(search: RunSearch, policy: RandomRuns) -> Report:
     _until_interrupted(search, make_runs)
     done.stopped = done.stopped or "runs"
     reason = after_runs(f"no violation in {search.runs:,} random runs", done.stopped)
-    return search.conclude(Unknown(search.prop, reason=reason))
+    return Unknown(search.prop, reason=reason)
 
 
 def _until_interrupted(search: RunSearch, work: Callable[[], None]) -> None:

@@ -15,10 +15,9 @@ from dataclasses import replace
 from happysim.kernel.contract import Exploration
 from happysim.model.unexplored import Sampled
 from happysim.search.judged_search import Progress
-from happysim.search.runs.random_runs import RandomRuns
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.uniform import uniform
-from happysim.spec.policy import Policy
+from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario, Turn
@@ -76,7 +75,7 @@ def with_samples(report: Report, bounds: Bounds, progress: Progress | None) -> R
     """Continue a search that has only left out values of draws, while its budget lasts."""
     if any(prop.sort.is_of_runs for prop in report.verdicts):
         return _without_holds(report)
-    is_random = report.stopped == "runs" and isinstance(bounds.by, RandomRuns)
+    is_random = report.stopped == "runs" and capabilities(bounds.by).is_sampling
     undecided = [
         prop
         for prop, verdict in report.verdicts.items()

@@ -20,6 +20,7 @@ from happysim.search.delegated import also_of_runs
 from happysim.search.judged_search import JudgedSearch, Progress
 from happysim.search.runs.lazy_walk import LazyWalks
 from happysim.search.runs.walk import Picker, PlainWalks, Walks, choices_at
+from happysim.spec.policy import LivenessSearch
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
@@ -40,7 +41,17 @@ class RandomRuns:
     runs: int
     steps: int
 
+    # See `Capabilities`.
+    uses_tables: ClassVar[bool] = True
+    can_pause: ClassVar[bool] = True
+    confirms_schedules: ClassVar[bool] = True
+    is_sampling: ClassVar[bool] = True
     judges_runs: ClassVar[bool] = False
+
+    @property
+    def liveness_search(self) -> LivenessSearch:
+        """See `Capabilities`."""
+        return LivenessSearch(is_exhaustive=False, runs=self)
 
     def picker(self, random: Random, steps: int) -> Picker:
         """What picks the choices of one run of at most so many steps, by this stream alone."""

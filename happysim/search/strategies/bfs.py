@@ -23,7 +23,7 @@ from happysim.search.checkpoint.file import check_writable
 from happysim.search.delegated import also_of_runs
 from happysim.search.distributed import Distributed
 from happysim.search.exhaustive import Exhaustive, Memory, check_memory, check_reduce
-from happysim.spec.policy import register_policy
+from happysim.spec.policy import LivenessSearch, register_policy
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
@@ -48,7 +48,21 @@ class Bfs:
     resume: str | None = None
     executor: Any = field(default=None, compare=False, repr=False)
 
+    # See `Capabilities`.
+    uses_tables: ClassVar[bool] = True
+    can_pause: ClassVar[bool] = True
+    confirms_schedules: ClassVar[bool] = True
     judges_runs: ClassVar[bool] = False
+
+    @property
+    def liveness_search(self) -> LivenessSearch:
+        """See `Capabilities`."""
+        limitations = []
+        if self.disk or self.checkpoint:
+            limitations.append("in memory, and without checkpoints")
+        if self.executor is not None:
+            limitations.append("in this process, without the executor")
+        return LivenessSearch(limitations=tuple(limitations))
 
     @also_of_runs
     def explore(

@@ -10,7 +10,7 @@ from typing import Any, ClassVar
 from happysim.kernel.contract import Exploration, Plan
 from happysim.search.delegated import also_of_runs
 from happysim.search.exhaustive import Exhaustive, Memory, check_memory, check_reduce
-from happysim.spec.policy import register_policy
+from happysim.spec.policy import LivenessSearch, register_policy
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
@@ -25,7 +25,13 @@ class Dfs:
     deepening: bool = False
     reduce: bool = False
 
+    # See `Capabilities`.
+    uses_tables: ClassVar[bool] = True
+    can_pause: ClassVar[bool] = True
+    confirms_schedules: ClassVar[bool] = True
+    is_depth_first: ClassVar[bool] = True
     judges_runs: ClassVar[bool] = False
+    liveness_search: ClassVar[LivenessSearch] = LivenessSearch()
 
     @also_of_runs
     def explore(

@@ -26,7 +26,8 @@ from happysim.search.runs.mixed_runs import MixedRuns
 from happysim.search.runs.random_runs import check_seed
 from happysim.search.runs.sampler import Sampler
 from happysim.search.strategies.bfs import Bfs
-from happysim.spec.policy import register_policy
+from happysim.search.strategies.uniform import uniform
+from happysim.spec.policy import LivenessSearch, register_policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
@@ -48,6 +49,16 @@ class Portfolio(Bfs):
     seconds: float | None = None
     seed: int = 1
     head_start: int = HEAD_START
+
+    @property
+    def seconds_max(self) -> float | None:
+        """See `Capabilities`."""
+        return self.seconds
+
+    @property
+    def liveness_search(self) -> LivenessSearch:
+        """See `Capabilities`."""
+        return replace(super().liveness_search, runs=uniform(self.seed))
 
     @also_of_runs
     def explore(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, ClassVar
 
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
@@ -27,6 +27,8 @@ class Replay:
 
     schedule: tuple[str, ...]
     start: str | None = None
+
+    confirms_schedules: ClassVar[bool] = True  # See `Capabilities`.
 
     def explore(
         self,

@@ -15,10 +15,9 @@ from happysim.model.choice import Choice, Kind
 from happysim.sim.faults.disk import SlowDisk
 from happysim.sim.faults.network import Swizzle
 from happysim.sim.nemesis import At, Randomly, is_built_in
-from happysim.sim.policy import Simulated
 from happysim.sim.replay.guide import BEFALLS
 from happysim.sim.runtime.event_queue import ns_of
-from happysim.sim.swarm import Swarm
+from happysim.spec.policy import capabilities
 from happysim.spec.verdict import Broken
 from happysim.trace.timed.episodes import Episode, episodes_of
 
@@ -28,11 +27,10 @@ class Declared:
 
     def __init__(self, broken: Broken) -> None:
         plans = None if broken.course is None else broken.course.plans
-        policy = broken.of.scenario.bounds.by
-        if plans is None and isinstance(policy, Simulated):
+        can = capabilities(broken.of.scenario.bounds.by)
+        if plans is None and can.is_timed:
             # A saved trace does not record them.
-            menu = policy.menu if isinstance(policy, Swarm) else ()
-            plans = (*policy.faults, *(Randomly(fault, every=1) for _, fault in menu))
+            plans = (*can.faults, *(Randomly(fault, every=1) for fault in can.drawn_faults or ()))
         self._plans: Sequence[At | Randomly] = plans or ()
         random = [each for each in self._plans if isinstance(each, Randomly)]
         self._at_work = any(each.at_work for each in random)

@@ -11,9 +11,9 @@ from dataclasses import replace
 from happysim.errors import ScheduleError
 from happysim.search.schedule import Run, follow
 from happysim.sim.nemesis import At
-from happysim.sim.policy import Simulated
 from happysim.sim.replay.guide import Guide, ends_of, in_force
 from happysim.sim.scripted import replay_in_time
+from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.verdict import Course
 from happysim.trace.file.format import Trace
@@ -53,8 +53,7 @@ class TimedSearch:
 
     def varied(self) -> tuple[Property, Run] | None:
         """Make runs near the recorded one: see `Variation`."""
-        policy = self._prop.scenario.bounds.by
-        plans = policy.faults if isinstance(policy, Simulated) else ()
+        plans = capabilities(self._prop.scenario.bounds.by).faults
         is_scheduled = any(isinstance(plan, At) for plan in plans)
         # An older trace does not say when its faults end.
         may_move_faults = self._trace.course is not None and not is_scheduled

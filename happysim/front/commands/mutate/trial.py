@@ -10,7 +10,7 @@ import enum
 import sys
 import time
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from importlib.machinery import SourceFileLoader
 from pathlib import Path
@@ -23,8 +23,8 @@ from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.results import ResultStatus, result_of
 from happysim.model.node import Node
 from happysim.search.check import explore, group_by_scenario
-from happysim.sim.policy import Simulated
 from happysim.spec.branches import tracing
+from happysim.spec.policy import capabilities
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
@@ -161,8 +161,8 @@ def _groups(targets: list[Target]) -> list[tuple[Scenario, list[Property]]]:
 
 def _explore(scenario: Scenario, properties: Sequence[Property], **budgets: Any) -> Report:
     policy = scenario.bounds.by
-    if isinstance(policy, Simulated):
-        policy = replace(policy, workers=1)  # Lines are traced, and time is counted, in this one.
+    if in_one_process := capabilities(policy).in_one_process:
+        policy = in_one_process()  # Lines are traced, and time is counted, in this process only.
     report = explore(scenario, *properties, by=policy, **budgets)
     scenario.renew()
     return report
