@@ -1,92 +1,100 @@
-"""Turns: a search that goes on is set aside for the others first.
+"""Time slicing of several scenarios, so that none waits behind a search that never ends.
 
-It begins again later, with four times as long. So all of its turns before the last take at most a
-third of what the last one takes, and none waits for a search without end.
+A *turn* is one call of a search's `advance`. A search that outlasts its turn starts over in the
+next one, which is four times as long, so all earlier turns take at most a third of the last. It is
+not resumed, because a paused search would keep its memory, its watchdog and its child processes.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import TypeVar
+from typing import Any, Protocol, TypeVar
 
+from happysim.search.check import explore
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
-from happysim.spec.scenario import Turn
-
-_T = TypeVar("_T")
+from happysim.spec.scenario import Scenario, Turn
 
 FIRST_SECONDS = 1.0
-_TIMES = 4
+_GROWTH = 4
 
 
-def in_turns(
-    searches: Sequence[_T], search: Callable[[_T, float | None], Report | None]
-) -> Iterator[tuple[_T, Report]]:
-    """Each search with its report, in the order in which they end.
+class Pausable(Protocol):
+    """A search that takes turns with others."""
 
-    `search` is given the seconds that it may take; None: as many as it wants. What it returns is
-    None where there is no report. After Ctrl-C the rest has the report of its last turn, if any.
+    def advance(self, seconds: float | None) -> Report | None:
+        """Search for `seconds`, or to the end if that is None.
+
+        Return a report whose `stopped` is "turn" if the search needs another turn, or None if it
+        has failed with an error.
+        """
+
+
+_Search = TypeVar("_Search", bound=Pausable)
+
+
+def interleave(searches: Sequence[_Search]) -> Iterator[tuple[_Search, Report]]:
+    """Advance `searches` round-robin, and yield each with its report when it ends.
+
+    The last one left has no limit. After Ctrl-C the others are yielded with the report of their
+    last turn, if they had one.
     """
     waiting, seconds = [*searches], FIRST_SECONDS
     last: dict[int, Report] = {}
     while waiting:
-        aside: list[_T] = []
-        for at, each in enumerate(waiting):
-            is_alone = not aside and at == len(waiting) - 1
-            report = search(each, None if is_alone else seconds)
+        unfinished: list[_Search] = []
+        for at, search in enumerate(waiting):
+            others = [*unfinished, *waiting[at + 1 :]]
+            report = search.advance(seconds if others else None)
             if report is None:
                 continue
-            if report.stopped == "interrupt":
-                yield each, report
-                for other in [*aside, *waiting[at + 1 :]]:
-                    if id(other) in last:
-                        yield other, last[id(other)].stopped_by("interrupt")
-                return
             if report.stopped == "turn":
-                aside.append(each)
-                last[id(each)] = report
-            else:
-                yield each, report
-        waiting, seconds = aside, _TIMES * seconds
+                unfinished.append(search)
+                last[id(search)] = report
+                continue
+            yield search, report
+            if report.stopped == "interrupt":
+                started = [other for other in others if id(other) in last]
+                yield from ((other, last[id(other)].stopped_by("interrupt")) for other in started)
+                return
+        waiting, seconds = unfinished, _GROWTH * seconds
 
 
-def in_turn(
-    search: Callable[[float | None], Report],
-    policy: Policy | None,
-    own: float | None,
+def explore_for(
     turn: float | None,
+    scenario: Scenario,
+    properties: list[Property],
+    *,
+    by: Policy | None,
+    seconds: float | None,
+    **options: Any,
 ) -> Report:
-    """Call `search` with the seconds it may take: those of the `turn`, at most its `own` budget.
+    """Call `explore` for at most `turn` seconds; `seconds` is the search's own time limit.
 
-    The report is stopped by "turn" if the budget leaves more time. A policy that does not report
-    a timeout in `Report.stopped`, such as a solver, is never set aside.
+    The report's `stopped` is "turn" if the search ran out of time and its own limits allow more. A
+    policy that does not declare `can_pause`, such as a solver, ignores `turn`.
     """
-    can = capabilities(Portfolio() if policy is None else policy)
-    whole = _least(own, can.seconds_max)
-    if turn is None or not can.can_pause or (whole is not None and whole <= turn):
-        return search(own)
-    report = search(turn if whole else Turn(turn))
+    can = capabilities(Portfolio() if by is None else by)
+    limit = min((each for each in (seconds, can.seconds_max) if each is not None), default=None)
+    if turn is None or not can.can_pause or (limit is not None and limit <= turn):
+        return _explore_each(scenario, properties, by=by, seconds=seconds, **options)
+    seconds = turn if limit else Turn(turn)
+    report = _explore_each(scenario, properties, by=by, seconds=seconds, **options)
     return replace(report, stopped="turn") if report.stopped == "seconds" else report
 
 
-def _least(*seconds: float | None) -> float | None:
-    return min((each for each in seconds if each is not None), default=None)
-
-
-def for_each_property(
-    search: Callable[[list[Property]], Report], properties: list[Property]
-) -> Report:
-    """Call `search`, and again for the properties whose simulated runs another one cut short."""
-    report = search(properties)
+def _explore_each(scenario: Scenario, properties: list[Property], **options: Any) -> Report:
+    """Call `explore`, and again for properties whose simulated runs another one cut short."""
+    report = explore(scenario, *properties, **options)
     decided = {prop: each for prop, each in report.verdicts.items() if not each.unknown}
     rest = [prop for prop in properties if prop not in decided]
     broken = [prop for prop, each in decided.items() if each.broken]
     raised = any(prop.sort is Sort.NO_RAISE for prop in broken)
     if not (report.is_simulated and report.stopped == "runs" and broken and rest) or raised:
         return report
-    more = for_each_property(search, rest)
+    more = _explore_each(scenario, rest, **options)
     coverage = report.coverage | more.coverage if report.coverage and more.coverage else None
     return replace(more, verdicts={**decided, **more.verdicts}, coverage=coverage)

@@ -1,4 +1,9 @@
-"""check and explore: judge the properties of a scenario in one search of it."""
+"""`check` and `explore`: the path from properties to their verdicts.
+
+`explore` validates the options and sets up the watchdog. `with_runs` gives each monitor and
+liveness property its own search. `_search` calls the policy, and restarts it if its abstraction of
+states turns out to be too coarse.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +25,7 @@ from happysim.model.unexplored import Unexplored
 from happysim.sandbox.watchdog import OutOfBudget, Watch
 from happysim.search.covered import coverage_of, handlers_run, tracing_handlers
 from happysim.search.exhaustive import OBJECTS_A_COLLECTION, SHARE_OF_MEMORY
-from happysim.search.external_nodes import audited, errors_traced
+from happysim.search.external_nodes import audited, errors_traced, external_nodes_used
 from happysim.search.judged_search import Progress
 from happysim.search.liveness.policies import with_runs
 from happysim.search.programs.sampling import with_samples
@@ -68,10 +73,10 @@ def check(prop: Property | type, **options: Any) -> Verdict:
 def group_by_scenario(
     properties: Sequence[Property], by: Policy | None = None
 ) -> list[tuple[Scenario, list[Property]]]:
-    """Properties by scenario, in order of first mention: each group needs one search.
+    """Group `properties` by scenario, in order of first mention. Each group needs one search.
 
-    What `by`, or else the scenario's own policy, refuses to judge has a group of its own. So has
-    each property of runs in a search.
+    Properties that the policy (`by`, or else the scenario's own) rejects form a separate group. So
+    does each monitor or liveness property in a state search.
     """
     groups: dict[Frozen, tuple[Scenario, list[Property]]] = {}
     for prop in properties:
@@ -82,7 +87,7 @@ def group_by_scenario(
                 for name, value in scenario.arguments
             )
         except FreezeError:
-            arguments = (id(scenario),)  # Nobody can say which others are like it.
+            arguments = (id(scenario),)  # It cannot be compared with other scenarios.
         key = (scenario.function, arguments, _is_refused(prop, by), _apart(prop, by))
         groups.setdefault(key, (scenario, []))[1].append(prop)
     return list(groups.values())
@@ -178,36 +183,35 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     for each in (subject, *(prop.scenario for prop in properties)):
         each.renew()
     budget_mib = bounds.memory_mib or SHARE_OF_MEMORY * machine_mib()
-    has_tables, traced = can.uses_tables, dict[str, Arcs]()
+    traced: dict[str, Arcs] = {}
+
+    def search(given: Scenario, limits: Bounds, progress: Progress | None = None) -> Report:
+        # Rounds, samples and audits make many objects between the searches, too.
+        with rare_collection(OBJECTS_A_COLLECTION if can.uses_tables else 0):
+            return with_runs(properties, limits, partial(_search, given, progress=progress))
+
     with children_stopped(), Watch(bounds.seconds, budget_mib) as watch, ExitStack() as stack:
         try:
-            if coverage and has_tables:
+            if coverage and can.uses_tables:
                 ownership = ownership_of(subject, _tables(subject), properties)
                 stack.enter_context(tracing_handlers(_tables(subject), ownership, traced))
-            with errors_traced(subject, bounds, partial(_search_all, properties, None)):
-                report = audited(partial(_search_all, properties, progress, subject, bounds))
+            with errors_traced(subject, bounds, search):
+                with external_nodes_used() as used:
+                    report = search(subject, bounds, progress)
+                report = audited(report, used)
         except OutOfBudget:
             if watch.ended is None:
                 raise
             report = _nothing_known(subject, properties, watch.lasted)
-    if has_tables and report.worlds:
+    if can.uses_tables and report.worlds:
         tables = _tables(subject)
         covered = coverage_of(tables, traced) if coverage else None
         report = replace(report, handlers=handlers_run(tables), coverage=covered)
-    return report if watch.ended is None else _said_why(report, watch)
+    return _with_stop_cause(report, watch)
 
 
 def _tables(scenario: Scenario) -> Tables:
     return next(iter(scenario.worlds.values())).tables
-
-
-def _search_all(
-    properties: Sequence[Property], progress: Progress | None, scenario: Scenario, bounds: Bounds
-) -> Report:
-    # Rounds, samples and audits make many objects between the searches, too.
-    is_search = capabilities(bounds.by).uses_tables
-    with rare_collection(OBJECTS_A_COLLECTION if is_search else 0):
-        return with_runs(properties, bounds, partial(_search, scenario, progress=progress))
 
 
 def _search(
@@ -216,14 +220,18 @@ def _search(
     bounds: Bounds,
     progress: Progress | None,
 ) -> Report:
-    """Search, and once more where a property turns out to read what was left out at first."""
+    """Run the policy, and run it again whenever its states turn out to lack something.
+
+    A search starts with the coarsest states: similar states of a program are merged, and ignored
+    messages and the history are left out. Each restart undoes one of these, so the loop ends.
+    """
     deadline = time.perf_counter() + (bounds.seconds or 0)
     while True:
         try:
             report: Report = bounds.by.explore(scenario, properties, bounds, progress)
             if not capabilities(bounds.by).confirms_schedules:
                 _confirm_all(scenario, report)
-            return _audited(scenario, with_samples(report, bounds, progress))
+            return _with_merges_audited(scenario, with_samples(report, bounds, progress))
         except WrongMerge as error:
             name, how = error.args
             if name in scenario.kept_apart:
@@ -252,7 +260,7 @@ def _confirm_all(scenario: Scenario, report: Report) -> None:
                 confirm(world, verdict.schedule)
 
 
-def _audited(scenario: Scenario, report: Report) -> Report:
+def _with_merges_audited(scenario: Scenario, report: Report) -> Report:
     """Audit the merged states of programs, and let each `Unknown` say what kept states apart."""
     programs = _tables(scenario).programs if "worlds" in vars(scenario) else None
     if programs is None or report.is_simulated:
@@ -272,19 +280,19 @@ def _audited(scenario: Scenario, report: Report) -> Report:
 
 
 def _nothing_known(scenario: Scenario, properties: Sequence[Property], seconds: float) -> Report:
-    """The report on a search that was ended before it could say anything."""
+    """Return the report of a search that was stopped before it had any result."""
     verdicts = {prop: Unknown(prop, reason=INTERRUPTED) for prop in properties}
     return Report(scenario, verdicts, 0, 0, 0, seconds, complete=False, stopped="interrupt")
 
 
-def _said_why(report: Report, watch: Watch) -> Report:
-    """The report on a search that a watch has ended: it was no person."""
+def _with_stop_cause(report: Report, watch: Watch) -> Report:
+    """Replace "interrupted" by the budget that the watchdog enforced, if it ended the search."""
     if report.stopped != "interrupt" or watch.ended is None:
         return report
     cause = watch.ended
     while_ = f", while {watch.during}" if watch.during else ""
 
-    def said(verdict: Verdict) -> Verdict:
+    def reworded(verdict: Verdict) -> Verdict:
         if not isinstance(verdict, Unknown):
             return verdict
         stop = stop_in(verdict.reason)
@@ -294,7 +302,7 @@ def _said_why(report: Report, watch: Watch) -> Report:
         stop = replace(stop, cause=cause, after=stop.after + while_, advice=advice)
         return replace(verdict, reason=stop.reason)
 
-    verdicts = {prop: said(verdict) for prop, verdict in report.verdicts.items()}
+    verdicts = {prop: reworded(verdict) for prop, verdict in report.verdicts.items()}
     return replace(report, verdicts=verdicts, stopped=watch.ended)
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 
@@ -21,17 +21,22 @@ _SECONDS_MIN = 5.0
 _AUDIT_INTERRUPTED = Stop("interrupt", after=" during the audit of external nodes").reason
 
 
-def audited(search: Callable[[], Report]) -> Report:
-    """Return the report of `search` once the external nodes that it used have passed their audit.
-
-    A verdict with a schedule was confirmed when it was found. One without rests on every state.
-    """
+@contextmanager
+def external_nodes_used() -> Iterator[Collection[ExternalControl]]:
+    """Collect the external nodes that a search uses inside the context."""
     outer, used = THIS_THREAD.used, dict[ExternalControl, None]()
     THIS_THREAD.used = used
     try:
-        report = search()
+        yield used
     finally:
         THIS_THREAD.used = outer
+
+
+def audited(report: Report, used: Collection[ExternalControl]) -> Report:
+    """Return `report` once the external nodes that its search `used` have passed their audit.
+
+    A verdict with a schedule was confirmed when it was found. One without rests on every state.
+    """
     if report.is_simulated:
         if any(each.broken for each in report.verdicts.values()):
             # The children were last used to record the violating run.

@@ -12,7 +12,7 @@ from typing import Any
 
 from happysim.errors import ScenarioError
 from happysim.model.external_control import children_stopped
-from happysim.search.external_nodes import audited
+from happysim.search.external_nodes import audited, external_nodes_used
 from happysim.smt.runs.encoding import CLOCKS
 from happysim.smt.runs.smt_prover import SmtProver
 from happysim.smt.verdicts import report_of, verdict_of
@@ -131,12 +131,9 @@ def prove(prop: Property, **options: float | int | str | bool) -> Verdict:
     tables = next(iter(scenario.worlds.values())).tables
     note_outside(scenario, tables, [prop])
 
-    def solve() -> Report:
-        return Report(
-            scenario, {prop: verdict_of("smt()", prop, prover)}, 0, 0, 0, 0, complete=True
-        )
-
-    report = audited(solve)
+    with external_nodes_used() as used:
+        verdicts = {prop: verdict_of("smt()", prop, prover)}
+    report = audited(Report(scenario, verdicts, 0, 0, 0, 0, complete=True), used)
     verdict = report[prop]
     check_outside(scenario, tables)
     assumed = assumption(

@@ -32,7 +32,7 @@ class _Policy(Protocol):
 
 
 class Turn(float):
-    """The seconds after which a search without a time budget is set aside, to start again later."""
+    """The seconds of a turn of a search that has no time limit: not a budget to use up."""
 
 
 @dataclass(frozen=True)

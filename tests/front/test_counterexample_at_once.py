@@ -10,7 +10,6 @@ import pytest
 from happysim import Report, explore
 from happysim.front import turns
 from happysim.front.commands import check as check_command
-from happysim.front.commands import scenario_search
 from tests.support.project import Project
 
 ENDLESS = """
@@ -45,7 +44,7 @@ def explore_by_worlds(*judged: Any, seconds: float, **options: Any) -> Report:
 
 @pytest.fixture(autouse=True)
 def _in_a_hurry(monkeypatch: pytest.MonkeyPatch, _no_hurry: None) -> None:
-    monkeypatch.setattr(scenario_search, "explore", explore_by_worlds)
+    monkeypatch.setattr(turns, "explore", explore_by_worlds)
     monkeypatch.setattr(turns, "FIRST_SECONDS", 0.05)
     monkeypatch.setattr(check_command, "_PATIENCE", 0.0)
     monkeypatch.setattr(check_command, "_GROWTH_AFTER", 0.0)

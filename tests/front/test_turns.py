@@ -2,17 +2,34 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from dataclasses import dataclass
+from unittest import mock
+
 import pytest
 
-from happysim import Report, Unknown, World, always, portfolio, smt
+from happysim import Node, Report, Unknown, World, action, always, bfs, portfolio, smt
 from happysim.front import turns
-from happysim.front.turns import in_turn, in_turns
+from happysim.front.turns import explore_for, interleave
 from happysim.spec.scenario import scenario_of
 from happysim.spec.stopped import Stop
 
 
 def report(stopped: str | None) -> Report:
     return Report(scenario_of(World.of), {}, 0, 0, 0, 0.0, False, stopped)
+
+
+@dataclass
+class Named:
+    name: str
+    search: Callable[[str, float | None], Report | None]
+
+    def advance(self, seconds: float | None) -> Report | None:
+        return self.search(self.name, seconds)
+
+
+def ended(names, search) -> dict[str, Report]:
+    return {each.name: found for each, found in interleave([Named(n, search) for n in names])}
 
 
 def run(needed: dict[str, float], interrupted: str = "") -> tuple[list[str], list[str]]:
@@ -27,7 +44,7 @@ def run(needed: dict[str, float], interrupted: str = "") -> tuple[list[str], lis
             return report("turn")
         return report(None) if needed[name] else None
 
-    return [f"{name} {found.stopped}" for name, found in in_turns([*needed], search)], made
+    return [f"{name} {found.stopped}" for name, found in ended(needed, search).items()], made
 
 
 @pytest.fixture(autouse=True)
@@ -51,8 +68,8 @@ def test_one_search_alone_has_no_turns_and_one_with_an_error_no_report() -> None
 
 
 def test_what_is_known_at_ctrl_c_is_told() -> None:
-    ended, _ = run({"a": 9.0, "b": 9.0, "c": 0.5, "d": 9.0}, interrupted="b")
-    assert ended == ["c None", "b interrupt", "a interrupt", "d interrupt"]
+    order, _ = run({"a": 9.0, "b": 9.0, "c": 0.5, "d": 9.0}, interrupted="b")
+    assert order == ["c None", "b interrupt", "a interrupt", "d interrupt"]
 
 
 def test_a_search_that_waited_for_its_turn_at_ctrl_c_was_interrupted() -> None:
@@ -63,7 +80,36 @@ def test_a_search_that_waited_for_its_turn_at_ctrl_c_was_interrupted() -> None:
         stopped = "turn" if name == "a" else "interrupt"
         return Report(prop.scenario, {prop: late}, 9, 0, 0, 0.0, False, stopped)
 
-    assert dict(in_turns(["a", "b"], search))["a"][prop].reason == "interrupted after 9"
+    assert ended("ab", search)["a"][prop].reason == "interrupted after 9"
+
+
+class Undeclared:
+    """A policy that subclasses none of the built-in ones."""
+
+    def explore(self, scenario, properties, bounds, progress=None):
+        return bfs().explore(scenario, properties, bounds, progress)
+
+
+class Pausing(Undeclared):
+    can_pause = True
+
+
+class Clock(Node):
+    ticks: int = 0
+
+    @action
+    def tick(self, host):
+        self.ticks += 1
+
+
+def test_a_policy_gets_turns_by_declaring_that_it_can_pause() -> None:
+    prop = always(lambda: World.of(Clock("c")))(lambda world: True)
+
+    def stopped(policy):
+        options = {"by": policy, "seconds": None, "max_worlds": 2000}
+        return explore_for(1e-9, prop.scenario, [prop], **options).stopped
+
+    assert (stopped(Undeclared()), stopped(Pausing())) == ("worlds", "turn")
 
 
 @pytest.mark.parametrize(
@@ -79,11 +125,7 @@ def test_a_search_that_waited_for_its_turn_at_ctrl_c_was_interrupted() -> None:
     ],
 )
 def test_a_turn_shortens_only_a_search_that_will_have_another(policy, own, turn, given, stopped):
-    limits = []
-
-    def search(seconds):
-        limits.append(seconds)
-        return report("seconds")
-
-    assert in_turn(search, policy, own, turn).stopped == stopped
-    assert limits == [given]
+    with mock.patch.object(turns, "explore", return_value=report("seconds")) as explore:
+        found = explore_for(turn, scenario_of(World.of), [], by=policy, seconds=own)
+    assert found.stopped == stopped
+    assert [call.kwargs["seconds"] for call in explore.call_args_list] == [given]

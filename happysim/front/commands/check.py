@@ -46,7 +46,7 @@ from happysim.front.reporting.terminal import (
     shrink_on_terminal,
 )
 from happysim.front.reporting.verdict_table import VerdictTable
-from happysim.front.turns import in_turns
+from happysim.front.turns import interleave
 from happysim.kernel.contract import Exploration
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -126,14 +126,14 @@ def _check(options: argparse.Namespace, console: Console) -> int:
     groups = group_by_policy(wanted, chosen.applied)
     check_shared(options, len(groups))
     homes = {id(prop): path for path, prop in found}
+    check = _Check(options, console, errors, expected)
     searches = [
-        ScenarioSearch(number, scenario, properties, homes[id(properties[0])], budgets, policy)
-        for number, (scenario, properties, policy) in enumerate(groups)
+        ScenarioSearch(check, number, scenario, group, homes[id(group[0])], budgets, policy)
+        for number, (scenario, group, policy) in enumerate(groups)
     ]
     for line in dict.fromkeys(filter(None, (each.policy_note for each in searches))):
         console.out(plain(line), highlight=False)
-    check = _Check(options, console, errors, expected)
-    for search, report in in_turns(searches, check.turn):
+    for search, report in interleave(searches):
         search.report = report
         check.say_verdicts(search)
     table = VerdictTable(console, by_file=options.summary)
@@ -208,17 +208,17 @@ class _Check:
             return result
         return self.expected[prop].applied(result)
 
-    def turn(self, search: ScenarioSearch, seconds: float | None) -> Report | None:
-        """Let a search go on for so many seconds; None where it ends with an error."""
-        noting = replace(search.scenario, errors={})
-        try:
-            with _Listener(self, search, noting) as progress:
-                report = search.turn(seconds, progress, noting)
-        except Exception as error:
-            # The others are judged all the same.
-            self.errors.append(f"{search.where}: {error_as_text(error)}")
-            self.failed.add(search.number)
-            return None
+    def progress_of(self, search: ScenarioSearch, noting: Scenario) -> Progress:
+        """See `Observer`."""
+        return _Listener(self, search, noting)
+
+    def note_error(self, search: ScenarioSearch, error: Exception) -> None:
+        """See `Observer`."""
+        self.errors.append(f"{search.where}: {error_as_text(error)}")
+        self.failed.add(search.number)
+
+    def note_report(self, search: ScenarioSearch, report: Report, noting: Scenario) -> None:
+        """See `Observer`."""
         for prop, verdict in report.verdicts.items():
             self.note(search, prop, verdict)
         for prop in search.properties:
@@ -230,7 +230,6 @@ class _Check:
             self.print_due()
         elif report.stopped in _BUDGETS and not search.scenario.bounds.unknown_passes:
             self.say_growth(search, noting)
-        return report
 
     def note(
         self, search: ScenarioSearch, prop: Property, verdict: Verdict, is_failure: bool = False

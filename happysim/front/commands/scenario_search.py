@@ -4,15 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
-from happysim.front.policies import (
-    loses_faults,
-    policy_text,
-)
+from happysim.front.policies import loses_faults, policy_text
 from happysim.front.reporting.progress import Progress
-from happysim.front.turns import for_each_property, in_turn
-from happysim.search.check import explore
+from happysim.front.turns import explore_for
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -20,10 +16,27 @@ from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Verdict
 
 
+class Observer(Protocol):
+    """Shows what happens in each turn of a search.
+
+    `noting` is the copy of the scenario that the turn searches. It records the errors of handlers.
+    """
+
+    def progress_of(self, search: ScenarioSearch, noting: Scenario) -> Progress:
+        """Return the progress display for a turn."""
+
+    def note_report(self, search: ScenarioSearch, report: Report, noting: Scenario) -> None:
+        """Take note of the report of a turn."""
+
+    def note_error(self, search: ScenarioSearch, error: Exception) -> None:
+        """Take note of an error that has ended `search`."""
+
+
 @dataclass
 class ScenarioSearch:
-    """The search of one scenario, with a turn now and then."""
+    """The search of one scenario, which takes turns with the others; see `Pausable`."""
 
+    observer: Observer
     number: int
     scenario: Scenario
     properties: list[Property]
@@ -56,24 +69,30 @@ class ScenarioSearch:
             text += f", then {policy_text(own)}, whose faults the first cannot inject"
         return text
 
-    def turn(self, seconds: float | None, progress: Progress, noting: Scenario) -> Report:
-        """Search for so many seconds, or as long as the options allow."""
+    def advance(self, seconds: float | None) -> Report | None:
+        """See `Pausable`."""
+        noting = replace(self.scenario, errors={})
+        try:
+            with self.observer.progress_of(self, noting) as progress:
+                report = self._explore(seconds, progress, noting)
+        except Exception as error:  # The other scenarios are still checked.
+            self.observer.note_error(self, error)
+            return None
+        self.observer.note_report(self, report, noting)
+        return report
 
-        def search(policy: Policy | None, properties: list[Property]) -> Report:
-            def limited(limit: float | None) -> Report:
-                options = {**self.budgets, "seconds": limit, "by": policy, "progress": progress}
-                return for_each_property(lambda some: explore(noting, *some, **options), properties)
-
-            own = self.budgets["seconds"] or self.scenario.bounds.seconds
-            return in_turn(limited, policy, own, seconds)
-
-        report, declared = search(self.policy, self.properties), self.scenario.bounds.by
-        if report.stopped in ("turn", "interrupt") or not loses_faults(declared, self.policy):
+    def _explore(self, turn: float | None, progress: Progress, noting: Scenario) -> Report:
+        """Search by the chosen policy, and then by the declared one if that has more faults."""
+        declared = self.scenario.bounds
+        options = {**self.budgets, "progress": progress}
+        options["seconds"] = self.budgets["seconds"] or declared.seconds
+        report = explore_for(turn, noting, self.properties, by=self.policy, **options)
+        if report.stopped in ("turn", "interrupt") or not loses_faults(declared.by, self.policy):
             return report
         rest = [p for p in self.properties if p.liveness.in_time and not _has_run(report[p])]
         if not rest:
             return report
-        more = search(declared, rest)
+        more = explore_for(turn, noting, rest, by=declared.by, **options)
         found = {prop: each for prop, each in more.verdicts.items() if _has_run(each)}
         stopped = more.stopped if more.stopped in ("turn", "interrupt") else report.stopped
         return replace(report, verdicts={**report.verdicts, **found}, stopped=stopped)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import nullcontext
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Protocol, TypeGuard
@@ -20,9 +20,8 @@ from happysim.front.reporting.counterexamples import show
 from happysim.front.reporting.growth import growth_in
 from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.replays import verdict_of
-from happysim.front.turns import for_each_property, in_turn, in_turns
+from happysim.front.turns import explore_for, interleave
 from happysim.kernel.contract import Exploration
-from happysim.search.check import explore
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
@@ -85,6 +84,52 @@ class _Log(ProgressLog):
             self.waiting.append((prop, verdict))
 
 
+@dataclass(frozen=True)
+class _GroupSearch:
+    """The search for the properties of one scenario; see `Pausable`."""
+
+    shared: SharedSearches
+    scenario: Scenario
+    properties: list[Property]
+
+    def advance(self, seconds: float | None) -> Report | None:
+        """See `Pausable`. An error is stored in place of the report."""
+        shared, scenario, properties = self.shared, self.scenario, self.properties
+        try:
+            known = shared.broken_as_before(scenario, properties)
+            rest = [prop for prop in properties if prop not in known]
+            if not rest:
+                return Report(scenario, known, 0, 0, 0, 0.0, complete=False)
+            report = self._explore(rest, seconds)
+        except Exception as error:
+            shared.tracebacks[id(error)] = error.__traceback__
+            shared.reports.update((id(prop), error) for prop in properties)
+            return None
+        report = replace(report, verdicts={**known, **report.verdicts})
+        if report.stopped == "interrupt":
+            # The search has caught Ctrl-C, but the user meant to stop pytest.
+            said = "; ".join(f"{prop.name}: {report[prop]}" for prop in properties)
+            pytest.exit(f"{scenario}, {said}", pytest.ExitCode.INTERRUPTED)
+        if report.stopped == "turn":
+            shared.tell_all(report)
+        return report
+
+    def _explore(self, properties: list[Property], turn: float | None) -> Report:
+        """Search with the scenario's own bounds, and the project's settings for the others."""
+        shared, declared = self.shared, self.scenario.bounds
+        noting = replace(self.scenario, errors={})
+        options = {"seconds": declared.seconds} | {
+            name: value
+            for name, value in shared.budgets.items()
+            if value is not None and getattr(declared, name) is None
+        }
+        policy = shared.chosen.for_default(declared.by)
+        log = _Log(shared, noting, properties, shared.write_line)
+        report = explore_for(turn, noting, properties, by=policy, progress=log, **options)
+        noting.renew()  # The report is kept until pytest ends; the cached steps need not be.
+        return report
+
+
 class SharedSearches:
     """Searches each scenario once, for all of its properties that were selected."""
 
@@ -105,12 +150,12 @@ class SharedSearches:
         """The report that judges an item's property. Raises what the search raised."""
         if id(item.prop) not in self.reports:
             groups = [each for each in self._beside(item) if id(each[1][0]) not in self.reports]
-            # The one that is waited for is the first. Others have their turn where it goes on.
+            # The one that is waited for is the first. Others get a turn if it takes long.
             groups.sort(key=lambda group: item.prop not in group[1])
             if not self.has_terminal:
                 del groups[1:]  # Nobody would see them, and another worker may have them.
-            for (_, properties), made in in_turns(groups, self._turn):
-                self.reports.update((id(prop), made) for prop in properties)
+            for search, made in interleave([_GroupSearch(self, *group) for group in groups]):
+                self.reports.update((id(prop), made) for prop in search.properties)
                 if id(item.prop) in self.reports:
                     break
                 # Its own test comes once the search that is waited for has ended.
@@ -153,50 +198,6 @@ class SharedSearches:
         policy = self.chosen.for_default(own)
         return "" if policy is None or policy is own else f"{scenario}: by={policy_text(policy)}"
 
-    def _turn(self, group: _Group, seconds: float | None) -> Report | None:
-        """Search for so many seconds; an error takes the place of a report."""
-        scenario, properties = group
-        try:
-            known = self._broken_as_before(scenario, properties)
-            rest = [prop for prop in properties if prop not in known]
-            if not rest:
-                return Report(scenario, known, 0, 0, 0, 0.0, complete=False)
-            report = self._explore(scenario, rest, seconds)
-        except Exception as error:
-            self.tracebacks[id(error)] = error.__traceback__
-            self.reports.update((id(prop), error) for prop in properties)
-            return None
-        report = replace(report, verdicts={**known, **report.verdicts})
-        if report.stopped == "interrupt":
-            # A search ends with what it knows; the person meant the whole session.
-            said = "; ".join(f"{prop.name}: {report[prop]}" for prop in properties)
-            pytest.exit(f"{scenario}, {said}", pytest.ExitCode.INTERRUPTED)
-        if report.stopped == "turn":
-            self.tell_all(report)
-        return report
-
-    def _explore(
-        self, scenario: Scenario, properties: list[Property], seconds: float | None
-    ) -> Report:
-        """Search as the project's settings say, where the scenario says nothing."""
-        declared, noting = scenario.bounds, replace(scenario, errors={})
-        given = {
-            name: value
-            for name, value in self.budgets.items()
-            if value is not None and getattr(declared, name) is None
-        }
-        own = given.pop("seconds", declared.seconds)
-        policy = self.chosen.for_default(declared.by)
-        log = _Log(self, noting, properties, self._write_line)
-
-        def search(limit: float | None) -> Report:
-            options = {**given, "by": policy, "seconds": limit, "progress": log}
-            return for_each_property(lambda some: explore(noting, *some, **options), properties)
-
-        report = in_turn(search, policy, own, seconds)
-        noting.renew()  # The report is kept to the end of the session; its steps need not be.
-        return report
-
     @property
     def has_terminal(self) -> bool:
         """False in a worker of xdist: it has a reporter, too, whose lines nobody sees."""
@@ -215,9 +216,9 @@ class SharedSearches:
             return
         self.told.add(id(prop))
         if self.has_terminal:
-            self._write_line(f"\n{show(verdict)}\n")
+            self.write_line(f"\n{show(verdict)}\n")
 
-    def _write_line(self, text: str) -> None:
+    def write_line(self, text: str) -> None:
         """Write a line while a test runs, where there is a terminal: not in a worker of xdist."""
         plugins = self.session.config.pluginmanager
         reporter, capture = map(plugins.get_plugin, ("terminalreporter", "capturemanager"))
@@ -228,7 +229,7 @@ class SharedSearches:
 
     # -- what was broken the last time ------------------------------------------------------------
 
-    def _broken_as_before(
+    def broken_as_before(
         self, scenario: Scenario, properties: Sequence[Property]
     ) -> dict[Property, Broken]:
         """Properties that a kept counterexample breaks still: no search has to find it again."""

@@ -91,21 +91,17 @@ class Bfs:
         )
         try:
             return self._report(search, saved)
-        except IgnoredNotUsedUp:
-            if saved is None:
-                raise
-            # What was saved leaves steps out that matter here, and so is of no use.
-            return replace(self, resume=None).explore(scenario, properties, bounds, progress)
-        except LacksCrashPoints:
-            report = replace(self, resume=None).explore(scenario, properties, bounds, progress)
+        except (HistoryNotKept, IgnoredNotUsedUp, LacksCrashPoints) as error:
+            needs_history = isinstance(error, HistoryNotKept)
+            if saved is None or (needs_history and bounds.history is not None):
+                raise  # The restart loop of `explore` handles it.
+            # The states of the checkpoint lack something that matters here, so it is of no use.
+            whole = replace(bounds, history=True) if needs_history else bounds
+            report = replace(self, resume=None).explore(scenario, properties, whole, progress)
+            if not isinstance(error, LacksCrashPoints):
+                return report
             note = f"{self.resume} lacks the crashes inside handlers, so the search started over"
             return replace(report, held_fixed=(*report.held_fixed, note))
-        except HistoryNotKept:
-            if saved is None or bounds.history is not None:
-                raise
-            # What was saved knows no histories, and so is of no use.
-            anew, whole = replace(self, resume=None), replace(bounds, history=True)
-            return anew.explore(scenario, properties, whole, progress)
 
     def _report(self, search: Exhaustive, saved: Checkpoint | None) -> Report:
         """Run `search`, from the checkpoint `saved` if there is one, and return its report."""

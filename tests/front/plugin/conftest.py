@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 # pytester unloads what a test has imported, so the next one would get second copies of our classes.
+from happysim.front import turns
 from happysim.front.plugin import program_tests, shared_searches  # noqa: F401
 from tests.support.project import Project, fresh_imports
 
@@ -41,11 +42,11 @@ def run(pytester: pytest.Pytester) -> Runner:
 def searches(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, list[str]]]:
     """Each search that was made: its scenario, and the properties judged in it."""
     made = []
-    explore = shared_searches.explore
+    explore = turns.explore
 
     def counted(scenario: Any, *properties: Any, **options: Any) -> Any:
         made.append((str(scenario), [prop.name for prop in properties]))
         return explore(scenario, *properties, **options)
 
-    monkeypatch.setattr(shared_searches, "explore", counted)
+    monkeypatch.setattr(turns, "explore", counted)
     return made

@@ -16,7 +16,7 @@ from tests.support.project import Project
 def test_a_counterexample_does_not_wait_for_its_turn(
     project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch, more: str
 ) -> None:
-    monkeypatch.setattr(shared_searches, "explore", explore_by_worlds)
+    monkeypatch.setattr(turns, "explore", explore_by_worlds)
     monkeypatch.setattr(turns, "FIRST_SECONDS", 0.05)
     monkeypatch.setattr(shared_searches, "_PATIENCE", 0.0)
     monkeypatch.setattr(shared_searches, "_GROWTH_AFTER", 0.0)

@@ -23,16 +23,16 @@ def small(world):
 # Notes each search, with the seconds that it is given.
 NOTING = """
 import pytest
-from happysim.front.plugin import shared_searches
+from happysim.front import turns
 
 @pytest.fixture(autouse=True)
-def noting(monkeypatch, explore=shared_searches.explore):
+def noting(monkeypatch, explore=turns.explore):
     def noted(scenario, *properties, **options):
         with open("searches", "a") as file:
             file.write(f"{scenario} {options.get('seconds')}\\n")
         return explore(scenario, *properties, **options)
 
-    monkeypatch.setattr(shared_searches, "explore", noted)
+    monkeypatch.setattr(turns, "explore", noted)
 """
 
 

@@ -18,7 +18,7 @@ from happysim import (
     shrink,
     uniform,
 )
-from happysim.front.turns import in_turn
+from happysim.front.turns import explore_for
 from happysim.spec.property import no_handler_raises
 from happysim.spec.scenario import scenario_of
 
@@ -90,7 +90,7 @@ def test_sampling_goes_on_while_the_budget_lasts():
 def test_a_turn_is_not_a_budget_to_use_up(monkeypatch):
     monkeypatch.setattr("happysim.search.programs.sampling._SAMPLES", 3)
     prop = never_raises(jitters)
-    report = in_turn(lambda seconds: explore(prop.scenario, prop, seconds=seconds), None, None, 30)
+    report = explore_for(30, prop.scenario, [prop], by=None, seconds=None)
     assert "3 random samples" in str(report[prop])
 
 
