@@ -227,7 +227,7 @@ def loses_faults(own: Policy | None, instead: Policy | None) -> bool:
 
 
 def policy_text(policy: Policy) -> str:
-    """Return the call that makes `policy`, without the arguments that have their default."""
+    """Return the call that makes `policy`, without defaults other than the seed of random runs."""
     if _name_of(policy) not in POLICIES:
         return repr(policy)
     arguments = _arguments(policy, unless_default=True).items()
@@ -262,7 +262,9 @@ def _arguments(policy: Any, unless_default: bool = False) -> dict[str, Any]:
         return found
     required = {name for name, each in parameters.items() if each.default is each.empty}
     plain = make(**{name: found[name] for name in required if name in found})
-    return {n: each for n, each in found.items() if n in required or each != getattr(plain, n)}
+    # The seed of random runs is what a reader needs to repeat them.
+    kept = required | {"seed"} if capabilities(policy).is_sampling else required
+    return {n: each for n, each in found.items() if n in kept or each != getattr(plain, n)}
 
 
 def check_shared(options: argparse.Namespace, searches: int) -> None:

@@ -161,7 +161,7 @@ class Property:
         """
         if not self.liveness.in_time:
             raise PropertyError(
-                f"{self.name} needs a search, such as by=bfs() or by=uniform(1); in a simulation, "
+                f"{self.name} needs a search, such as by=bfs() or by=uniform(); in a simulation, "
                 "use @eventually"
             )
 

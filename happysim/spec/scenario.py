@@ -92,7 +92,7 @@ def bounded(
     exhausted budget or a random strategy gives `Unknown`.
 
     Args:
-        by: The search strategy, such as `bfs()` or `uniform(seed=1)`. The default is `portfolio()`.
+        by: The search strategy, such as `bfs()` or `uniform()`. The default is `portfolio()`.
         max_depth: The depth bound. The initial state has depth 1.
         max_worlds: The budget of distinct states.
         seconds: The time budget. It also stops a handler or a property that never returns.

@@ -72,7 +72,8 @@ def test_the_other_fields_stay(own, by, given, wanted):
 
 def test_a_policy_is_printed_as_the_call_that_makes_it():
     assert policy_text(swarm(seed=2, calm=None)) == "swarm(seed=2, calm=None)"
-    assert policy_text(uniform(1)) == "uniform(seed=1)"
+    assert policy_text(uniform(1)) == policy_text(uniform()) == "uniform(seed=1)"
+    assert policy_text(uniform(7, runs=5)) == "uniform(seed=7, runs=5)"
 
 
 def test_the_command_prints_only_a_policy_that_has_changed(project):

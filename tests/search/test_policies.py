@@ -24,6 +24,7 @@ from happysim import (
     always,
     bfs,
     check,
+    delays,
     dfs,
     explore,
     induction,
@@ -81,6 +82,12 @@ def test_what_is_judged_along_one_run_has_a_search_of_its_own_where_a_policy_ref
     properties = [is_never_bad, MovesOnce]
     assert {len(group_by_scenario(properties, policy)) for policy in OF_WORLDS} == {2}
     assert {len(group_by_scenario(properties, policy)) for policy in OF_RUNS} == {1}
+
+
+@pytest.mark.parametrize("make", [uniform, pct, delays])
+def test_the_seed_of_random_runs_is_1_by_default(make: Callable[..., Policy]) -> None:
+    assert make() == make(seed=1)
+    assert check(is_never_bad, by=make()).broken
 
 
 # -- policies of a user's own ----------------------------------------------------------------------

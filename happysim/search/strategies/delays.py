@@ -97,7 +97,7 @@ def _delivered(step: Enabled) -> _Message | None:
 
 
 @register_policy
-def delays(seed: int, runs: int = 1000, depth: int = 3, steps: int = 100) -> Delays:
+def delays(seed: int = 1, runs: int = 1000, depth: int = 3, steps: int = 100) -> Delays:
     """Return a randomized delay-bounded strategy: messages arrive oldest first, except for a few.
 
     A delayed message waits for up to `steps` steps while later ones overtake it. Timers, actions,

@@ -75,7 +75,7 @@ class Priorities(Picker):
 
 
 @register_policy
-def pct(seed: int, runs: int = 1000, depth: int = 3, steps: int = 100) -> Pct:
+def pct(seed: int = 1, runs: int = 1000, depth: int = 3, steps: int = 100) -> Pct:
     """Return the strategy of probabilistic concurrency testing (PCT; Burckhardt et al. 2010).
 
     Each link, each node's own steps, each kind of fault of a node, and the network's faults act as

@@ -37,7 +37,7 @@ class _EquallyLikely(Picker):
 
 
 @register_policy
-def uniform(seed: int, runs: int = 1000, steps: int = 100) -> Uniform:
+def uniform(seed: int = 1, runs: int = 1000, steps: int = 100) -> Uniform:
     """Return the random-walk strategy, in which each enabled step is equally likely.
 
     It is good at bugs that need many timers and faults close together. The verdict is `Unknown` if
