@@ -76,9 +76,11 @@ _MOVES = {
     ),
     ("front", "front.discovery"): ("source_files property_files property_cases marks"),
     ("front", "front.reporting"): (
-        "counterexamples short_run errors_as_text results coverage_text growth progress "
-        "plain_console terminal"
+        "counterexamples errors_as_text results coverage_text growth progress plain_console "
+        "terminal"
     ),
+    ("front", "trace"): "short_run>minimize",
+    ("front.reporting", "trace"): "short_run>minimize",
     ("front", "front.web"): ("html_page history_page explored explorer_server"),
     ("front", "front.commands"): (
         "mutation>mutate "

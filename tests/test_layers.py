@@ -32,7 +32,7 @@ ARROWS = {
     "cluster": {"cluster", *BASE, "kernel"},
     "search": {"search", "cluster", "spec", *WORLDS, "kernel"},
     "sim": {"sim", "cluster", "spec", *WORLDS},
-    "trace": {"trace", "search", "sim", "spec", *WORLDS},
+    "trace": {"trace", "smt", "search", "sim", "spec", *WORLDS},
     "histories": {"histories", "spec", *WORLDS},
     "smt": {"smt", "search", "spec", *WORLDS},
     "real": {"real", "sim", *WORLDS},
@@ -91,7 +91,13 @@ ORDERS = {
         "scripted simulate swarm",
         "declared_swarm",
     ],
-    "trace": ["changes", "file render", "divergence export fallback timed", "searches", "replay"],
+    "trace": [
+        "changes",
+        "file render",
+        "divergence export fallback timed",
+        "minimize searches",
+        "replay",
+    ],
     "histories": ["recording", "fields", "formats", "calls", "files", "check", "render"],
     "front": [
         "hypothesis_strategies options reporting turns",

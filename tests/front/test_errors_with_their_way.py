@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import pytest
 
-from happysim.front.reporting import short_run
+from happysim.trace import minimize
 from properties.sizes import sized
 from tests.support.project import Project
 
@@ -248,7 +248,7 @@ def test_an_error_of_one_property_among_several_catches_no_mistake(project: Proj
 def test_a_long_way_in_time_is_shown(
     project: Project, monkeypatch: pytest.MonkeyPatch, handler: str, code: int
 ) -> None:
-    monkeypatch.setattr(short_run, "_LONG", 5)
+    monkeypatch.setattr(minimize, "_LONG", 5)
     project.write("p.py", IN_TIME.format(handler=handler) + TRUE)
     checked = project.run("check", "p.py", "--by", "simulated")
     assert (checked.code, "Broken (in 6 steps" in checked.out) == (code, True), checked.err

@@ -11,7 +11,6 @@ from typing import Any
 
 from happysim.content.plain_text import plain
 from happysim.front.reporting.errors_as_text import short_path
-from happysim.front.reporting.short_run import shortened
 from happysim.model.choice import Choice
 from happysim.model.external_control import children_stopped
 from happysim.search.liveness.lassos import run_of
@@ -22,6 +21,7 @@ from happysim.spec.verdict import Broken, Holds, Verdict
 from happysim.trace.file.format import TraceError
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import save
+from happysim.trace.minimize import shortened
 from happysim.trace.render.diagram import diagram
 from happysim.trace.timed.shrink import shrink_in_time
 
