@@ -1,13 +1,12 @@
-"""Shortens a long simulated counterexample whose bug does not need that much time.
+"""The entry point for shrinking: `shrink_and_prove` picks the shrinkers for a counterexample.
 
-The untimed shrinker finds the few steps that matter. `happysim.smt.realise` gives them times within
-the run's link delays, and they are then simulated with all other nodes running. The result replaces
-the long run only if it violates the property too.
+An untimed run goes to `search/shrinking/`, and a simulated one to `trace/timed/`. If a simulated
+run is still long after that, `shortened` tries to rebuild it in less time.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from fractions import Fraction
 
@@ -16,34 +15,67 @@ from happysim.search.schedule import first_world, follow
 from happysim.search.shrinking.shrink import shrink
 from happysim.sim.replay.guide import BEFALLS, Guide
 from happysim.sim.runtime.event_queue import NS
+from happysim.smt.prove import smt
 from happysim.smt.realise import Realised, realise_schedule
 from happysim.smt.timing import Timing
 from happysim.spec.property import Sort
-from happysim.spec.verdict import Broken, Course
+from happysim.spec.verdict import Broken, Course, Holds
 from happysim.trace.timed.guided import again_like, trips_of
 from happysim.trace.timed.shrink import shrink_in_time
 from happysim.worlds.world import World
 
-# Shorter ones are read as they are.
+# Proves that a run is shortest if a search would take too long.
+_SHORTEST_BY = smt(seconds=5.0)
+# The budget for that proof with programs. It takes about as long, and the solver would need to
+# compute all their states anyway.
+_WORLDS_OF_PROGRAMS = 4096
+# Simulated runs of at most this many steps are not rebuilt.
 _LONG = 60
-# So many choices are replayed for it at the most.
+# The most steps that the untimed shrinker replays for `shortened`.
 _EFFORT_MAX = 100_000
-# How much work the solver is given, by its own count: a few seconds.
+# The solver's resource limit, in its own units: a few seconds.
 _SOLVER_EFFORT = 20_000_000
-# What is broken from one moment on, whatever comes later.
-_AT_ONCE = frozenset({Sort.ALWAYS, Sort.STEP_ALWAYS, Sort.MONITOR, Sort.NO_RAISE})
+# Safety properties: a prefix of a run violates them, whatever follows.
+_SAFETY = frozenset({Sort.ALWAYS, Sort.STEP_ALWAYS, Sort.MONITOR, Sort.NO_RAISE})
+
+
+def shrink_and_prove(
+    verdict: Broken,
+    progress: Callable[[tuple[Choice, ...]], None] | None = None,
+    seconds: float | None = None,
+) -> Broken:
+    """Shrink a counterexample for about `seconds`. `progress` is called with each shorter run."""
+    if verdict.schedule is None:
+        return verdict
+    if is_timed(verdict):
+        best = shrink_in_time(verdict, progress=progress, seconds=seconds)
+        # The shrinker adds a note if it runs out of time.
+        return best if len(best.notes) > len(verdict.notes) else shortened(best, seconds)
+    if first_world(verdict.of.scenario, verdict.start).tables.has_programs:
+        return shrink(verdict, progress=progress, prove_worlds=_WORLDS_OF_PROGRAMS, seconds=seconds)
+    return shrink(verdict, progress=progress, prove_by=_SHORTEST_BY, seconds=seconds)
+
+
+def is_timed(verdict: Broken | Holds) -> bool:
+    """Return whether the steps of `verdict` have times, because a simulation took them."""
+    return any(choice.at is not None for choice in verdict.schedule or ())
 
 
 def shortened(broken: Broken, seconds: float | None = None) -> Broken:
-    """The verdict with a shorter run in time that breaks the property as well, if one is found."""
+    """Rebuild a long simulated counterexample whose bug does not need that much time.
+
+    The untimed shrinker finds the few steps that matter. `happysim.smt.realise` gives them times
+    within the run's link delays, and they are then simulated with all other nodes running. The
+    result replaces `broken` only if it is shorter and violates the property too.
+    """
     schedule, prop = broken.schedule or (), broken.of
     reads_clocks = any(choice.reading for choice in schedule)
-    if len(schedule) <= _LONG or reads_clocks or prop.sort not in _AT_ONCE:
+    if len(schedule) <= _LONG or reads_clocks or prop.sort not in _SAFETY:
         return broken
     small = shrink(broken, prove_worlds=0, effort_max=_EFFORT_MAX, seconds=seconds).schedule or ()
     has_faults = any(choice.kind in BEFALLS or choice.crashing for choice in small)
     if has_faults and not (broken.course and broken.course.is_free):
-        # The scenario says when they come.
+        # The scenario fixes the times of its faults.
         return broken
     world = first_world(prop.scenario, broken.start)
     timing = _timing(world, schedule)
@@ -62,7 +94,7 @@ def shortened(broken: Broken, seconds: float | None = None) -> Broken:
 
 
 def _timing(world: World, schedule: Sequence[Choice]) -> Timing:
-    """Messages travel as long as they did."""
+    """Return the range of the message delays in `schedule`."""
     trips = trips_of(follow(world, schedule))
     taken = [trip.came - trip.sent for trip in trips if trip.came is not None] or [0]
     return Timing((Fraction(min(taken), NS), Fraction(max(taken), NS)))

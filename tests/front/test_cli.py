@@ -16,7 +16,8 @@ from typing import Any
 import pytest
 
 from happysim.front import cli
-from happysim.front.reporting import counterexamples, progress
+from happysim.front.reporting import progress
+from happysim.trace import minimize
 from tests.support.project import Project
 
 GOLDEN = Path(__file__).parent / "golden"
@@ -570,7 +571,7 @@ def test_ctrl_c_while_shrinking_keeps_the_smallest_so_far(
         progress(verdict.schedule[:6] + verdict.schedule[7:])
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(counterexamples, "shrink", shrink)
+    monkeypatch.setattr(minimize, "shrink", shrink)
     said = lock.run("shrink", long.name)
     assert said.code == 0
     assert "interrupted; this is the shortest counterexample so far" in said.out
@@ -580,7 +581,7 @@ def test_ctrl_c_while_shrinking_keeps_the_smallest_so_far(
 def test_ctrl_c_while_shrinking_in_a_check_loses_no_counterexample(
     lock: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(counterexamples, "shrink", interrupted)
+    monkeypatch.setattr(minimize, "shrink", interrupted)
     said = lock.run("check", "properties/lock.py", "--save", "kept")
     assert said.code == 1
     assert "interrupted; this is the shortest counterexample so far" in said.out

@@ -12,7 +12,7 @@ import pytest
 
 from happysim import shrink
 from happysim.front.cli import parser
-from happysim.front.reporting import counterexamples
+from happysim.trace import minimize
 from tests.support.json_output import document_of, strict_json
 from tests.support.project import Project
 
@@ -123,7 +123,7 @@ def test_the_time_limit_applies_to_shrinking(
         assert seconds == 500
         return shrink(verdict, seconds=1e-9, **options)
 
-    monkeypatch.setattr(counterexamples, "shrink", with_no_time)
+    monkeypatch.setattr(minimize, "shrink", with_no_time)
     target = "properties/lock.py::unfenced"
     _, results = run_json(lock, "check", target, "--by", "uniform", "--seconds", "500")
     assert "time limit" in results["unfenced"]["verdict"]["notes"][0]

@@ -14,7 +14,7 @@ from rich.console import Console
 from happysim.front.debugging.notes import StepNotes, notes_on
 from happysim.front.debugging.output_tap import OutputTap
 from happysim.front.options import Range, UsageError, add_timers, check_timers
-from happysim.front.reporting.counterexamples import is_timed, show
+from happysim.front.reporting.counterexamples import show
 from happysim.front.reporting.json_output import (
     Fields,
     add_json,
@@ -40,6 +40,7 @@ from happysim.trace.fallback import PROGRAM_WORLDS_MAX, WORLDS_MAX
 from happysim.trace.file.format import Trace, TraceError
 from happysim.trace.file.resolve import resolve, start_of
 from happysim.trace.file.storage import read
+from happysim.trace.minimize import is_timed
 from happysim.trace.render.diagram import diagram
 from happysim.trace.replay import Replayed, replay
 from happysim.trace.searches import NEARBY_PROGRAM_STATES, NEARBY_STATES, Effort, SharedResults

@@ -25,7 +25,7 @@ from happysim.front.plugin.order_summary import EXHAUSTIVE, SAMPLED, UNSUPPORTED
 from happysim.front.plugin.settings import search_settings
 from happysim.front.policies import policy_text
 from happysim.front.pytest_plugin import FAILURE, MARK
-from happysim.front.reporting.counterexamples import show, shrink_and_prove
+from happysim.front.reporting.counterexamples import show
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.model.unexplored import Unexplored
 from happysim.programs.errors import ProgramError
@@ -39,6 +39,7 @@ from happysim.search.strategies.uniform import uniform
 from happysim.sim.policy import simulated
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.trace.minimize import shrink_and_prove
 from happysim.worlds.world import World
 
 _UNSUPPORTED = (ProgramError, DeterminismError, NotReproduced)

@@ -16,7 +16,7 @@ from happysim.front.discovery.property_cases import argument_names, with_argumen
 from happysim.front.discovery.property_files import import_file, properties_in
 from happysim.front.plugin.shared_searches import SharedSearches, searches_of
 from happysim.front.pytest_plugin import FAILURE
-from happysim.front.reporting.counterexamples import save_trace, show, shrink_and_prove
+from happysim.front.reporting.counterexamples import save_trace, show
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.results import (
     PropertyResult,
@@ -29,6 +29,7 @@ from happysim.model.unexplored import Unexplored
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Holds
+from happysim.trace.minimize import shrink_and_prove
 
 MARK = "happysim"
 

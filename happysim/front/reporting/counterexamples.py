@@ -1,9 +1,9 @@
-"""Presents a counterexample: shrinks it, draws it, and saves it with its replay command."""
+"""Presents a counterexample: draws it, and saves it with its replay command."""
 
 from __future__ import annotations
 
 import shlex
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Container, Sequence
 from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path
@@ -14,45 +14,18 @@ from happysim.front.reporting.errors_as_text import short_path
 from happysim.model.choice import Choice
 from happysim.model.external_control import children_stopped
 from happysim.search.liveness.lassos import run_of
-from happysim.search.schedule import first_world
-from happysim.search.shrinking.shrink import shrink
-from happysim.smt.prove import smt
 from happysim.spec.verdict import Broken, Holds, Verdict
 from happysim.trace.file.format import TraceError
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import save
-from happysim.trace.minimize import shortened
+from happysim.trace.minimize import is_timed
 from happysim.trace.render.diagram import diagram
-from happysim.trace.timed.shrink import shrink_in_time
-
-# Decides whether a run is as short as any, where a search takes too long.
-_SHORTEST_BY = smt(seconds=5.0)
-# So many take about as long, and the solver would need all of them.
-_WORLDS_OF_PROGRAMS = 4096
-
 
 # A diagram shows no more choices than that.
 _CHOICES_SHOWN_MAX = 200
 _FAULTS_SHOWN_MAX = 50
 # Of more steps than the first number before a fault, only so many at each end are drawn.
 _STRETCH_MAX, _STRETCH_HEAD, _STRETCH_TAIL = 24, 4, 6
-
-
-def shrink_and_prove(
-    verdict: Broken,
-    progress: Callable[[tuple[Choice, ...]], None] | None = None,
-    seconds: float | None = None,
-) -> Broken:
-    """Shrink a counterexample for about `seconds`. `progress` is called with each shorter run."""
-    if verdict.schedule is None:
-        return verdict
-    if is_timed(verdict):
-        best = shrink_in_time(verdict, progress=progress, seconds=seconds)
-        # The shrinker adds a note if it runs out of time.
-        return best if len(best.notes) > len(verdict.notes) else shortened(best, seconds)
-    if first_world(verdict.of.scenario, verdict.start).tables.has_programs:
-        return shrink(verdict, progress=progress, prove_worlds=_WORLDS_OF_PROGRAMS, seconds=seconds)
-    return shrink(verdict, progress=progress, prove_by=_SHORTEST_BY, seconds=seconds)
 
 
 @children_stopped()
@@ -127,11 +100,6 @@ def saved_trace(
     except TraceError as error:
         return None, f"not saved: {error}"
     return path, f"saved: {short_path(path)}\n{replay_command(path, options)}"
-
-
-def is_timed(verdict: Broken | Holds) -> bool:
-    """True where a simulation took the choices, each at its time."""
-    return any(choice.at is not None for choice in verdict.schedule or ())
 
 
 def replay_command(path: Path, options: str = "") -> str:

@@ -8,10 +8,11 @@ from typing import Any, NamedTuple
 
 from rich.console import Console
 
-from happysim.front.reporting.counterexamples import saved_trace, show, shrink_and_prove
+from happysim.front.reporting.counterexamples import saved_trace, show
 from happysim.front.reporting.progress import Progress
 from happysim.model.choice import Choice
 from happysim.spec.verdict import Broken, Holds
+from happysim.trace.minimize import shrink_and_prove
 
 
 class Printed(NamedTuple):

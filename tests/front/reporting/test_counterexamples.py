@@ -11,8 +11,8 @@ from happysim.front.reporting.counterexamples import (
     replay_command,
     save_trace,
     show,
-    shrink_and_prove,
 )
+from happysim.trace.minimize import shrink_and_prove
 from tests.front.reporting.test_results import (
     Counter,
     below_four,
