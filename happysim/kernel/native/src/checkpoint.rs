@@ -1,7 +1,7 @@
 //! The state of a search breadth first in a file, and back.
 //!
 //! The file begins with a line that says its version and a text of the caller's (`contract.Checkpointer`),
-//! and ends with a checksum over all of it; `happysim/search/checkpoint.py` reads these. Between
+//! and ends with a checksum over all of it; `happysim/search/checkpoint/file.py` reads these. Between
 //! them: the layout, the cells by their content, the counts, how each world was met, all of them, those that
 //! wait. What was asked of the model is not there: it is asked again, and has the same numbers.
 //! A file is written under another name first, so that the older one is there until this is whole.

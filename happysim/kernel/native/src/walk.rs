@@ -1,4 +1,4 @@
-//! Random runs over the tables: `happysim/search/walk.py`, which specifies them, in Rust.
+//! Random runs over the tables: `happysim/search/runs/walk.py`, which specifies them, in Rust.
 
 use std::collections::HashSet;
 
