@@ -4,8 +4,9 @@ The log is in memory. Unlike in the paper, a replica writes its view number to d
 """
 
 from enum import Enum
+from itertools import combinations
 
-from happysim import Faults, Node, World, action, durable, message, monitor, on
+from happysim import Faults, Node, World, action, always, durable, message, on
 
 REPLICAS = ("r0", "r1", "r2")
 F = 1
@@ -224,18 +225,14 @@ def group(replica=Replica):
     return World.of(*map(replica, REPLICAS), faults=Faults(crashes=2, down_max=1))
 
 
-@monitor(group)
-class CommittedOperationsStay:
-    def __init__(self):
-        self.committed = ()
-
-    def __call__(self, world, name):
-        prefix = world[name].log[: world[name].commit]
-        shorter, self.committed = sorted((prefix, self.committed), key=len)
-        return self.committed[: len(shorter)] == shorter
+@always(group)
+def committed_operations_agree(world):
+    for one, other in combinations(world.nodes(Replica), 2):
+        common = min(one.commit, len(one.log), other.commit, len(other.log))
+        assert one.log[:common] == other.log[:common]
 
 
-CORRECT = CommittedOperationsStay
+CORRECT = committed_operations_agree
 BUGS = {
     "longest_log": CORRECT.over(group, replica=LongestLog),
     "truncates_before_transfer": CORRECT.over(group, replica=TruncatesBeforeTransfer),

@@ -74,4 +74,85 @@ WITNESSES = {
         fire c fetch; c>a; a>controller; fire b fetch; b>a; a>b; b>a
         act controller fail_over choosing 'c'; controller>c
     """,
+    "mongo.position_without_term": """
+        fire a election; a>b; b>a; a>c; c>a; act a write
+        a>b Heartbeat*index=1; b>a Find; a>b Batch; b>a Update
+        fire e election; fire e election
+        e>c RequestVotes(term=2; c>e; e>d RequestVotes(term=2; d>e
+        a>c Heartbeat*index=1; c>a Find; a>c Batch; c>a Update
+        act e write; e>a Heartbeat*index=1; a>e Find; e>a Batch
+    """,
+    "mongo.commits_old_term": """
+        fire a election; a>b; b>a; a>c; c>a; act a write
+        fire e election; fire e election
+        e>c RequestVotes(term=2; c>e; e>d RequestVotes(term=2; d>e; act e write
+        e>a RequestVotes(term=2; fire a election; a>b Request; b>a; a>c Request; c>a
+        a>b Heartbeat(term=3; b>a Find; a>b Batch; b>a Update
+        a>c Heartbeat(term=3; c>a Find; a>c Batch; c>a Update
+        fire a heartbeat; a>b Heartbeat(term=3; e>b Heartbeat*index=1; b>e Find; e>b Batch
+    """,
+    "mongo.commit_point_of_other_branch": """
+        fire a election; a>b; b>a; a>c; c>a; act a write
+        fire e election; fire e election
+        e>c RequestVotes(term=2; c>e; e>d RequestVotes(term=2; d>e; act e write
+        e>c Heartbeat*index=1; c>e Find; e>c Batch; c>e Update
+        e>d Heartbeat*index=1; d>e Find; e>d Batch; d>e Update
+        fire e heartbeat; e>a Heartbeat*commit_point=OpTime(term=2; a>e Find; e>a Batch
+    """,
+    "abd.no_write_back": """
+        act a begin choosing 'write'; a>d; d>a; a>e; e>a
+        act b begin choosing 'read'; b>a; a>b Value; b>d; d>b
+        act c begin choosing 'read'; c>d; d>c; c>e; e>c
+    """,
+    "abd.counts_old_acks": """
+        act a begin choosing 'read'; a>c; c>a; a>d; d>a; a>c Store; c>a Stored; a>d Store
+        d>a Stored; act a begin choosing 'write'
+        a>c Query(serial=2; c>a Value(serial=2; a>d Query(serial=2; d>a Value(serial=2
+        c>a Stored; d>a Stored
+        act b begin choosing 'read'; b>c; c>b; b>d; d>b; b>c Store; c>b Stored; b>d Store
+        d>b Stored
+    """,
+    "chain.resends_only_unacked": """
+        act s1 write; act s1 write; act s1 write; s1>s2; s1>s2; s2>s3; s2>s3; s3>s2; s3>s2
+        act master extend; master>s4; s4>s3; s3>s4
+        act master remove choosing 's3'; act master remove choosing 's1'
+        master>s4; master>s4; s4>s2; s4>s2
+        master>s1; master>s1; s2>s1; s2>s1; s2>s1; master>s2; master>s2; master>s2; s1>s2
+        s1>s2; s3>s2; act s2 write; master>s3; s4>s3; s2>s4; s3>s4
+    """,
+    "e3pc.any_precommit_wins": """
+        s1>s2*True; s1>s3*True; s1>s4*True; s1>s5*True; s2>s1; s3>s1; s4>s1; s5>s1
+        fire s3; s3>s4; s4>s3; s3>s5; s5>s3; s3>s4 Prepare; s4>s3; s3>s5 Prepare; s5>s3
+        fire s2; fire s2; s2>s1*(3; s1>s2 State; s2>s4*(3; s4>s2
+        s2>s1 Prepare; s1>s2 Ack; s2>s4 Prepare; s4>s2
+    """,
+    "e3pc.forgets_election": """
+        s1>s2*True; s1>s3*True; s1>s4*True; s1>s5*True; s2>s1; s3>s1; s4>s1; s5>s1
+        fire s5; s5>s3; s3>s5; s5>s4; s4>s5; crash s3; restart s3
+        s1>s2; s2>s1; s1>s3 Prepare; s3>s1; s5>s3; s3>s5; s5>s4; s4>s5
+    """,
+    "shards.leaves_results_behind": """
+        invoke; duplicate; client>g1; g1>client
+        act controller rebalance choosing 'g2'; controller>g1; g1>g2
+        invoke; client>g2; g2>client; client>g1; g1>g2
+        invoke; client>g3; g3>g1; g1>g2; g2>client
+    """,
+    "shards.late_discard": """
+        invoke; client>g1; g1>client; invoke; client>g2; g2>g1; g1>client
+        act controller rebalance choosing 'g2'; controller>g1; g1>g2; g2>controller
+        act controller rebalance choosing 'g1'; controller>g2; g2>g1; controller>g1
+        invoke; client>g3; g3>g1; g1>client
+    """,
+    "fencing.fences_only_writes": """
+        act w1; w1>l1; l1>w1; w1>l2; l2>w1; w1>l1; l1>w1; w1>l2; l2>w1; w1>storage; storage>w1
+        fire l2
+        act w2; w2>l2; l2>w2; w2>l3; l3>w2; w2>l2; l2>w2; w2>l3; l3>w2; w2>storage; storage>w2
+        w1>storage; w2>storage
+    """,
+    "fencing.token_not_synced": """
+        act w1; w1>l1; l1>w1; w1>l2; l2>w1; w1>l1; l1>w1; w1>l2; l2>w1; w1>storage; storage>w1
+        crash l2 losing 1; restart l2
+        act w2; w2>l2; l2>w2; w2>l3; l3>w2; w2>l2; l2>w2; w2>l3; l3>w2; w2>storage; storage>w2
+        w1>storage; w2>storage
+    """,
 }
