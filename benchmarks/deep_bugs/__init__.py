@@ -7,13 +7,25 @@ counterexample for each bug. The correct variants are not proved, because most h
 many states.
 """
 
-from benchmarks.deep_bugs import abd, chain, e3pc, fencing, kafka, mongo, raft, shards, vr, zab
+from benchmarks.deep_bugs import (
+    abd,
+    chain,
+    crdt,
+    e3pc,
+    fencing,
+    kafka,
+    mongo,
+    raft,
+    shards,
+    vr,
+    zab,
+)
 from happysim import Property
 
 BUGS: dict[str, Property] = {}
 CORRECT: dict[str, Property] = {}
 
-for _module in (raft, vr, zab, kafka, mongo, abd, chain, e3pc, shards, fencing):
+for _module in (raft, vr, zab, kafka, mongo, abd, chain, e3pc, shards, fencing, crdt):
     for _bug, _property in _module.BUGS.items():
         _name = f"{_module.__name__.rpartition('.')[2]}.{_bug}"
         BUGS[_name], CORRECT[_name] = _property, _module.CORRECT

@@ -87,17 +87,19 @@ class Server(Node):
     def move(self, host, sender, msg):
         if msg.version > self.version:
             self.version, self.owner = msg.version, msg.to
-            host.send(msg.to, Install(msg.version, (*self.data.items(),), (*self.results.items(),)))
+            host.send(
+                msg.to, Install(msg.version, tuple(self.data.items()), self.results_to_move())
+            )
+
+    def results_to_move(self):
+        return tuple(self.results.items())
 
     @on(Install)
     def install(self, host, sender, msg):
         if msg.version > self.version:
-            self.version, self.owner, self.data = msg.version, self.name, dict(msg.data)
-            self.take_results(msg)
+            self.version, self.owner = msg.version, self.name
+            self.data, self.results = dict(msg.data), dict(msg.results)
             host.send("controller", Installed(msg.version))
-
-    def take_results(self, msg):
-        self.results = dict(msg.results)
 
     @on(Discard)
     def discard(self, host, sender, msg):
@@ -105,11 +107,18 @@ class Server(Node):
             self.data = {}
 
 
-class LeavesResultsBehind(Server):
-    """Moves the data without the table of results, so a duplicate takes effect again."""
+class DropsInheritedResults(Server):
+    """Hands over only the results that it computed, so after two moves a duplicate runs again."""
 
-    def take_results(self, msg):
-        pass
+    inherited: tuple = ()
+
+    def install(self, host, sender, msg):
+        if msg.version > self.version:
+            self.inherited = msg.results
+        super().install(host, sender, msg)
+
+    def results_to_move(self):
+        return tuple(each for each in self.results.items() if each not in self.inherited)
 
 
 class LateDiscard(Server):
@@ -132,6 +141,6 @@ def store(server=Server):
 
 CORRECT = linearizable(store, KeyValue())
 BUGS = {
-    "leaves_results_behind": CORRECT.over(store, server=LeavesResultsBehind),
+    "drops_inherited_results": CORRECT.over(store, server=DropsInheritedResults),
     "late_discard": CORRECT.over(store, server=LateDiscard),
 }

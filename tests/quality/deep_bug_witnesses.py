@@ -131,11 +131,12 @@ WITNESSES = {
         fire s5; s5>s3; s3>s5; s5>s4; s4>s5; crash s3; restart s3
         s1>s2; s2>s1; s1>s3 Prepare; s3>s1; s5>s3; s3>s5; s5>s4; s4>s5
     """,
-    "shards.leaves_results_behind": """
+    "shards.drops_inherited_results": """
         invoke; duplicate; client>g1; g1>client
         act controller rebalance choosing 'g2'; controller>g1; g1>g2
-        invoke; client>g2; g2>client; client>g1; g1>g2
-        invoke; client>g3; g3>g1; g1>g2; g2>client
+        invoke; client>g2; g2>client
+        g2>controller; act controller rebalance choosing 'g3'; controller>g2; g2>g3
+        client>g1; g1>g2; g2>g3; invoke; client>g3; g3>client*call 3
     """,
     "shards.late_discard": """
         invoke; client>g1; g1>client; invoke; client>g2; g2>g1; g1>client
@@ -154,5 +155,12 @@ WITNESSES = {
         crash l2 losing 1; restart l2
         act w2; w2>l2; l2>w2; w2>l3; l3>w2; w2>l2; l2>w2; w2>l3; l3>w2; w2>storage; storage>w2
         w1>storage; w2>storage
+    """,
+    "crdt.ignores_gaps": """
+        act b put choosing 'x'; act b put choosing 'y'; b>a Op(seq=2
+        act a put choosing 'x'; act a delete choosing 'x'
+        a>b Op; a>b Op; a>c Op; a>c Op; b>a Seen; c>a Seen; b>a Op
+        act c put choosing 'z'; act c put choosing 'z'; c>a; c>a; c>b Op; c>b Op; b>c Op; b>c Op
+        a>b; c>b; a>c; b>c
     """,
 }
