@@ -178,11 +178,11 @@ def stand_in(world: World, wanted: Choice) -> tuple[Choice, int, Move | int] | N
     2016: once an early step is left out, later messages differ in content and yet play their part.
     """
     if wanted.kind is Kind.DELIVER and wanted.node in world.tables.slot_of:
-        sort = _sort_of(wanted.what)
+        sort = message_class(wanted.what)
         texts = [
             text
             for source, text in world.arriving(wanted.node)
-            if source == wanted.source and _sort_of(text) == sort
+            if source == wanted.source and message_class(text) == sort
         ]
         if texts:
             best = max(range(len(texts)), key=lambda at: (_common(texts[at], wanted.what), at))
@@ -222,7 +222,8 @@ def _likest(texts: Sequence[str], wanted: str) -> str:
     return min(texts, key=distance)
 
 
-def _sort_of(what: str) -> str:
+def message_class(what: str) -> str:
+    """Return the class name in the text of a message, or `answer` for a response to a client."""
     return what.split("(", 1)[0].split(" ", 1)[0]
 
 

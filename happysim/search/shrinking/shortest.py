@@ -7,7 +7,7 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import Any
 
-from happysim.errors import NoClock
+from happysim.errors import NoClock, ProtocolError
 from happysim.model.choice import BUDGETS, Choice
 from happysim.model.disk import LIES_KEPT
 from happysim.model.raised import site_of
@@ -15,8 +15,9 @@ from happysim.search.check import explore
 from happysim.search.schedule import first_world
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.strategies.bfs import Bfs
+from happysim.search.strategies.portfolio import HEAD_START
 from happysim.spec.policy import Policy
-from happysim.spec.property import Property, Sort
+from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken
 from happysim.worlds.renumber import renumber, with_faults
@@ -53,6 +54,19 @@ def _within_its_faults(scenario: Scenario, schedule: tuple[Choice, ...]) -> Scen
     tables = with_faults(first, replace(first.faults, **used))
     worlds = {name: renumber(world, tables, True) for name, world in scenario.worlds.items()}
     return Scenario(lambda: worlds, errors=scenario.errors)
+
+
+def is_deep(best: Broken, within: Callable[[World], bool] | None, deadline: Deadline) -> bool:
+    """Return whether the property is too deep to decide by a short breadth-first search."""
+    if deadline.has_passed():
+        return False
+    bounds: dict[str, Any] = {"within": within, "samples": 0, "seconds": deadline.seconds_left}
+    try:
+        report = explore(best.of.scenario, best.of, by=Bfs(), max_worlds=HEAD_START, **bounds)
+    except (ProtocolError, PropertyError):
+        # Another bug in the user's code, which is not the one to show.
+        return False
+    return report.stopped is not None and not report[best.of].broken
 
 
 def shortest(

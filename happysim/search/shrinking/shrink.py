@@ -11,6 +11,7 @@ only if its measure (faults, choices, delayed messages, switches between nodes) 
 order. The measure is a tuple of whole numbers, so it cannot fall for ever.
 
 The result is 1-minimal: leaving out any single choice, and whatever that disables, breaks nothing.
+If it is too deep to be proved shortest, `local_search.py` then tries larger changes.
 """
 
 from __future__ import annotations
@@ -30,7 +31,8 @@ from happysim.search.run_judge import ResumableMonitor
 from happysim.search.schedule import Run, first_world, follow
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.delayed import count_delayed, less_delayed
-from happysim.search.shrinking.shortest import measure, shortest
+from happysim.search.shrinking.local_search import EFFORT_MAX, LocalSearch
+from happysim.search.shrinking.shortest import is_deep, measure, shortest
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.verdict import Broken, Verdict
@@ -40,6 +42,8 @@ from happysim.worlds.world import World
 _LONG = 40
 # Those that are longer lose whole processes first.
 _VERY_LONG = 200
+# Shorter schedules have little to gain from a local search.
+_DEEP = 15
 _PARTS = 32
 _COARSE = 8
 # How many choices are replayed for no more than another order.
@@ -95,6 +99,11 @@ def shrink(
     delayed if, while it is in flight, a timer fires or its receiver gets a message sent later.
     The result is untimed, even if `broken` comes from a simulation.
 
+    If a breadth-first search of 32,768 states cannot decide the property, and 15 or more steps are
+    left, a local search follows. It removes needless elections and similar rounds by deleting,
+    moving, replacing and inserting steps, and takes a few seconds at most. It is skipped for
+    simulations, programs and external nodes.
+
     A lasso loses steps of its stem and of its cycle, and stays fair. No shorter lasso is searched
     for, and `progress` is not called.
 
@@ -103,7 +112,7 @@ def shrink(
         progress: Called with each better schedule.
         prove_worlds: After shrinking, a breadth-first search of at most this many states looks for
             a shorter counterexample with no more faults. The verdict's `shortest` says whether
-            that search was exhaustive.
+            that search was exhaustive. With 0, neither this search nor the local search runs.
         prove_by: A search strategy, such as `smt()`, to try if that search was not exhaustive.
         effort_max: The most steps to replay. If that is not enough, the result is the best
             schedule so far, and its `minimal` is false.
@@ -139,7 +148,21 @@ def shrink(
                 progress(best.schedule or ())
             best = _Shrinker(best, progress, _EFFORT_MAX, deadline).shrunk()
             best = replace(best, shortest=best.shortest or len(best.schedule or ()) <= 1)
+    if prove_worlds > 0 and not broken.shortest and _is_worth_a_local_search(best):
+        effort = min(EFFORT_MAX, effort_max - search.effort)
+        if is_deep(best, search.within, deadline):
+            best = _Shrinker(best, progress, _EFFORT_MAX, deadline).searched_locally(effort)
     return deadline.noted(best)
+
+
+def _is_worth_a_local_search(best: Broken) -> bool:
+    if best.shortest or not best.minimal or len(best.schedule) < _DEEP:
+        return False
+    tables = first_world(best.of.scenario, best.start).tables
+    has_slow_steps = tables.has_programs or tables.externals or tables.costly_slots
+    # A simulation has a shrinker of its own, which keeps the times.
+    is_timed = best.of.scenario.loose or any(choice.reading for choice in best.schedule)
+    return not (has_slow_steps or is_timed)
 
 
 class _Shrinker:
@@ -221,6 +244,15 @@ class _Shrinker:
             is_minimal = False
         schedule, reason = self.best.schedule, self.best.wrong or ""
         return replace(self.broken, schedule=schedule, reason=reason, minimal=is_minimal)
+
+    def searched_locally(self, effort_max: int) -> Broken:
+        """Return the shrunk result of a local search, or the same verdict if it finds nothing."""
+        start = self.best
+        search = LocalSearch(start, self.prop, self.breaks, self.within)
+        with suppress(_SpentError):
+            for schedule in search.improvements(effort_max, self.deadline):
+                self.attempt(0, schedule)
+        return self.broken if self.best is start else self.shrunk()
 
     def run(self) -> None:
         """Apply every pass until none finds anything."""

@@ -1,0 +1,159 @@
+"""Random edits of a plan: the neighbourhood of the local search.
+
+A *burst* is a step together with its causal descendants: the deliveries of the messages that it
+sent, of the replies to those, and so on. An election is one burst, and so is a round of heartbeats.
+No edit adds a fault.
+"""
+
+from __future__ import annotations
+
+from happysim.content.prng import Random
+from happysim.search.shrinking.plans import Matcher, PlanRun, Step
+from happysim.worlds.rows import NOWHERE
+
+Plan = list[Step]
+_SPAN_MAX = 7
+
+
+def _burst(plan: Plan, at: int) -> set[int]:
+    """Return the ids of the step at `at` and of its causal descendants."""
+    ids = {plan[at].id}
+    for step in plan[at + 1 :]:
+        if step.cause in ids:
+            ids.add(step.id)
+    return ids
+
+
+def _split(plan: Plan, ids: set[int]) -> tuple[Plan, Plan]:
+    """Return the steps with these `ids`, and the others."""
+    return [each for each in plan if each.id in ids], [each for each in plan if each.id not in ids]
+
+
+def _swapped(step: Step, one: int, other: int) -> Step:
+    swap = {one: other, other: one}
+    if step.node not in swap and step.source not in swap:
+        return step
+    node, source = swap.get(step.node, step.node), swap.get(step.source, step.source)
+    return step._replace(node=node, source=source)
+
+
+class Editor:
+    """Draws edits of the plan of a counterexample."""
+
+    def __init__(self, matcher: Matcher, random: Random) -> None:
+        self._matcher, self._random = matcher, random
+        self._run = PlanRun([], [], [])
+        self._edits = (
+            *[self._delete_step] * 3,
+            *[self._delete_burst] * 4,
+            self._delete_span,
+            *[self._move] * 2,
+            *[self._replace] * 3,
+            *[self._insert] * 2,
+            self._repeat,
+            *[self._redirect] * 2,
+            self._swap_roles,
+        )
+
+    def edited(self, run: PlanRun) -> Plan:
+        """Return the plan of `run` after one or more edits, two on average."""
+        self._run, plan, random = run, run.steps, self._random
+        while plan:
+            plan = random.choice(self._edits)(plan, random.below(len(plan)))
+            if random.below(2):
+                break
+        return plan
+
+    def repaired(self, plan: Plan, failed: PlanRun) -> Plan | None:
+        """Return `plan` with a step inserted that may enable the first step that `failed` missed.
+
+        The step goes before the missed step or one of its causal ancestors, on the same node. For
+        example, a candidate that got no vote fires its timer once more to reach a higher term.
+        """
+        missed = failed.missed[0]
+        planned = {step.id: at for at, step in enumerate(plan)}
+        taken = {step.id: at for at, step in enumerate(failed.steps)}
+        before = [taken[step.id] for step in plan[: planned[missed.id]] if step.id in taken]
+        places, cause = [(missed, max(before, default=-1) + 1)], missed.cause
+        while cause in planned and taken.get(cause, len(taken)) < places[-1][1]:
+            ancestor = failed.steps[taken[cause]]
+            places.append((ancestor, taken[cause]))
+            cause = ancestor.cause
+        step, reached = self._random.choice(places)
+        options = self._matcher.options(failed, reached, step.node)
+        at = planned[step.id]
+        return [*plan[:at], self._random.choice(options), *plan[at:]] if options else None
+
+    def _delete_step(self, plan: Plan, at: int) -> Plan:
+        return plan[:at] + plan[at + 1 :]
+
+    def _delete_burst(self, plan: Plan, at: int) -> Plan:
+        return _split(plan, _burst(plan, at))[1]
+
+    def _delete_span(self, plan: Plan, at: int) -> Plan:
+        return plan[:at] + plan[at + 2 + self._random.below(_SPAN_MAX - 1) :]
+
+    def _move(self, plan: Plan, at: int) -> Plan:
+        """Move a step later with its descendants, or earlier with its ancestors."""
+        to, ids = self._random.below(len(plan) + 1), _burst(plan, at)
+        if to > at:
+            moved, others = _split(plan[:to], ids)
+            return others + moved + plan[to:]
+        if self._random.below(2):
+            ids = {plan[at].id}
+        cause = plan[at].cause
+        for step in reversed(plan[to:at]):
+            if step.id == cause:
+                ids.add(cause)
+                cause = step.cause
+        moved, others = _split(plan[to:], ids)
+        return plan[:to] + moved + others
+
+    def _replace(self, plan: Plan, at: int) -> Plan:
+        """Replace a step by another of its node, which inherits its descendants."""
+        other = self._option(plan, at, plan[at].node)
+        if other is None:
+            return plan
+        return [*plan[:at], other._replace(id=plan[at].id), *plan[at + 1 :]]
+
+    def _insert(self, plan: Plan, at: int) -> Plan:
+        """Insert a step of a node that still has a step to take."""
+        other = self._option(plan, at, self._random.choice(plan[at:]).node)
+        return plan if other is None else [*plan[:at], other, *plan[at:]]
+
+    def _repeat(self, plan: Plan, at: int) -> Plan:
+        """Fire a timer or run an action twice."""
+        step = plan[at]
+        if step.source != NOWHERE or step.choice.is_fault:
+            return plan
+        return [*plan[:at], step._replace(id=self._matcher.new_id()), *plan[at:]]
+
+    def _redirect(self, plan: Plan, at: int) -> Plan:
+        """Let another node take a node's part in one burst, such as casting a vote."""
+        one, ids = plan[at].node, _burst(plan, at)
+        other = self._peer(one)
+        if other == plan[at].source:
+            return plan
+        return [_swapped(step, one, other) if step.id in ids else step for step in plan]
+
+    def _swap_roles(self, plan: Plan, at: int) -> Plan:
+        """Exchange two nodes in a prefix, a suffix or an inner part of the plan."""
+        one = plan[at].node
+        other = self._peer(one)
+        inner = at + 1 + self._random.below(len(plan) - at)
+        begin, end = self._random.choice([(0, at + 1), (at, len(plan)), (at, inner)])
+        return plan[:begin] + [_swapped(step, one, other) for step in plan[begin:end]] + plan[end:]
+
+    def _option(self, plan: Plan, at: int, node: int) -> Step | None:
+        """Draw a step that `node` could take at about position `at` before the plan was edited."""
+        position = next((step.id for step in plan[at:] if step.id >= 0), len(self._run.steps) - 1)
+        options = self._matcher.options(self._run, position, node)
+        return self._random.choice(options) if options else None
+
+    def _peer(self, node: int) -> int:
+        """Draw another process of the same class, or return `node` if there is none."""
+        kinds = self._matcher.tables.fixed_kinds
+        if node == NOWHERE:
+            return node
+        peers = [slot for slot, kind in enumerate(kinds) if slot != node and kind is kinds[node]]
+        return self._random.choice(peers) if peers else node

@@ -1,0 +1,276 @@
+"""Plans: schedules that name each message by its cause instead of its text.
+
+Removing an election changes the term in every later message, so the rest of the schedule no longer
+matches by text. A plan names a message by the step that sent it, its receiver and its class, as in
+Scott et al., *Minimizing faulty executions of distributed systems*, NSDI 2016.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field, replace
+from itertools import count
+from typing import NamedTuple
+
+from happysim.model.choice import OF_MESSAGES, Choice, Kind
+from happysim.search.schedule import Run, message_class, stand_in
+from happysim.step.local_step import Event
+from happysim.worlds.lookup import find
+from happysim.worlds.rows import NOWHERE, Cell, Effect, Move
+from happysim.worlds.tables import Tables
+from happysim.worlds.world import World
+
+# The `cause` of a step that takes no message, or whose message has no known sending step.
+NO_CAUSE = -1
+_DELIVERY = Choice(Kind.DELIVER)
+_EVENTS = frozenset({Kind.FIRE, Kind.ACT, Kind.START, Kind.INVOKE})
+
+
+class Step(NamedTuple):
+    """One step of a plan.
+
+    Attributes:
+        id: The step's position in the counterexample that the plan was made from, or a number
+            below `NO_CAUSE` if the step was added.
+        choice: Gives the kind of step, its timer or action, its random draws and its crash point.
+        node: The slot of the process that takes the step, or `NOWHERE` for a partition or a heal.
+        source: The slot of the message's sender, or `NOWHERE` if the step has no message.
+        label: The class of the message.
+        cause: The `id` of the step that sent the message.
+        rank: The message's position among those of its class that `cause` sent to `node`.
+    """
+
+    id: int
+    choice: Choice
+    node: int
+    source: int = NOWHERE
+    label: str = ""
+    cause: int = NO_CAUSE
+    rank: int = 0
+
+
+class Match(NamedTuple):
+    """An enabled choice, with the numbers of the message that it takes and of those it sends."""
+
+    choice: Choice
+    node: int
+    move: Move | int
+    message: int = NOWHERE
+    sent: tuple[int, ...] = ()
+
+
+@dataclass
+class PlanRun:
+    """The result of replaying a plan.
+
+    Attributes:
+        steps: The steps that were taken.
+        matches: The choice that each of them matched.
+        worlds: The initial state and the state after each step. A step that raised has none.
+        wrong: The property's message, or None if it was not violated.
+        missed: The steps of the plan that matched nothing.
+    """
+
+    steps: list[Step]
+    matches: list[Match]
+    worlds: list[World]
+    wrong: str | None = None
+    missed: list[Step] = field(default_factory=list)
+
+    def as_run(self) -> Run:
+        """Return the same run with an ordinary schedule."""
+        return Run(tuple(each.choice for each in self.matches), tuple(self.worlds), self.wrong)
+
+
+class Matcher:
+    """Translates between the steps of plans and the enabled choices of one scenario."""
+
+    def __init__(self, tables: Tables) -> None:
+        self.tables = tables
+        self._envelopes = tables.envelopes.values
+        self._is_ordered = tables.network.kind == "ordered"
+        self._ids = count(NO_CAUSE - 1, -1)
+        self._labels: dict[int, str] = {}
+        # By the receiver's cell and the message.
+        self._deliveries: dict[tuple[int, int], list[Match]] = {}
+
+    def new_id(self) -> int:
+        """Return an `id` that no other step has."""
+        return next(self._ids)
+
+    # -- from choices to steps -------------------------------------------------------------------
+
+    def planned(self, run: Run) -> PlanRun:
+        """Return `run` with a plan that repeats it, in which each `id` is a position."""
+        matches = []
+        for choice, world in zip(run.schedule, run.worlds, strict=False):
+            message = NOWHERE
+            if choice.kind in OF_MESSAGES:
+                source, node = self.tables.slot_of[choice.source], self.tables.slot_of[choice.node]
+                message = self.tables.envelopes.with_text(source, node, choice.what)
+            match = self._found(world, choice, message)
+            assert match is not None
+            matches.append(match)
+        return self.replanned(PlanRun([], matches, list(run.worlds), run.wrong))
+
+    def replanned(self, run: PlanRun) -> PlanRun:
+        """Return `run` with new steps that describe what it matched, numbered by position."""
+        made = PlanRun([], run.matches, run.worlds, run.wrong)
+        for at in range(len(run.matches)):
+            made.steps.append(self._step(made, at))
+        return made
+
+    def _step(self, run: PlanRun, at: int) -> Step:
+        choice, node, _, message, _ = run.matches[at]
+        if message == NOWHERE:
+            return Step(at, choice, node)
+        return self.delivery(run, at, message)._replace(id=at, choice=choice)
+
+    def delivery(self, run: PlanRun, at: int, message: int) -> Step:
+        """Return a new step that delivers `message` after the first `at` steps of `run`."""
+        envelope, label = self._envelopes[message], self._label(message)
+        cause, rank = NO_CAUSE, 0
+        for earlier in reversed(range(at)):
+            if message in (sent := run.matches[earlier].sent):
+                cause = run.steps[earlier].id
+                rank = self._alike(sent, envelope.target, label).index(message)
+                break
+        return Step(self.new_id(), _DELIVERY, envelope.target, envelope.source, label, cause, rank)
+
+    def options(self, run: PlanRun, at: int, node: int) -> list[Step]:
+        """Return new steps for what `node` can do after `at` steps of `run`, except faults."""
+        if node == NOWHERE:
+            return []
+        state, inbox = self._cell(run.worlds[at], node)
+        own = [
+            Step(self.new_id(), Choice(Kind(event.kind), what=_name_of(event)), node)
+            for event in self.tables.events(node, state)
+        ]
+        return own + [self.delivery(run, at, each) for each in self.tables.network.heads(inbox)]
+
+    # -- from steps to choices -------------------------------------------------------------------
+
+    def message_for(self, step: Step, sent: Sequence[int], run: PlanRun) -> int:
+        """Return the message for `step` at the end of `run`, or `NOWHERE` if none is in flight.
+
+        `sent` is what the step's cause has sent. The first preference is a message of the same
+        class from that cause, the second is its message of another class, such as an
+        acknowledgement for a refusal, and the third is the sender's latest of the same class.
+        """
+        inbox = self._cell(run.worlds[-1], step.node).inbox
+        waiting = dict(self.tables.network.waiting(inbox))
+        if alike := self._alike(sent, step.node, step.label):
+            sent = [alike[min(step.rank, len(alike) - 1)]]
+        for message in sent:
+            if message in waiting:
+                return message
+        alike = self._alike(waiting, step.node, step.label)
+        alike = [each for each in alike if self._envelopes[each].source == step.source]
+        if len(alike) > 1 and not self._is_ordered:
+            latest = (each for match in reversed(run.matches) for each in match.sent)
+            return next((each for each in latest if each in alike), alike[0])
+        # On a FIFO link a later message costs the deliveries of all that are ahead of it.
+        return alike[0] if alike else NOWHERE
+
+    def ahead_of(self, message: int, world: World) -> list[int]:
+        """Return the messages that a FIFO link must deliver before `message`."""
+        if not self._is_ordered or message == NOWHERE:
+            return []
+        envelope = self._envelopes[message]
+        waiting = self.tables.network.waiting(self._cell(world, envelope.target).inbox)
+        link = [each for each, _ in waiting if self._envelopes[each].source == envelope.source]
+        return link[: link.index(message)] if message in link else []
+
+    def match(self, step: Step, message: int, world: World) -> Match | None:
+        """Return the enabled choice for `step`, which takes `message` unless that is `NOWHERE`.
+
+        A delivery that the receiver would ignore matches only on a FIFO link.
+        """
+        choice, node = step.choice, step.node
+        if step.source != NOWHERE and message == NOWHERE:
+            return None
+        if choice.crashing or not (choice.kind in _EVENTS or choice.kind is _DELIVERY.kind):
+            return self._match_fault(step, message, world)
+        if message == NOWHERE:
+            outcomes = self._event_outcomes(world, node, choice)
+        elif self.tables.blocked(world.ledger, self._envelopes[message].source, node):
+            return None
+        else:
+            outcomes = self._delivery_outcomes(world, node, message)
+        for each in outcomes:
+            if each.choice.choosing == choice.choosing:
+                return each
+        return outcomes[0] if outcomes else None
+
+    def _event_outcomes(self, world: World, node: int, choice: Choice) -> list[Match]:
+        tables = self.tables
+        state, inbox = self._cell(world, node)
+        return [
+            self._of_effect(node, tables.move(node, inbox, effect), effect, NOWHERE)
+            for event in tables.events(node, state)
+            if event.kind == choice.kind and _name_of(event) in ("", choice.what)
+            for effect in tables.event_effects(node, state, event)
+            if not effect.cost
+        ]
+
+    def _delivery_outcomes(self, world: World, node: int, message: int) -> list[Match]:
+        key = world.cells[node], message
+        known = self._deliveries.get(key)
+        if known is None:
+            tables, source = self.tables, self._envelopes[message].source
+            state, inbox = self._cell(world, node)
+            if not tables.receives(node, state) or message not in tables.network.heads(inbox):
+                return []
+            rest = tables.network.take(inbox, message, source)
+            known = self._deliveries[key] = [
+                self._of_effect(node, tables.move(node, rest, effect, source), effect, message)
+                for effect in tables.delivery_effects(node, state, message)
+                if not effect.cost
+            ]
+        return known
+
+    def _match_fault(self, step: Step, message: int, world: World) -> Match | None:
+        names, choice = self.tables.names, step.choice
+        if step.node != NOWHERE:
+            choice = replace(choice, node=names[step.node])
+        if message != NOWHERE:
+            envelope = self._envelopes[message]
+            choice = replace(choice, source=names[envelope.source], what=envelope.text)
+        return self._found(world, choice, message)
+
+    def _found(self, world: World, choice: Choice, message: int) -> Match | None:
+        found = find(world, choice)
+        if found is None and message == NOWHERE:
+            found = stand_in(world, choice)
+        if found is None:
+            return None
+        choice, node, move = found
+        if not isinstance(move, Move):
+            return Match(choice, NOWHERE, move)
+        return Match(choice, node, move, message, self._sent_by(move))
+
+    def _of_effect(self, node: int, move: Move, effect: Effect, message: int) -> Match:
+        return Match(move.choice, node, move, message, effect.own + self._sent_by(move))
+
+    def _sent_by(self, move: Move) -> tuple[int, ...]:
+        batches = (self.tables.batches.values[batch] for _, batch in move.sends)
+        return tuple(message for batch in batches if batch[0] != "cut" for message in batch)
+
+    def _alike(self, messages: Iterable[int], node: int, label: str) -> list[int]:
+        envelopes = self._envelopes
+        return [m for m in messages if envelopes[m].target == node and self._label(m) == label]
+
+    def _label(self, message: int) -> str:
+        label = self._labels.get(message)
+        if label is None:
+            label = self._labels[message] = message_class(self._envelopes[message].text)
+        return label
+
+    def _cell(self, world: World, node: int) -> Cell:
+        cell: Cell = self.tables.cells[node].values[world.cells[node]]
+        return cell
+
+
+def _name_of(event: Event) -> str:
+    """Return the timer or action of `event`, or an empty text if it has none."""
+    return str(event.what) if event.kind in ("fire", "act") else ""
