@@ -30,7 +30,7 @@ from happysim.worlds.world import World
 EFFORT_MAX = 150_000
 # It gives up after this many steps times the square of the length without an improvement, because
 # both the number of edits and the cost of each grow with the length.
-_PATIENCE = 80
+_PATIENCE = 100
 # A candidate may be one step longer than the current run one time in this many, and so on.
 _UPHILL_ODDS = 7
 # The most steps by which the walk may exceed the best run, or pay for the removal of a fault.
@@ -117,8 +117,13 @@ class LocalSearch:
         if plan[: len(current.steps)] == current.steps:
             return None
         length_max = self._length_max(plan)
+        repairs = _REPAIRS_PER_STEP * (len(current.steps) - len(plan))
+        if self._matcher.is_ordered and self._random.below(2):
+            # The replay puts back those that the edited plan still needs.
+            fillers = self._matcher.fillers(current)
+            plan = [step for step in plan if step.id not in fillers]
         run = self._replay(plan, current, length_max)
-        for _ in range(_REPAIRS_PER_STEP * (len(current.steps) - len(plan))):
+        for _ in range(repairs):
             if run.wrong is not None or not run.missed or len(plan) >= length_max:
                 break
             if (longer := self._editor.repaired(plan, run)) is None:

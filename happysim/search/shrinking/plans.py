@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import count
+from itertools import count, pairwise
 from typing import NamedTuple
 
 from happysim.model.choice import OF_MESSAGES, Choice, Kind
@@ -88,7 +88,7 @@ class Matcher:
     def __init__(self, tables: Tables) -> None:
         self.tables = tables
         self._envelopes = tables.envelopes.values
-        self._is_ordered = tables.network.kind == "ordered"
+        self.is_ordered = tables.network.kind == "ordered"
         self._ids = count(NO_CAUSE - 1, -1)
         self._labels: dict[int, str] = {}
         # By the receiver's cell and the message.
@@ -137,6 +137,21 @@ class Matcher:
                 break
         return Step(self.new_id(), _DELIVERY, envelope.target, envelope.source, label, cause, rank)
 
+    def fillers(self, run: PlanRun) -> set[int]:
+        """Return the ids of the deliveries in `run` that only clear a FIFO link.
+
+        They leave their receiver unchanged, and cause only other such deliveries.
+        """
+        fillers, causes = set[int](), set[int]()
+        moves = zip(run.steps, pairwise(run.worlds), strict=False)
+        for step, (before, after) in reversed(list(moves)):
+            is_unused = step.choice.kind is Kind.DELIVER and step.id not in causes
+            if is_unused and before.state_number(step.node) == after.state_number(step.node):
+                fillers.add(step.id)
+            else:
+                causes.add(step.cause)
+        return fillers
+
     def options(self, run: PlanRun, at: int, node: int) -> list[Step]:
         """Return new steps for what `node` can do after `at` steps of `run`, except faults."""
         if node == NOWHERE:
@@ -166,7 +181,7 @@ class Matcher:
                 return message
         alike = self._alike(waiting, step.node, step.label)
         alike = [each for each in alike if self._envelopes[each].source == step.source]
-        if len(alike) > 1 and not self._is_ordered:
+        if len(alike) > 1 and not self.is_ordered:
             latest = (each for match in reversed(run.matches) for each in match.sent)
             return next((each for each in latest if each in alike), alike[0])
         # On a FIFO link a later message costs the deliveries of all that are ahead of it.
@@ -174,7 +189,7 @@ class Matcher:
 
     def ahead_of(self, message: int, world: World) -> list[int]:
         """Return the messages that a FIFO link must deliver before `message`."""
-        if not self._is_ordered or message == NOWHERE:
+        if not self.is_ordered or message == NOWHERE:
             return []
         envelope = self._envelopes[message]
         waiting = self.tables.network.waiting(self._cell(world, envelope.target).inbox)
