@@ -66,7 +66,9 @@ def is_deep(best: Broken, within: Callable[[World], bool] | None, deadline: Dead
     except (ProtocolError, PropertyError):
         # Another bug in the user's code, which is not the one to show.
         return False
-    return report.stopped is not None and not report[best.of].broken
+    if report.stopped is None or report[best.of].broken:
+        return False
+    return not deadline.has_passed() and report.stopped == "worlds"
 
 
 def shortest(
