@@ -101,7 +101,7 @@ def shrink(
 
     If a breadth-first search of 32,768 states cannot decide the property, and 15 or more steps are
     left, a local search follows. It removes needless elections and similar rounds by deleting,
-    moving, replacing and inserting steps, and takes a few seconds at most. It is skipped for
+    moving, replacing and inserting steps, and replays at most 150,000 steps. It is skipped for
     simulations, programs and external nodes.
 
     A lasso loses steps of its stem and of its cycle, and stays fair. No shorter lasso is searched
