@@ -107,6 +107,7 @@ _MOVES = {
     ("search", "search.shrinking"): "shrink shortest delayed deadline",
     ("search", "search.programs"): "program_rounds>rounds sampling until_raised",
     ("search", "search.runs"): "random_runs walk lazy_walk mixed_runs",
+    ("sim", "cluster"): "workers",
     ("search", "content.snapshots"): "monitor_copy>snapshot",
 }
 

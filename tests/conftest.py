@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 from hypothesis import settings
 
-from happysim.sim import workers
+from happysim.cluster import workers
 from properties.sizes import sized
 from tests.quality import bugs
 from tests.support import long_searches

@@ -80,7 +80,7 @@ ORDERS = {
         "server",
     ],
     "sim": [
-        "covered losses runtime slow_links workers",
+        "covered losses runtime slow_links",
         "faults step_checker summary",
         "nemesis timed_text",
         "controls",

@@ -11,6 +11,7 @@ from typing import Any, ClassVar
 
 from happysim.cluster.executors import check_executor
 from happysim.cluster.runs import results_on
+from happysim.cluster.workers import results
 from happysim.errors import NotReproduced, ScenarioError
 from happysim.model.external_control import children_stopped
 from happysim.model.raised import is_deadlock
@@ -21,7 +22,6 @@ from happysim.sim.liveness import check_core
 from happysim.sim.losses import losses
 from happysim.sim.nemesis import At, Randomly, plans_of
 from happysim.sim.single_run import Knobs, Plans, course_of, run_once, start_of
-from happysim.sim.workers import results
 from happysim.spec.kept_outside import check_outside, note_outside, ownership_of
 from happysim.spec.policy import register_policy
 from happysim.spec.property import Property, Sort, no_handler_raises

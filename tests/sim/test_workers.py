@@ -15,9 +15,9 @@ import pytest
 from rich.console import Console
 
 from happysim import Broken, HappysimError, Property, Unknown, explore, simulated, swarm
+from happysim.cluster.workers import results
 from happysim.front.reporting.progress import Progress
 from happysim.sandbox.watchdog import Watch
-from happysim.sim.workers import results
 from properties.broken.lock import TakesAnyRelease
 from properties.lock_in_time import (
     every_worker_gets_done,
