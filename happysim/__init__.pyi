@@ -106,6 +106,7 @@ from happysim.search.shrinking.shrink import shrink
 from happysim.search.strategies.bfs import bfs
 from happysim.search.strategies.delays import delays
 from happysim.search.strategies.dfs import dfs
+from happysim.search.strategies.guided import guided
 from happysim.search.strategies.pct import pct
 from happysim.search.strategies.portfolio import portfolio
 from happysim.search.strategies.replay import replay
@@ -374,6 +375,7 @@ __all__ = [
     "explore",
     "exponential",
     "external",
+    "guided",
     "induction",
     "internet_network",
     "isolated",

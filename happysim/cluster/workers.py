@@ -43,18 +43,18 @@ def processors() -> int:
 
 @contextmanager
 def results(
-    job: Callable[[int], _T], count: int, workers: int | None = None
+    job: Callable[[int], _T], count: int, workers: int | None = None, worthwhile: int = _WORTHWHILE
 ) -> Iterator[Iterator[_T]]:
     """The results of `job(0)`, `job(1)` ... `job(count - 1)`, in this order.
 
     `workers` is how many processes work on them (default: one a processor). Leaving the context
-    ends them. Where there are other threads, or no fork, this process does all. What a job raises
-    is raised where its result would be.
+    ends them. With other threads, without fork, or with fewer than `worthwhile` jobs, this process
+    does all. What a job raises is raised where its result would be.
     """
     workers = min(count, workers or processors())
     can_fork = "fork" in multiprocessing.get_all_start_methods()
     crew = []
-    if workers > 1 and count >= _WORTHWHILE and can_fork and not multiprocessing.parent_process():
+    if workers > 1 and count >= worthwhile and can_fork and not multiprocessing.parent_process():
         with without_thread():
             if threading.active_count() == 1 and not _is_traced():
                 crew = [_hire(job, range(first, count, workers)) for first in range(workers)]

@@ -15,6 +15,7 @@ from happysim.search.exhaustive import Memory
 from happysim.search.strategies.bfs import bfs  # noqa: F401 - a policy registers itself; so do those below
 from happysim.search.strategies.delays import delays  # noqa: F401
 from happysim.search.strategies.dfs import dfs  # noqa: F401
+from happysim.search.strategies.guided import guided  # noqa: F401
 from happysim.search.strategies.pct import pct  # noqa: F401
 from happysim.search.strategies.portfolio import portfolio  # noqa: F401
 from happysim.search.strategies.uniform import uniform  # noqa: F401

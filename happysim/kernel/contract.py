@@ -15,7 +15,7 @@ Numbers = tuple[int, ...]
 
 # Raised with each change of this file, or of what else Python uses of the native library: one that
 # was built for another version is refused.
-VERSION = 19
+VERSION = 20
 
 
 class Move(Protocol):

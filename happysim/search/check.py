@@ -206,7 +206,9 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     if can.uses_tables and report.worlds:
         tables = _tables(subject)
         covered = coverage_of(tables, traced) if coverage else None
-        report = replace(report, handlers=handlers_run(tables), coverage=covered)
+        # Workers have tables of their own.
+        ran = {name: True for name, has_run in report.handlers.items() if has_run}
+        report = replace(report, handlers=handlers_run(tables) | ran, coverage=covered)
     return _with_stop_cause(report, watch)
 
 

@@ -55,6 +55,7 @@ class PropertyJudge:
         journaled: bool = False,
     ) -> None:
         self.tables, self.keeps_history = tables, keeps_history
+        self.world_class = World
         # In a search that shows worlds without some messages, no property may look for them.
         self._local_only = local_only
         # Where a search visits one world of an orbit, a property must say the same of each.
@@ -137,6 +138,11 @@ class PropertyJudge:
         """How often a property had to be called."""
         return sum(each.evaluations for each in self._remembered)
 
+    @property
+    def last_reads(self) -> Sequence[tuple[tuple[Any, ...], ...]]:
+        """The `Judgement.reads` of each property that held in the last call."""
+        return self._read
+
     def ask_again(self) -> None:
         """Raise `PropertyError` where a property does not say again what it said."""
         for each in self._remembered:
@@ -145,7 +151,7 @@ class PropertyJudge:
     def world_of(self, numbers: Numbers) -> World:
         """The world that a kernel's numbers stand for."""
         history = numbers[-1] if self.keeps_history else -1
-        return World(self.tables, numbers[:-2], numbers[-2], history)
+        return self.world_class(self.tables, numbers[:-2], numbers[-2], history)
 
     def world(self, index: int, numbers: Numbers) -> int:
         """See `Judge.world`."""
@@ -182,6 +188,7 @@ class PropertyJudge:
     def quiescent(self, index: int, numbers: Numbers) -> int:
         """See `Judge.quiescent`."""
         world = self.world_of(numbers)
+        self._read.clear()
         said = self._ask_deadlocks(index, world)
         prop = self.raised_property
         is_open = prop is not None and prop not in self.findings and not said & DONE

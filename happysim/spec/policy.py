@@ -55,6 +55,8 @@ class LivenessSearch:
             with an exhaustive one.
         limitations: Options of the policy that this search ignores. Each completes the warning
             "PROPERTY was searched ...".
+        monitors: A `guided()` strategy. It takes the place of `runs` for a monitor without
+            `is_hot` and without fairness rules, or joins them in an exhaustive search.
 
     Raises:
         ValueError: If the search is neither exhaustive nor has `runs`.
@@ -63,6 +65,7 @@ class LivenessSearch:
     is_exhaustive: bool = True
     runs: Any = None
     limitations: tuple[str, ...] = ()
+    monitors: Any = None
 
     def __post_init__(self) -> None:
         if not self.is_exhaustive and self.runs is None:

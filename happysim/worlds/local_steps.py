@@ -239,15 +239,19 @@ class LocalSteps:
             if self._has_faults or getattr(value, "status", UP) == FAILING:
                 faults += [each for each in own if each.cost]
                 own = [each for each in own if not each.cost] if faults else own
-                faults += self.crash_effects(slot, state)
-                befalling = (*self.restarts(slot, value), *self.disk_fills(slot, value))
-                for event, choice, cost in befalling:
-                    faults += self.effects_of(slot, state, event, choice, cost)
+                faults += self.fault_effects(slot, state)
             known = self._own[slot][state] = own, faults
             self.journal.append((OWN, slot, state, 0))
             if self.on_computed is not None:
                 self.on_computed(slot, state, None)
         return known
+
+    def fault_effects(self, slot: int, state: int) -> list[Effect]:
+        """Compute the crashes between handlers, the restarts and the disk faults of a process."""
+        value, faults = self.states[slot].values[state], self.crash_effects(slot, state)
+        for event, choice, cost in (*self.restarts(slot, value), *self.disk_fills(slot, value)):
+            faults += self.effects_of(slot, state, event, choice, cost)
+        return faults
 
     def events(self, slot: int, state: int) -> tuple[Event, ...]:
         """What a process may do by itself in a local state; remembered."""

@@ -50,6 +50,7 @@ class MixedRuns:
         self.search, self.seed = search, seed
         self.found: dict[Property, Verdict] = {}
         self.notes: tuple[str, ...] = ()
+        self.outlook, self.handlers = "", dict[str, bool]()
         self.work = 0
         self._schedules: Schedules = {}
         self._walks = uniform(seed).walks(search, self._schedules)
@@ -68,6 +69,11 @@ class MixedRuns:
     def runs(self) -> int:
         """How many were made."""
         return sum(self._runs.values())
+
+    @property
+    def summary(self) -> str:
+        """See `Sampler`."""
+        return f"{self.runs:,} random run{'s' * (self.runs != 1)}"
 
     @property
     def explored(self) -> Exploration:

@@ -121,7 +121,7 @@ class RandomRuns:
             note_places,
             bool(judge.tables.faults.partitions),
             search.history,
-            _words(self.seed),
+            seed_words(self.seed),
             search.bounds.max_worlds,
         )
         return walks
@@ -165,7 +165,7 @@ def _make_runs(
     return found
 
 
-def _words(seed: int) -> list[int]:
+def seed_words(seed: int) -> list[int]:
     """A seed as `Random` takes it in: words of 64 bits, the lowest first."""
     words, rest = [seed & _WORD], seed >> 64
     while rest not in (0, -1):

@@ -30,6 +30,18 @@ class Sampler(Protocol):
     def notes(self) -> tuple[str, ...]:
         """Remarks for the verdicts that stay `Unknown`."""
 
+    @property
+    def summary(self) -> str:
+        """The runs so far in a few words, such as "12 random runs"."""
+
+    @property
+    def outlook(self) -> str:
+        """Whether the runs were still finding new states, or an empty string."""
+
+    @property
+    def handlers(self) -> Mapping[str, bool]:
+        """As `Report.handlers`, of the runs that did not use the scenario's tables."""
+
     def advance(self, work: int) -> Iterator[None]:
         """Make runs until their total work is at least `work`, and yield after each.
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
@@ -20,12 +20,14 @@ from happysim.kernel.contract import Exploration, Plan
 from happysim.search.checkpoint import Checkpoint
 from happysim.search.delegated import also_of_runs
 from happysim.search.exhaustive import BROKEN_OFF, Exhaustive
+from happysim.search.guided.sampler import GuidedSearch, Options
 from happysim.search.judged_search import JudgedSearch
 from happysim.search.programs.rounds import ProgramRounds
 from happysim.search.runs.mixed_runs import MixedRuns
 from happysim.search.runs.random_runs import check_seed
 from happysim.search.runs.sampler import Sampler
 from happysim.search.strategies.bfs import Bfs
+from happysim.search.strategies.guided import Guided
 from happysim.search.strategies.uniform import uniform
 from happysim.spec.policy import LivenessSearch, register_policy
 from happysim.spec.property import Property, Sort
@@ -49,6 +51,7 @@ class Portfolio(Bfs):
     seconds: float | None = None
     seed: int = 1
     head_start: int = HEAD_START
+    workers: int | None = field(default=None, compare=False)
 
     @property
     def seconds_max(self) -> float | None:
@@ -58,7 +61,7 @@ class Portfolio(Bfs):
     @property
     def liveness_search(self) -> LivenessSearch:
         """See `Capabilities`."""
-        return replace(super().liveness_search, runs=uniform(self.seed))
+        return replace(super().liveness_search, runs=uniform(self.seed), monitors=Guided(self.seed))
 
     @also_of_runs
     def explore(
@@ -78,6 +81,10 @@ class Portfolio(Bfs):
         return rounds.joined(
             rounds.report() or super().explore(scenario, properties, rounds.left(), progress)
         )
+
+    def in_one_process(self) -> Portfolio:
+        """See `Capabilities`."""
+        return replace(self, workers=1)
 
     def _report(self, search: Exhaustive, saved: Checkpoint | None) -> Report:
         has_properties = len(search.properties) > 1  # The last one is `no_handler_raises`.
@@ -105,18 +112,19 @@ class _Interleaving:
         self.samplers: list[Sampler] = []
         self.announced: set[Property] = set()
         self.is_decided = self.is_interrupted = False
+        self.explored, self.ticks = Exploration(), 0
 
     def visit(self, plan: Plan) -> Exploration:
         """Alternate between the search and the samplers, until it ends or all is decided."""
         with self.search.start(plan) as search:
             try:
                 while True:
-                    explored = search.advance(self.mark + 1)
+                    explored = self.explored = search.advance(self.mark + 1)
                     if explored.expanded <= self.mark or explored.stopped in BROKEN_OFF:
                         break
                     self.samplers = self.samplers or self.new_samplers()
                     for sampler in self.samplers:
-                        self.take_turn(sampler, explored)
+                        self.take_turn(sampler)
                     if not self.undecided():
                         self.is_decided = True
                         break
@@ -128,7 +136,24 @@ class _Interleaving:
     def new_samplers(self) -> list[Sampler]:
         search = self.search
         search.tables.states_in_order = [len(each) for each in search.tables.states]
-        return [MixedRuns(self.side_search(), self.policy.seed)]
+        mixed = MixedRuns(self.side_search(), self.policy.seed)
+        return [mixed] if search.tables.has_programs else [mixed, self.guided_search()]
+
+    def guided_search(self) -> GuidedSearch:
+        side, policy = self.side_search(), self.policy
+        if self.search.symmetry is not None:
+            # The search's judge evaluates whole orbits, which takes whole states.
+            side.judge = side.judge_of(side.properties)
+        # A checkpoint has the steps of the tables in order, and so they must be whole rows.
+        has_checkpoints = policy.checkpoint or policy.resume
+        options = Options(policy.seed, workers=policy.workers, tick=self.tick)
+        return GuidedSearch(side, options, None if has_checkpoints else side.judge)
+
+    def tick(self, _: object = None) -> None:
+        """Report progress now and then during a turn of the samplers."""
+        self.ticks += 1
+        if self.search.progress is not None and self.ticks % _RUNS_A_TICK == 0:
+            self.search.progress(self.explored)
 
     def side_search(self) -> JudgedSearch:
         """Return the context for a sampler: the search's tables, and findings of its own."""
@@ -137,20 +162,19 @@ class _Interleaving:
             search.bounds, max_worlds=None, history=search.history, uses_up=search.uses_up
         )
         side = JudgedSearch(search.scenario, self.properties, bounds)
+        side.began = search.began
         side.properties, side.judge = search.properties, search.judge.fork()
         side.needs_all_steps |= bool(self.policy.checkpoint or self.policy.resume)
         return side
 
-    def take_turn(self, sampler: Sampler, explored: Exploration) -> None:
+    def take_turn(self, sampler: Sampler) -> None:
         """Give `sampler` the work that is due at the mark."""
-        progress = self.search.progress
         per_unit = _WORLDS_A_UNIT_TO_A_DEPTH if self.search.bounds.max_depth else _WORLDS_A_UNIT
         if not self.wants_runs():
             return
         for _ in sampler.advance(math.ceil(self.mark / per_unit)):
             self.announce(sampler)
-            if progress is not None and sampler.runs % _RUNS_A_TICK == 0:
-                progress(explored)
+            self.tick()
             if not self.wants_runs():
                 return
 
@@ -182,10 +206,11 @@ class _Interleaving:
         verdicts = {prop: self.verdict(report, prop) for prop in report.verdicts}
         if self.is_decided:
             # The counts of the search depend on how far the kernel overshot the mark.
-            report = self.samplers[0].report()
+            report = next((s for s in self.samplers if s.found), self.samplers[0]).report()
         runs = sum(each.runs for each in self.samplers)
         seconds = time.perf_counter() - self.search.began
-        return replace(report, verdicts=verdicts, runs=runs, seconds=seconds)
+        ran = {name: True for each in self.samplers for name, has in each.handlers.items() if has}
+        return replace(report, verdicts=verdicts, runs=runs, seconds=seconds, handlers=ran)
 
     def verdict(self, report: Report, prop: Property) -> Verdict:
         """Return the verdict on `prop`. The search's schedule is preferred: it is shortest."""
@@ -216,10 +241,10 @@ def _with_what_was_covered(
     runs += " within the state constraint" * (bounds.within is not None)
     is_sought = verdict.of.sort is Sort.REACHABLE
     covered = f"no {runs} reaches it" if is_sought else f"no violation in any {runs}"
-    if samplers:
-        made = sum(each.runs for each in samplers)
-        drawn = f"{made:,} random run{'s' * (made != 1)}"
+    if active := [each for each in samplers if each.runs]:
+        drawn = " and ".join(each.summary for each in active)
         covered += f", {'nor do' if is_sought else 'nor in'} {drawn}"
+        covered += "".join(f"; {each.outlook}" for each in active if each.outlook)
     notes = (*verdict.notes, *(note for each in samplers for note in each.notes))
     stop = stop_in(verdict.reason)
     if stop is None:

@@ -19,6 +19,7 @@ mod disk;
 mod events;
 mod flat;
 mod graph;
+mod guided;
 mod successors;
 mod inbox;
 mod judge;
@@ -60,7 +61,7 @@ use tables::Exports;
 use parents::Parents;
 
 /// The version of the contract that this kernel was built for; see `contract.VERSION`.
-const CONTRACT: u32 = 19;
+const CONTRACT: u32 = 20;
 
 /// Worlds of any width, kept whole (`W`) or as fingerprints (`F`).
 macro_rules! worlds {
@@ -287,5 +288,6 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<stable_fields::StableFields>()?;
     module.add_class::<timeline::Timeline>()?;
     module.add_class::<watcher::Watcher>()?;
+    module.add_class::<guided::GuidedRuns>()?;
     module.add_class::<walk::Walks>()
 }

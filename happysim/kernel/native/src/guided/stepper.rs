@@ -1,0 +1,462 @@
+//! Takes and checks the steps of a run; see `stepper.py`. The records are those of `model.py`.
+
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
+
+use pyo3::call::PyCallArgs;
+use pyo3::conversion::FromPyObjectOwned;
+use pyo3::prelude::*;
+
+use super::{hash_of, Folded, Map};
+use crate::judge::{DONE, FOUND, OUTSIDE};
+
+const LEARNED: u32 = 16;
+pub const DROP: u32 = 1;
+pub const DUPLICATE: u32 = 2;
+
+#[derive(FromPyObject)]
+pub struct Setup {
+    pub slots: usize,
+    pub nodes: Vec<usize>,
+    pub is_ordered: bool,
+    pub is_duplicating: bool,
+    pub has_drops: bool,
+    pub has_duplicates: bool,
+    pub has_crashes: bool,
+    pub has_partitions: bool,
+    pub uses_up: bool,
+    keeps_history: bool,
+    checks_steps: bool,
+    pub checks_ends: bool,
+    pub has_monitor: bool,
+}
+
+pub struct Local {
+    pub kind: i32,
+    pub is_up: bool,
+    pub fields: Vec<u32>,
+    pub columns: Vec<(u32, u32)>,
+}
+
+impl Local {
+    pub fn is_script(&self) -> bool {
+        self.kind < 0
+    }
+
+    pub fn value(&self, column: u32) -> Option<u32> {
+        self.columns.iter().find(|each| each.0 == column).map(|each| each.1)
+    }
+}
+
+pub struct Outcome {
+    /// None if the handler raises.
+    state: Option<u32>,
+    pub sent: Vec<u32>,
+    cuts: Vec<usize>,
+    record: u32,
+    pub cost: u32,
+    is_crash: bool,
+    pub is_ignored: bool,
+    step: u32,
+}
+
+type OutcomeParts = (i64, Vec<u32>, Vec<usize>, u32, u32, bool, bool, u32);
+
+#[derive(Clone, Copy)]
+pub struct Message {
+    pub source: usize,
+    pub target: usize,
+    pub kind: u32,
+    pub value: u32,
+    /// The local state from which it was first sent.
+    pub sender: Option<u32>,
+}
+
+#[derive(Clone, Default)]
+pub struct Position {
+    pub states: Vec<u32>,
+    pub flight: Vec<u32>,
+    pub ledger: u32,
+    pub history: u32,
+    start: usize,
+    pub memory: u32,
+    pub novelty: u32,
+    pub faults: usize,
+    pub has_crashed: bool,
+    pub steps: Vec<u32>,
+}
+
+impl Position {
+    fn state(&self) -> (&[u32], &[u32], u32, u32) {
+        (&self.states, &self.flight, self.ledger, self.history)
+    }
+}
+
+/// Calls a method of a Python object.
+pub fn ask<'py, T: FromPyObjectOwned<'py>>(
+    py: Python<'py>,
+    of: &Py<PyAny>,
+    method: &str,
+    arguments: impl PyCallArgs<'py>,
+) -> PyResult<T> {
+    of.bind(py).call_method1(method, arguments)?.extract().map_err(Into::into)
+}
+
+/// Returns what `cache` has for `key`, which `compute` makes if it is missing.
+pub fn cached<K: Hash + Eq, V: Clone>(
+    cache: &mut Map<K, V>,
+    key: K,
+    compute: impl FnOnce() -> PyResult<V>,
+) -> PyResult<V> {
+    if let Some(known) = cache.get(&key) {
+        return Ok(known.clone());
+    }
+    let made = compute()?;
+    cache.insert(key, made.clone());
+    Ok(made)
+}
+
+/// What depends on the parts of a state that properties read.
+#[derive(Default)]
+pub struct Reads {
+    fields: Vec<Vec<usize>>,
+    whole: Vec<bool>,
+    pub history: bool,
+    pub ledger: bool,
+    pub messages: bool,
+    /// With each local state, the hash of what is read of it.
+    locals: Map<(usize, u32), (Arc<Local>, u64)>,
+    verdicts: Map<u64, (bool, u32)>,
+    fine_steps: Map<(u64, u64), ()>,
+    memories: Map<(u32, usize, u64), u32>,
+}
+
+#[derive(Default)]
+struct Caches {
+    events: Map<(usize, u32), Arc<[u32]>>,
+    outcomes: Map<(usize, u32, u32, u32), Arc<[Outcome]>>,
+    partitions: Map<u32, Arc<[(u32, u32)]>>,
+    message_faults: Map<(u32, u32), i64>,
+    paid: Map<(u32, u32), i64>,
+    blocked: Map<(u32, usize, usize), bool>,
+    recorded: Map<(u32, u32), u32>,
+    ends: Map<u64, ()>,
+}
+
+pub struct Stepper {
+    pub model: Py<PyAny>,
+    checker: Py<PyAny>,
+    pub setup: Arc<Setup>,
+    pub steps: u64,
+    pub calls: u64,
+    pub checks: u64,
+    pub is_done: bool,
+    pub messages: Map<u32, Message>,
+    pub reads: Reads,
+    caches: Caches,
+    pub starts: Vec<Position>,
+    pub at: Position,
+}
+
+impl Stepper {
+    pub fn new(model: &Bound<'_, PyAny>) -> PyResult<Self> {
+        let py = model.py();
+        let mut made = Stepper {
+            model: model.clone().unbind(),
+            checker: model.getattr("checker")?.unbind(),
+            setup: Arc::new(model.getattr("setup")?.extract()?),
+            steps: 0,
+            calls: 0,
+            checks: 0,
+            is_done: false,
+            messages: Map::default(),
+            reads: Reads::default(),
+            caches: Caches::default(),
+            starts: Vec::new(),
+            at: Position::default(),
+        };
+        made.relearn(py)?;
+        let initial: Vec<(Vec<u32>, Vec<u32>, u32, u32)> = ask(py, &made.model, "initial_states", ())?;
+        for (start, (states, flight, ledger, history)) in initial.into_iter().enumerate() {
+            made.learn(py, &flight)?;
+            made.at = Position { states, flight, ledger, history, start, ..Position::default() };
+            if made.admit(py, made.at.clone(), None, false)?.is_some() {
+                if made.setup.has_monitor {
+                    let bits;
+                    (bits, made.at.memory) = ask(py, &made.checker, "watch", (0, made.at.state(), -1))?;
+                    made.conclude(py, bits)?;
+                }
+                made.starts.push(made.at.clone());
+            }
+        }
+        Ok(made)
+    }
+
+    fn relearn(&mut self, py: Python<'_>) -> PyResult<()> {
+        let (fields, whole, history, ledger, messages) = ask(py, &self.model, "reads", ())?;
+        self.reads = Reads { fields, whole, history, ledger, messages, ..Reads::default() };
+        Ok(())
+    }
+
+    fn learn(&mut self, py: Python<'_>, messages: &[u32]) -> PyResult<()> {
+        for &each in messages {
+            cached(&mut self.messages, each, || {
+                let (source, target, kind, value) = ask(py, &self.model, "message", (each,))?;
+                Ok(Message { source, target, kind, value, sender: None })
+            })?;
+        }
+        Ok(())
+    }
+
+    fn described(&mut self, py: Python<'_>, slot: usize, state: u32) -> PyResult<&(Arc<Local>, u64)> {
+        if !self.reads.locals.contains_key(&(slot, state)) {
+            let (kind, is_up, fields, columns) = ask(py, &self.model, "local", (slot, state))?;
+            let local = Local { kind, is_up, fields, columns };
+            let read: Vec<_> = self.reads.fields[slot].iter().map(|&each| local.fields.get(each)).collect();
+            let key = hash_of((is_up, read));
+            self.reads.locals.insert((slot, state), (Arc::new(local), key));
+        }
+        Ok(&self.reads.locals[&(slot, state)])
+    }
+
+    pub fn local(&mut self, py: Python<'_>, slot: usize, state: u32) -> PyResult<Arc<Local>> {
+        Ok(self.described(py, slot, state)?.0.clone())
+    }
+
+    pub fn current(&mut self, py: Python<'_>, slot: usize) -> PyResult<Arc<Local>> {
+        self.local(py, slot, self.at.states[slot])
+    }
+
+    pub fn events(&mut self, py: Python<'_>, slot: usize) -> PyResult<Arc<[u32]>> {
+        let key = (slot, self.at.states[slot]);
+        cached(&mut self.caches.events, key, || ask::<Vec<u32>>(py, &self.model, "events", key).map(Arc::from))
+    }
+
+    pub fn outcomes(&mut self, py: Python<'_>, slot: usize, what: u32, which: u32) -> PyResult<Arc<[Outcome]>> {
+        self.steps += 1;
+        let key = (slot, self.at.states[slot], what, which);
+        if let Some(known) = self.caches.outcomes.get(&key) {
+            return Ok(known.clone());
+        }
+        self.calls += 1;
+        let mut made = Vec::new();
+        for parts in ask::<Vec<OutcomeParts>>(py, &self.model, "outcomes", key)? {
+            let (state, sent, cuts, record, cost, is_crash, is_ignored, step) = parts;
+            let state = u32::try_from(state).ok();
+            self.learn(py, &sent)?;
+            for &each in &sent {
+                self.messages.entry(each).and_modify(|message| message.sender = message.sender.or(state));
+            }
+            made.push(Outcome { state, sent, cuts, record, cost, is_crash, is_ignored, step });
+        }
+        let made: Arc<[Outcome]> = made.into();
+        self.caches.outcomes.insert(key, made.clone());
+        Ok(made)
+    }
+
+    /// The fault state after paying `cost`, or None if there is no budget for it.
+    pub fn pay(&mut self, py: Python<'_>, cost: u32) -> PyResult<Option<u32>> {
+        let key = (self.at.ledger, cost);
+        Ok(u32::try_from(cached(&mut self.caches.paid, key, || ask(py, &self.model, "pay", key))?).ok())
+    }
+
+    pub fn head(&self, message: u32) -> Option<u32> {
+        if !self.at.flight.contains(&message) {
+            return None;
+        }
+        if !self.setup.is_ordered {
+            return Some(message);
+        }
+        let link = |each: u32| (self.messages[&each].source, self.messages[&each].target);
+        self.at.flight.iter().copied().find(|&each| link(each) == link(message))
+    }
+
+    pub fn can_arrive(&mut self, py: Python<'_>, message: u32) -> PyResult<bool> {
+        let Message { source, target, .. } = self.messages[&message];
+        if !self.current(py, target)?.is_up {
+            return Ok(false);
+        }
+        let key = (self.at.ledger, source, target);
+        Ok(!(self.setup.has_partitions
+            && cached(&mut self.caches.blocked, key, || ask(py, &self.model, "blocked", key))?))
+    }
+
+    pub fn partitions(&mut self, py: Python<'_>) -> PyResult<Arc<[(u32, u32)]>> {
+        let ledger = self.at.ledger;
+        cached(&mut self.caches.partitions, ledger, || {
+            ask::<Vec<(u32, u32)>>(py, &self.model, "partitions", (ledger,)).map(Arc::from)
+        })
+    }
+
+    pub fn take(
+        &mut self,
+        py: Python<'_>,
+        slot: usize,
+        outcome: &Outcome,
+        message: Option<u32>,
+    ) -> PyResult<Option<Position>> {
+        let before = self.at.clone();
+        self.at.steps.push(outcome.step);
+        let Some(state) = outcome.state else {
+            let bits = ask(py, &self.model, "check_raise", (slot, outcome.step))?;
+            self.conclude(py, bits)?;
+            self.at = before;
+            return Ok(None);
+        };
+        if let Some(message) = message.filter(|_| outcome.is_ignored || !self.setup.is_duplicating) {
+            remove_first(&mut self.at.flight, message);
+        }
+        if outcome.cost != 0 && !outcome.is_ignored {
+            self.at.ledger = self.pay(py, outcome.cost)?.expect("the caller has checked the budget");
+            self.at.faults += 1;
+        }
+        if outcome.is_crash {
+            self.at.has_crashed = true;
+            if self.setup.is_ordered {
+                self.at.flight.retain(|each| {
+                    let Message { source, target, .. } = self.messages[each];
+                    target != slot && !(source == slot && outcome.cuts.contains(&target))
+                });
+            }
+        }
+        for &each in &outcome.sent {
+            if !(self.setup.is_duplicating && self.at.flight.contains(&each)) {
+                self.at.flight.push(each);
+            }
+        }
+        if outcome.record != 0 && self.setup.keeps_history {
+            let key = (self.at.history, outcome.record);
+            self.at.history = cached(&mut self.caches.recorded, key, || ask(py, &self.model, "record", key))?;
+        }
+        self.at.states[slot] = state;
+        self.admit(py, before, Some(slot), !outcome.is_ignored)
+    }
+
+    pub fn drop_or_duplicate(&mut self, py: Python<'_>, message: u32, cost: u32) -> PyResult<Option<Position>> {
+        let Some(ledger) = self.pay(py, cost)? else { return Ok(None) };
+        let key = (message, cost);
+        let step = cached(&mut self.caches.message_faults, key, || ask(py, &self.model, "message_fault", key))?;
+        let Ok(step) = u32::try_from(step) else { return Ok(None) };
+        self.take_fault(py, ledger, step, |flight| {
+            let index = flight.iter().position(|&each| each == message).expect("it is in flight");
+            if cost == DROP {
+                flight.remove(index);
+            } else {
+                flight.insert(index, message);
+            }
+        })
+    }
+
+    pub fn take_fault(
+        &mut self,
+        py: Python<'_>,
+        ledger: u32,
+        step: u32,
+        change: impl FnOnce(&mut Vec<u32>),
+    ) -> PyResult<Option<Position>> {
+        let before = self.at.clone();
+        change(&mut self.at.flight);
+        self.at.ledger = ledger;
+        self.at.faults += 1;
+        self.at.steps.push(step);
+        self.steps += 1;
+        self.admit(py, before, None, true)
+    }
+
+    pub fn check_end(&mut self, py: Python<'_>) -> PyResult<()> {
+        let mut flight = self.at.flight.clone();
+        flight.sort_unstable();
+        let key = hash_of((&self.at.states, flight, self.at.ledger, self.at.history));
+        if self.caches.ends.insert(key, ()).is_none() {
+            self.checks += 1;
+            let bits = ask(py, &self.checker, "check_end", (self.at.state(),))?;
+            self.conclude(py, bits)?;
+        }
+        Ok(())
+    }
+
+    /// Checks the present state and returns `before`, or goes back there and returns None.
+    fn admit(
+        &mut self,
+        py: Python<'_>,
+        before: Position,
+        slot: Option<usize>,
+        is_step: bool,
+    ) -> PyResult<Option<Position>> {
+        let key = self.present_key(py)?;
+        let is_inside;
+        (is_inside, self.at.novelty) = match self.reads.verdicts.get(&key) {
+            Some(&known) => known,
+            None => {
+                self.checks += 1;
+                let (bits, novelty): (u32, u32) = ask(py, &self.checker, "check_state", (self.at.state(),))?;
+                self.reads.verdicts.insert(key, (bits & OUTSIDE == 0, novelty));
+                self.conclude(py, bits)?;
+                (bits & OUTSIDE == 0, novelty)
+            }
+        };
+        if !is_inside {
+            self.at = before;
+            return Ok(None);
+        }
+        if is_step && self.setup.checks_steps {
+            let pair = (self.key(py, &before)?, self.present_key(py)?);
+            if self.reads.fine_steps.insert(pair, ()).is_none() {
+                self.checks += 1;
+                let bits = ask(py, &self.checker, "check_step", (before.state(), self.at.state()))?;
+                self.conclude(py, bits)?;
+            }
+        }
+        if let Some(slot) = slot.filter(|_| self.setup.has_monitor) {
+            self.watch(py, slot)?;
+        }
+        Ok(Some(before))
+    }
+
+    fn watch(&mut self, py: Python<'_>, slot: usize) -> PyResult<()> {
+        let key = (self.at.memory, slot, self.present_key(py)?);
+        if let Some(&known) = self.reads.memories.get(&key) {
+            self.at.memory = known;
+            return Ok(());
+        }
+        self.checks += 1;
+        let bits;
+        (bits, self.at.memory) = ask(py, &self.checker, "watch", (self.at.memory, self.at.state(), slot))?;
+        self.reads.memories.insert(key, self.at.memory);
+        self.conclude(py, bits)
+    }
+
+    fn present_key(&mut self, py: Python<'_>) -> PyResult<u64> {
+        let at = std::mem::take(&mut self.at);
+        let key = self.key(py, &at);
+        self.at = at;
+        key
+    }
+
+    fn key(&mut self, py: Python<'_>, at: &Position) -> PyResult<u64> {
+        let mut hasher = Folded::default();
+        for (slot, &state) in at.states.iter().enumerate() {
+            hasher.write_u64(if self.reads.whole[slot] { state.into() } else { self.described(py, slot, state)?.1 });
+        }
+        let Reads { history, ledger, messages, .. } = self.reads;
+        (history.then_some(at.history), ledger.then_some(at.ledger), messages.then_some(&at.flight)).hash(&mut hasher);
+        Ok(hasher.finish())
+    }
+
+    fn conclude(&mut self, py: Python<'_>, bits: u32) -> PyResult<()> {
+        if bits & FOUND != 0 {
+            self.model.call_method1(py, "note_found", (self.at.start, &self.at.steps))?;
+        }
+        if bits & LEARNED != 0 {
+            self.relearn(py)?;
+        }
+        self.is_done |= bits & DONE != 0;
+        Ok(())
+    }
+}
+
+pub fn remove_first(messages: &mut Vec<u32>, message: u32) {
+    if let Some(index) = messages.iter().position(|&each| each == message) {
+        messages.remove(index);
+    }
+}

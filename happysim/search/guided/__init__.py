@@ -1,0 +1,19 @@
+"""Guided search: bursts of steps, restarted from rarely seen states.
+
+A deep protocol bug needs several rounds, each of which reaches only some nodes. Two ideas find
+such schedules without knowing the protocol:
+
+- A *burst* takes one trigger, such as a timer, and delivers the messages that it causes among a
+  random group of nodes for a random number of hops (`bursts.py`). One draw thus decides "n1 is
+  elected and tells only n3".
+- A state that shows something new under some abstraction is archived (`novelty.py`), and runs
+  restart from shallow and rarely seen ones (`archive.py`). This is width-based search, or
+  Go-Explore.
+
+An *episode* is a series of runs with one archive. It is a function of the seed and its number, so
+episodes can run anywhere, and memory is bounded by that of one (`episode.py`, `sampler.py`).
+
+`model.py`, `values.py` and `checker.py` describe the scenario in small integers. The loop on top of
+them is `stepper.py`, `bursts.py`, `novelty.py` and `archive.py`. It also exists in Rust, in
+`kernel/native/src/guided/`, and both versions must make the same draws in the same order.
+"""

@@ -1,0 +1,140 @@
+"""The states from which guided runs restart.
+
+There is one *family* for each abstraction, and in it one *entry* for each abstract state, which
+keeps the cheapest concrete state seen. A restart draws a family first, so a coarse abstraction with
+few entries gets as much attention as a fine one with thousands.
+
+Only additions, multiplications and divisions of floats are used, because they give the same bits
+on every machine.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable
+from dataclasses import dataclass, field
+from heapq import heappop, heappush
+from typing import NamedTuple
+
+from happysim.search.guided.stepper import Position
+
+# A fault costs as much as this many steps, so states with budget left are preferred.
+_FAULT_COST = 3
+# An entry is used in inverse proportion to (1 + cost / _COST_SCALE) ** 5.
+_COST_SCALE = 50
+# Seeing an abstract state again counts as this share of a restart from it.
+_HIT = 0.2
+# So does a restart that has led to something new.
+_FRUITFUL_USE = 0.3
+# A family with fewer entries is drawn less often.
+_FULL_FAMILY = 40
+# An entry whose hits have made its priority so many times the next one's goes back in the queue.
+_OUTDATED = 2.3
+
+
+class Snapshot(NamedTuple):
+    """A point in a run, with the messages `waiting` for later and those `pending` in its burst.
+
+    `actor` is the slot at which that burst began.
+    """
+
+    at: Position
+    waiting: list[int]
+    pending: list[int]
+    actor: int
+
+
+@dataclass(slots=True)
+class Entry:
+    """An abstract state. `version` counts the replacements of its `snapshot`."""
+
+    cost: int
+    snapshot: Snapshot
+    uses: float = 0.0
+    hits: int = 1
+    version: int = 0
+
+
+@dataclass
+class _Family:
+    weight: float = 0.0
+    numbers: dict[Hashable, int] = field(default_factory=dict)
+    entries: list[Entry] = field(default_factory=list)
+    # The priority, the number and the version of entries; the least comes first.
+    queue: list[tuple[float, int, int]] = field(default_factory=list)
+
+
+class Lease(NamedTuple):
+    """An entry that is out of its queue while a run restarts from it."""
+
+    family: int
+    number: int
+    version: int
+
+
+class Archive:
+    """`size` is the number of entries."""
+
+    def __init__(self, draw: Callable[[], float]) -> None:
+        self._draw = draw
+        self._families: list[_Family] = []
+        self.size = 0
+
+    def offer(
+        self, index: int, weight: float, key: Hashable, at: Position, save: Callable[[], Snapshot]
+    ) -> None:
+        """Archive `at`, by calling `save`, if `key` is new in this family or was more costly."""
+        while len(self._families) <= index:
+            self._families.append(_Family())
+        family, cost = self._families[index], len(at.steps) + _FAULT_COST * at.faults
+        family.weight = weight
+        number = family.numbers.setdefault(key, len(family.entries))
+        if number == len(family.entries):
+            family.entries.append(Entry(cost, save()))
+            self.size += 1
+        else:
+            entry = family.entries[number]
+            entry.hits += 1
+            if cost >= entry.cost:
+                return
+            entry.cost, entry.snapshot, entry.uses = cost, save(), 0.0
+            entry.version += 1
+        self._enqueue(family, number)
+
+    def borrow(self) -> tuple[Lease, Snapshot] | None:
+        """Return the entry to restart from, if there is one. Give it back with `release`."""
+        total, bounds = 0.0, []
+        for each in self._families:
+            total += each.weight * min(len(each.entries), _FULL_FAMILY)
+            bounds.append(total)
+        drawn = self._draw() * total
+        index = next((at for at, bound in enumerate(bounds) if drawn < bound), None)
+        if index is None:
+            return None
+        family = self._families[index]
+        while family.queue:
+            _, number, version = heappop(family.queue)
+            entry = family.entries[number]
+            if entry.version != version:
+                continue
+            priority = self._priority(entry)
+            if not family.queue or priority <= _OUTDATED * family.queue[0][0]:
+                return Lease(index, number, version), entry.snapshot
+            heappush(family.queue, (priority, number, version))
+        return None
+
+    def release(self, lease: Lease, was_fruitful: bool) -> None:
+        """Count a use of a borrowed entry, and put it back in its queue."""
+        family = self._families[lease.family]
+        entry = family.entries[lease.number]
+        if entry.version == lease.version:
+            entry.uses += _FRUITFUL_USE if was_fruitful else 1.0
+            self._enqueue(family, lease.number)
+
+    def _enqueue(self, family: _Family, number: int) -> None:
+        entry = family.entries[number]
+        heappush(family.queue, (self._priority(entry), number, entry.version))
+
+    def _priority(self, entry: Entry) -> float:
+        depth = 1.0 + entry.cost / _COST_SCALE
+        wear = 1.0 + entry.uses + _HIT * entry.hits
+        return depth * depth * depth * depth * depth * wear * (1.0 + self._draw())

@@ -1,0 +1,227 @@
+"""Evaluates properties for a guided search, and learns which parts of a state they read."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Sequence
+from typing import Any
+
+from happysim.content.freeze import freeze
+from happysim.errors import FreezeError
+from happysim.kernel.contract import DONE, FOUND, Numbers
+from happysim.model.network import Inbox
+from happysim.sandbox.refusal import judging
+from happysim.search.guided import values
+from happysim.search.judge import Finding, PropertyJudge
+from happysim.search.liveness.memory import Memory
+from happysim.spec.property import PropertyError, Sort
+from happysim.spec.remember import Remembered
+from happysim.worlds.rows import Cell, Effect
+from happysim.worlds.world import World
+from happysim.worlds.world_parts import Log
+
+# Beside the bits of `kernel/contract.py`: more has been read, so cached answers are void.
+LEARNED = 16
+
+# The local states, the messages in flight in the order sent, the fault state and the history.
+State = tuple[Sequence[int], Sequence[int], int, int]
+Novelty = Callable[[World], Any]
+
+
+class _MessagesRead(BaseException):
+    """A property read the messages of a `_LocalWorld`. No `except Exception` swallows this."""
+
+
+class _LocalWorld(World):
+    """A state whose inboxes were left empty to save time and memory, and must not be read."""
+
+    __slots__ = ()
+
+    def read(self, key: tuple[Any, ...]) -> Any:
+        if key[0] == "inbox":
+            raise _MessagesRead
+        return super().read(key)
+
+    def mark(self, key: Sequence[Any]) -> Hashable:
+        if key[0] == "all":
+            raise _MessagesRead
+        return super().mark(key)
+
+    def _read_all(self) -> None:
+        raise _MessagesRead
+
+    def watched(self, log: Log) -> World:
+        return _LocalWorld(self.tables, self.cells, self.ledger, self.history_number, log)
+
+
+class Reads:
+    """The parts of a state that have been read so far.
+
+    `fields` has the indexes of fields by slot. `whole` says by slot whether its timers or its
+    whole local state were read.
+    """
+
+    def __init__(self, slots: int) -> None:
+        self.fields: list[list[int]] = [[] for _ in range(slots)]
+        self.whole = [False] * slots
+        self.history = self.ledger = self.messages = False
+        self._keys: set[tuple[Any, ...]] = set()
+
+    def add(self, keys: Sequence[tuple[Any, ...]]) -> int:
+        """Note the `keys` of a `Judgement`. Return `LEARNED` if one is new, and otherwise 0."""
+        if self._keys.issuperset(keys):
+            return 0
+        self._keys.update(keys)
+        for _, what, *where in keys:
+            if what == "field" and where[1] not in self.fields[where[0]]:
+                self.fields[where[0]].append(where[1])
+            elif what in ("state", "timers"):
+                self.whole[where[0]] = True
+            self.history |= what == "history"
+            self.ledger |= what in ("ledger", "all")
+            self.messages |= what in ("inbox", "all")
+        return LEARNED
+
+
+class Checker:
+    """Checks the states and steps of one episode. Its methods return the bits of a `Judge`.
+
+    `judge` must not be in use elsewhere. Of its properties, one may be a monitor.
+    """
+
+    def __init__(self, judge: PropertyJudge, novelty: Novelty | None) -> None:
+        self.judge, self.tables = judge, judge.tables
+        judge.world_class = _LocalWorld
+        self.reads = Reads(len(self.tables.names))
+        self.monitor = next((p for p in judge.properties if p.sort is Sort.MONITOR), None)
+        self._empty_cells = [_EmptyCells(each.number) for each in self.tables.cells]
+        self._memories: list[Memory] = []
+        self._memory_numbers = values.Numbers()
+        self._novelty = novelty and Remembered("novelty", _numbered(novelty))
+
+    def check_state(self, state: State) -> tuple[int, int]:
+        """Check `state`. Also return a number for the value of `novelty`, or 0 without one."""
+        bits = self._retried(self._check_state, state)
+        if self._novelty is None:
+            return bits, 0
+        found: list[int] = []
+        bits |= self._retried(lambda numbers: self._evaluate_novelty(numbers, found), state)
+        return bits, found[0]
+
+    def check_step(self, before: State, after: State) -> int:
+        """Check the step properties."""
+        return self._retried(self._check_step, before, after)
+
+    def check_end(self, state: State) -> int:
+        """Check the properties of quiescent states, if only faults are enabled in `state`."""
+        numbers, judge = self._with_messages(state), self.judge
+        if any(self.tables.moves(slot, cell)[0] for slot, cell in enumerate(numbers[:-2])):
+            return 0
+        before, judge.world_class = judge.world_class, World
+        try:
+            return judge.quiescent(0, numbers) | self._note_reads()
+        finally:
+            judge.world_class = before
+
+    def check_raise(self, slot: int, effect: Effect) -> int:
+        """Report that the handler of `effect` raises."""
+        return self.judge.raised(0, slot, effect)
+
+    def watch(self, memory: int, state: State, slot: int) -> tuple[int, int]:
+        """Tell the monitor that `slot` has moved, and also return the number of its next state.
+
+        A `slot` of -1 creates the monitor in the initial `state`.
+        """
+        prop, names, found = self.monitor, self.tables.names, list[Memory]()
+        assert prop is not None
+
+        def advance(numbers: Numbers) -> int:
+            log: list[tuple[Any, ...]] = []
+            world = self.judge.world_of(numbers).watched(log)
+            before = Memory(prop, prop.function()) if slot < 0 else self._memories[memory]
+            found.append(before.after(world, names if slot < 0 else [names[slot]]))
+            return self.reads.add([(0, *key) for key in log])
+
+        bits, after = self._retried(advance, state), found[0]
+        if after.wrong is not None:
+            self.judge.findings.setdefault(prop, Finding(0, after.wrong))
+            bits |= FOUND | DONE
+        number = self._memory_numbers[after.content]
+        if number == len(self._memories):
+            self._memories.append(after)
+        return bits, number
+
+    def _check_state(self, numbers: Numbers) -> int:
+        return self.judge.world(0, numbers) | self._note_reads()
+
+    def _check_step(self, before: Numbers, after: Numbers) -> int:
+        return self.judge.step(0, before, after) | self._note_reads()
+
+    def _evaluate_novelty(self, numbers: Numbers, found: list[int]) -> int:
+        assert self._novelty is not None
+        number, _, keys = self._novelty(self.judge.world_of(numbers))
+        found.append(int(number or 0))
+        return self.reads.add(keys)
+
+    def _note_reads(self) -> int:
+        bits = 0
+        for keys in self.judge.last_reads:
+            bits |= self.reads.add(keys)
+        return bits
+
+    def _retried(self, check: Callable[..., int], *states: State) -> int:
+        """Call `check` on `states` without their messages, and with them once they are read."""
+        if self.judge.world_class is World:
+            return check(*map(self._with_messages, states))
+        found = len(self.judge.findings)
+        try:
+            return check(*map(self._without_messages, states))
+        except _MessagesRead:
+            self.judge.world_class = World
+            self.reads.add([(0, "inbox", 0)])
+            # An earlier property may have failed before this one was reached.
+            self.judge.reopen(dict(list(self.judge.findings.items())[:found]))
+            return LEARNED | check(*map(self._with_messages, states))
+
+    def _without_messages(self, state: State) -> Numbers:
+        states, _, ledger, history = state
+        return (*map(dict.__getitem__, self._empty_cells, states), ledger, history)
+
+    def _with_messages(self, state: State) -> Numbers:
+        states, flight, ledger, history = state
+        tables = self.tables
+        inboxes: list[Inbox] = [()] * len(states)
+        for message in flight:
+            source, target = tables.envelopes.values[message][:2]
+            inbox = inboxes[target]
+            inboxes[target] = tables.network.put(inbox, message, source, tables.envelopes.rank)
+        parts = zip(tables.cells, states, inboxes, strict=True)
+        return (*[cells.number(Cell(each, inbox)) for cells, each, inbox in parts], ledger, history)
+
+
+class _EmptyCells(dict[int, int]):
+    """For each local state of one process, its cell with an empty inbox."""
+
+    def __init__(self, number: Callable[[Cell], int]) -> None:
+        super().__init__()
+        self._number = number
+
+    def __missing__(self, state: int) -> int:
+        cell = self[state] = self._number(Cell(state, ()))
+        return cell
+
+
+def _numbered(novelty: Novelty) -> Callable[[World], str]:
+    """Return a function that numbers the results of `novelty`, as text, so `Remembered` fits."""
+    evaluate, numbers = judging(novelty), values.Numbers()
+
+    def number(world: World) -> str:
+        try:
+            result = evaluate(world)
+        except (Exception, SystemExit) as error:
+            raise PropertyError(f"novelty raised {type(error).__name__}: {error}") from error
+        try:
+            return str(numbers[freeze(result, "the result of novelty")])
+        except FreezeError as error:
+            raise PropertyError(f"{error}; return a tuple of the values that matter") from None
+
+    return number

@@ -1,0 +1,194 @@
+"""An episode: a series of guided runs with one archive, which is a function of its number."""
+
+from __future__ import annotations
+
+import gc
+import math
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+from happysim.kernel.switch import kernel
+from happysim.model.choice import Choice
+from happysim.search.covered import handlers_run
+from happysim.search.guided.bursts import GuidedRuns
+from happysim.search.guided.checker import Checker, Novelty
+from happysim.search.guided.model import Model
+from happysim.search.judge import PropertyJudge
+from happysim.search.judged_search import JudgedSearch
+from happysim.search.runs.random_runs import seed_words
+from happysim.spec.kept_outside import check_outside
+from happysim.spec.property import Property
+from happysim.spec.scenario import Bounds, Scenario
+from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
+
+# An episode ends after so many handler calls and evaluations, each of which takes about 1.5 KiB, or
+# after so many steps. A fresh archive also escapes from one that began badly.
+_FACTS_MAX, _STEPS_MAX = 140_000, 4_000_000
+# The work of a handler call and of an evaluation; that of a step is 1.
+_CALL, _CHECK = 4, 2
+# The work of a step in a run that called no handler. Such runs are cheap, but they suggest that an
+# exhaustive search will end, so they should take little from it.
+_STALE_STEP = 16
+_NO_LIMIT = 1 << 62
+
+
+class Limits(NamedTuple):
+    """The most steps and runs, and the most runs in a row that see nothing new."""
+
+    steps: int = _NO_LIMIT
+    runs: int = _NO_LIMIT
+    quiet_runs: int = _NO_LIMIT
+
+
+@dataclass
+class Tally:
+    """How far some guided runs have come. The last `quiet_runs` of them saw nothing new."""
+
+    runs: int = 0
+    steps: int = 0
+    work: int = 0
+    depth: int = 0
+    quiet_runs: int = 0
+
+    def __add__(self, later: Tally) -> Tally:
+        return Tally(
+            self.runs + later.runs,
+            self.steps + later.steps,
+            self.work + later.work,
+            max(self.depth, later.depth),
+            later.quiet_runs if later.runs else self.quiet_runs,
+        )
+
+
+class Hit(NamedTuple):
+    """A run that violated or reached a property: its number, its initial state and its steps."""
+
+    run: int
+    start: int
+    schedule: tuple[Choice, ...]
+    reason: str
+
+
+@dataclass
+class Result:
+    """What an episode has done within its `limits`. `hits` are by the index of the property.
+
+    `restart` is the exception by which it asks for the whole search to start again.
+    """
+
+    limits: Limits
+    tally: Tally = field(default_factory=Tally)
+    hits: dict[int, Hit] = field(default_factory=dict)
+    handlers: dict[str, bool] = field(default_factory=dict, compare=False)
+    is_cut_short: bool = False
+    restart: type[BaseException] | None = None
+
+
+class Episode:
+    """Makes runs on the tables of `search`. `judge` is its own."""
+
+    def __init__(
+        self, search: JudgedSearch, judge: PropertyJudge, plan: Plan, number: int, limits: Limits
+    ) -> None:
+        self.search, self.result = search, Result(limits)
+        self.is_over = False
+        native, stream = getattr(kernel(), "GuidedRuns", None), f"episode {number}"
+        with search.looking():
+            starts, checker = list(search.starts.values()), Checker(judge, plan.novelty)
+            self.model = Model(starts, checker, search.needs_all_steps)
+            self.runs: GuidedRuns = (
+                native(self.model, seed_words(plan.seed), stream)
+                if native
+                else GuidedRuns(self.model, plan.seed, stream)
+            )
+        self._counts = self.runs.counts()
+
+    def run(self) -> None:
+        """Make the next run."""
+        tally, limits = self.result.tally, self.result.limits
+        with self.search.looking():
+            depth = self.runs.run(limits.steps)
+        if depth < 0:
+            self.is_over = True
+            return
+        before, now = self._counts, self.runs.counts()
+        steps, calls, checks = now[0] - before[0], now[1] - before[1], now[2] - before[2]
+        self._counts = now
+        tally.runs += 1
+        tally.steps, tally.depth = now[0], max(tally.depth, depth)
+        tally.work += steps * (1 if calls else _STALE_STEP) + _CALL * calls + _CHECK * checks
+        tally.quiet_runs = tally.quiet_runs + 1 if now[1:] == before[1:] else 0
+        if len(self.model.found) > len(self.result.hits):
+            self._note_hits()
+        self.is_over = (
+            self.model.is_done
+            or now[1] + now[2] >= _FACTS_MAX
+            or tally.steps >= min(_STEPS_MAX, limits.steps)
+            or tally.runs >= limits.runs
+            or tally.quiet_runs >= limits.quiet_runs
+        )
+
+    def _note_hits(self) -> None:
+        judge = self.model.checker.judge
+        for index, prop in enumerate(judge.properties):
+            if prop in self.model.found and index not in self.result.hits:
+                run, reason = self.result.tally.runs, judge.findings[prop].reason
+                self.result.hits[index] = Hit(run, *self.model.found[prop], reason)
+
+    def finish(self, deadline: float, tick: Callable[[Tally], None]) -> Result:
+        """Make runs until the episode is over, or until `time.perf_counter()` is at `deadline`."""
+        while not self.is_over and time.perf_counter() < deadline:
+            self.run()
+            tick(self.result.tally)
+        self.result.is_cut_short = not self.is_over
+        return self.audited()
+
+    def audited(self) -> Result:
+        """Return the result, unless a handler or a property has kept state between its calls."""
+        check_outside(self.search.scenario, self.search.tables)
+        self.model.checker.judge.ask_again()
+        self.result.handlers = handlers_run(self.search.tables)
+        return self.result
+
+
+@dataclass(frozen=True)
+class Plan:
+    """All that determines the episodes of a search. It can be sent to the workers of an executor.
+
+    Each episode has tables of its own, which are freed with it, unless `shares_tables`.
+    """
+
+    scenario: Scenario
+    properties: Sequence[Property]
+    bounds: Bounds
+    seed: int
+    novelty: Novelty | None
+    shares_tables: bool
+
+    def episode(self, number: int, limits: Limits) -> Episode:
+        """Return the episode with this `number`, before its first run."""
+        # Tables are cyclic, and collections are rare during a search.
+        gc.collect()
+        scenario = self.scenario if self.shares_tables else self.scenario.with_new_tables()
+        search = JudgedSearch(scenario, self.properties, self.bounds)
+        return Episode(search, search.judge, self, number, limits)
+
+    def result(self, first: int, limits: Limits, offset: int) -> Result:
+        """Return the result of the whole episode numbered `first + offset`."""
+        return guarded(
+            lambda: self.episode(first + offset, limits).finish(math.inf, ignore), limits
+        )
+
+
+def guarded(make: Callable[[], Result], limits: Limits) -> Result:
+    """Call `make`, and turn a request to restart the search into a result that a worker can send."""
+    try:
+        return make()
+    except (HistoryNotKept, IgnoredNotUsedUp) as error:
+        return Result(limits, restart=type(error))
+
+
+def ignore(_: Any) -> None:
+    """Do nothing."""

@@ -1,0 +1,293 @@
+"""A scenario in small integers: all that the loop of a guided search asks about it.
+
+The loop caches every answer, so nothing is cached here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Any, NamedTuple
+
+from happysim.content.freeze import Frozen
+from happysim.model.choice import Choice, Kind
+from happysim.model.node import Node
+from happysim.search.guided.checker import Checker, State
+from happysim.search.guided.values import Numbers, Shape, Values, compare
+from happysim.spec.property import Property
+from happysim.step.local_step import UP
+from happysim.step.process import NodeProcess
+from happysim.worlds.rows import DROP, IGNORED, Effect
+from happysim.worlds.world import World
+
+# What `Model.outcomes` can be asked for.
+DELIVERY, EVENT, FAULT = range(3)
+# The value of `Local.kind` for client scripts.
+SCRIPT = -1
+# The view and the disk of an external node are split into columns if they have at most these keys.
+_KEYS_MAX = 16
+
+
+class Setup(NamedTuple):
+    """What is fixed about a scenario and its properties. `nodes` are the slots of nodes."""
+
+    slots: int
+    nodes: list[int]
+    is_ordered: bool
+    is_duplicating: bool
+    has_drops: bool
+    has_duplicates: bool
+    has_crashes: bool
+    has_partitions: bool
+    uses_up: bool
+    keeps_history: bool
+    checks_steps: bool
+    checks_ends: bool
+    has_monitor: bool
+
+
+class Local(NamedTuple):
+    """A local state. `kind` numbers the node's class, and `fields` the values of all its fields.
+
+    A *column* is a field of a class that counts for novelty: one that is durable or that a property
+    reads, or any field if the class has no durable ones. `columns` has pairs of column and value.
+    """
+
+    kind: int
+    is_up: bool
+    fields: list[int]
+    columns: list[tuple[int, int]]
+
+
+class Outcome(NamedTuple):
+    """An `Effect`, flattened. `state` is -1 if the handler raises.
+
+    `cuts` are the slots to which a crash breaks the link. `step` identifies the step in a schedule.
+    """
+
+    state: int
+    sent: tuple[int, ...]
+    cuts: tuple[int, ...]
+    record: int
+    cost: int
+    is_crash: bool
+    is_ignored: bool
+    step: int
+
+
+class Message(NamedTuple):
+    """A message between two slots. `kind` numbers its class, and `value` its content."""
+
+    source: int
+    target: int
+    kind: int
+    value: int
+
+
+class Model:
+    """The scenario as one episode sees it. `found` has a start and a schedule by property.
+
+    With `fills_rows`, all own steps of each local state are computed, as coverage needs them.
+    """
+
+    def __init__(self, starts: Sequence[World], checker: Checker, fills_rows: bool) -> None:
+        self.starts, self.checker, self._fills_rows = starts, checker, fills_rows
+        self.tables = tables = checker.tables
+        self.found: dict[Property, tuple[int, tuple[Choice, ...]]] = {}
+        self.values = Values(tables.names)
+        self._classes, self._events, self._columns = Numbers(), Numbers(), Numbers()
+        self._watched: dict[type[Node], list[tuple[int, int]]] = {}
+        self._steps: list[Effect | Choice] = []
+        self._nodes = {
+            slot: each
+            for slot, each in enumerate(tables.processes)
+            if isinstance(each, NodeProcess)
+        }
+        faults, judge = tables.faults, checker.judge
+        self.setup = Setup(
+            slots=len(tables.names),
+            nodes=list(self._nodes),
+            is_ordered=tables.network.kind == "ordered",
+            is_duplicating=tables.network.kind == "duplicating",
+            has_drops=bool(faults.drops),
+            has_duplicates=bool(faults.duplicates) and tables.network.kind != "duplicating",
+            has_crashes=bool(faults.crashes or faults.fills or faults.restarts),
+            has_partitions=bool(faults.partitions),
+            uses_up=tables.uses_up,
+            keeps_history=judge.keeps_history,
+            checks_steps=judge.judges_steps,
+            checks_ends=judge.judges_quiescence,
+            has_monitor=checker.monitor is not None,
+        )
+        self.pay, self.blocked, self.record = tables.pay, tables.blocked, tables.record
+
+    @property
+    def is_done(self) -> bool:
+        """Whether every property has been violated or reached."""
+        asked = self.checker.judge.properties[:-1]
+        return bool(asked) and all(each in self.found for each in asked)
+
+    def initial_states(self) -> list[State]:
+        """Return the initial states."""
+        tables, found = self.tables, list[State]()
+        for world in self.starts:
+            cells = [tables.cells[slot].values[cell] for slot, cell in enumerate(world.cells)]
+            waiting = (each for cell in cells for each in tables.network.waiting(cell.inbox))
+            flight = [message for message, copies in waiting for _ in range(copies)]
+            found.append(([c.state for c in cells], flight, world.ledger, world.history_number))
+        return found
+
+    # -- steps -----------------------------------------------------------------------------------
+
+    def events(self, slot: int, state: int) -> list[int]:
+        """Return numbers for the timers, actions and calls that are enabled in a local state."""
+        if self._fills_rows:
+            self.tables.own_effects(slot, state)
+        return [self._events[each] for each in self.tables.events(slot, state)]
+
+    def outcomes(self, slot: int, state: int, what: int, which: int) -> list[Outcome]:
+        """Return the outcomes of the `DELIVERY` or `EVENT` numbered `which`, or of each `FAULT`."""
+        tables = self.tables
+        if what == DELIVERY:
+            effects = tables.delivery_effects(slot, state, which)
+            effects = effects + tables.ignored_effects(slot, state, which)
+        elif what == EVENT:
+            effects = tables.event_effects(slot, state, self._events.by_number[which])
+        else:
+            effects = tables.fault_effects(slot, state)
+        return [self._outcome(each) for each in effects]
+
+    def _outcome(self, effect: Effect) -> Outcome:
+        state, sent, sends, record, cost, choice, _, _ = effect
+        cuts: tuple[int, ...] = ()
+        for target, number in sends:
+            batch = self.tables.batches.values[number]
+            if batch[0] == "cut":
+                cuts += (target,)
+            else:
+                sent += batch
+        is_crash = bool(cost) and choice.is_crash
+        return Outcome(
+            state, sent, cuts, record, cost, is_crash, cost == IGNORED, self._step(effect)
+        )
+
+    def message_fault(self, message: int, cost: int) -> int:
+        """Return the step that drops or duplicates `message`, or -1 if it cannot be dropped."""
+        envelope, names = self.tables.envelopes.values[message], self.tables.names
+        source, target = names[envelope.source], names[envelope.target]
+        if cost == DROP and not self.tables.faults.may_drop(source, target):
+            return -1
+        kind = Kind.DROP if cost == DROP else Kind.DUPLICATE
+        return self._step(Choice(kind, target, source, envelope.text))
+
+    def partitions(self, ledger: int) -> list[tuple[int, int]]:
+        """Return the fault state after each partition or heal that is allowed, and its step."""
+        faults = self.tables.fault_budgets.network_faults(ledger)
+        return [(after, self._step(choice)) for after, choice in faults]
+
+    def _step(self, step: Effect | Choice) -> int:
+        self._steps.append(step)
+        return len(self._steps) - 1
+
+    def check_raise(self, slot: int, step: int) -> int:
+        """See `Checker.check_raise`."""
+        effect = self._steps[step]
+        assert isinstance(effect, Effect)
+        return self.checker.check_raise(slot, effect)
+
+    def schedule(self, steps: Sequence[int]) -> tuple[Choice, ...]:
+        """Return the choices of `steps`."""
+        taken = (self._steps[each] for each in steps)
+        return tuple(each if isinstance(each, Choice) else each.choice for each in taken)
+
+    def note_found(self, start: int, steps: Sequence[int]) -> None:
+        """Keep a run as the schedule of whatever the checker has just found."""
+        for prop in self.checker.judge.findings:
+            if prop not in self.found:
+                self.found[prop] = start, self.schedule(steps)
+
+    # -- what counts for novelty -----------------------------------------------------------------
+
+    def reads(self) -> tuple[list[list[int]], list[bool], bool, bool, bool]:
+        """Return the attributes of `Reads`. Earlier results of `local` are void after this."""
+        self._watched.clear()
+        reads = self.checker.reads
+        fields = [list(each) for each in reads.fields]
+        return fields, list(reads.whole), reads.history, reads.ledger, reads.messages
+
+    def local(self, slot: int, state: int) -> Local:
+        """Describe a local state."""
+        process = self._nodes.get(slot)
+        if process is None:
+            return Local(SCRIPT, True, [], [])
+        value = self.tables.states[slot].values[state]
+        kind = process.at(value).kind if process.upgrades else process.kind
+        fields = list(map(self.values.numbers.__getitem__, value.fields))
+        watched = self._watched.get(kind) or self._watch(kind)
+        if kind.happysim_external:
+            columns = sorted(self._split(kind, watched, value.fields))
+        else:
+            columns = [(column, fields[index]) for column, index in watched]
+        return Local(self._classes[_family(kind)], value.status == UP, fields, columns)
+
+    def _watch(self, kind: type[Node]) -> list[tuple[int, int]]:
+        """Return the columns of `kind` in ascending order, each with the index of its field."""
+        read = {
+            index
+            for slot, process in self._nodes.items()
+            if process.kind is kind or any(each.kind is kind for each in process.upgrades)
+            for index in self.checker.reads.fields[slot]
+        }
+        durable = kind.happysim_durable
+        found = self._watched[kind] = sorted(
+            (self._columns[_family(kind), name], index)
+            for index, name in enumerate(kind.happysim_fields)
+            if name not in kind.happysim_hidden
+            if index in read or durable[index] or not any(durable) or kind.happysim_external
+        )
+        return found
+
+    def _split(
+        self, kind: type[Node], watched: list[tuple[int, int]], fields: tuple[Frozen, ...]
+    ) -> Iterator[tuple[int, int]]:
+        """Yield the columns of an external node, whose real fields are the keys of two dicts."""
+        for column, index in watched:
+            value: Any = fields[index]
+            if type(value) is tuple and value[0] is dict and len(value) <= 1 + 2 * _KEYS_MAX:
+                for key, item in zip(value[1::2], value[2::2], strict=True):
+                    yield self._columns[_family(kind), index, key], self.values.numbers[item]
+            else:
+                yield column, self.values.numbers[value]
+
+    def message(self, number: int) -> Message:
+        """Describe a message."""
+        source, target, content = self.tables.envelopes.values[number][:3]
+        if source not in self._nodes:
+            self.values.add_commands(content)
+        return Message(
+            source, target, self._classes[_type_of(content)], self.values.numbers[content]
+        )
+
+    def shape(self, column: int, value: int) -> Shape:
+        """Return the shape of `value` in `column`, or of a message if that is -1."""
+        return self.values.shape(
+            value, "" if column < 0 else str(self._columns.by_number[column][-1])
+        )
+
+    def compare(self, one: int, other: int) -> int:
+        """Compare two values; see `values.compare`."""
+        values = self.values.numbers.by_number
+        return compare(values[one], values[other])
+
+
+def _family(kind: type[Node]) -> type[Node]:
+    """Return the class by which nodes are peers. Each external node has a subclass of its own."""
+    return kind.__mro__[1] if kind.happysim_external else kind
+
+
+def _type_of(message: Any) -> Any:
+    """Return the class of a frozen message, or the `type` in the JSON of an external node."""
+    if type(message) is not tuple:
+        return type(message)
+    if message[0] is dict:
+        return dict, dict(zip(message[1::2], message[2::2], strict=True)).get("type")
+    return message[0]

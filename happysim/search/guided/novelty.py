@@ -1,0 +1,230 @@
+"""The abstractions under which a state can be new.
+
+Progress is in the fields that change seldom: a log or a commit index takes many steps to change,
+whereas a term takes one. So the columns are ranked by how often they have changed, and a *level* is
+the first few of them. Each level gives several abstractions, such as the set of the nodes' shapes,
+or how the node that moved compares with each of its peers.
+
+Many bugs need an old message at the right moment. A message is *stale* if its receiver's *clock*,
+the column that grows most often and never falls, is ahead of what its sender's was. Once a stale
+message has changed a node, its class is a *suspect*, and such messages count for novelty while they
+are in flight.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterable, Sequence
+from functools import cache
+from typing import NamedTuple
+
+from happysim.search.guided.model import SCRIPT, Local
+from happysim.search.guided.stepper import Position, Stepper
+from happysim.search.guided.values import LESS, SORT_SHIFT
+from happysim.worlds.rows import NOWHERE
+
+# The families of the archive. Those from `_SHAPES` on exist once for each level.
+_CONTEXT, _TRANSITIONS, _QUORUMS, _COUNTERS, _USERS, _SHAPES, _PEERS, _SUSPECTS, _MIXED = range(9)
+_PER_LEVEL = 4
+# How often each is drawn. That of a level is multiplied by the level's weight.
+_WEIGHTS = (1.0, 1.5, 1.0, 0.3, 8.0, 1.0, 1.0, 4.0, 1.0)
+# The number of columns in each level but the last, which has all, and the weights of the levels.
+_LEVEL_SIZES, _LEVEL_WEIGHTS, _LAST_WEIGHT = (1, 2, 3, 5), (1.0, 1.0, 1.0, 0.5), 0.3
+# The levels that are combined with suspects, and with the context.
+_SUSPECT_LEVELS, _MIXED_LEVELS = (1, 2), (0, 1)
+# A change that is not an increase counts so many times, because a field that cycles is no progress.
+_REVERSAL = 3
+# The ranking is updated whenever the number of changes has doubled, up to this.
+_RANKED_UNTIL = 4096
+# The clock is not trusted before so many changes.
+_CLOCK_KNOWN = 100
+
+# The templates of a node's columns, and their integers.
+_Projection = tuple[tuple[int, ...], tuple[int, ...]]
+Offer = Callable[[int, float, Hashable], None]
+
+
+class Step(NamedTuple):
+    """A step of `slot`, or of the network if that is `NOWHERE`. `event` is a number for its trigger.
+
+    `delayed` are the messages that it has sent, and that its burst will not deliver.
+    """
+
+    before: Position
+    slot: int
+    message: int = NOWHERE
+    event: int = NOWHERE
+    delayed: Sequence[int] = ()
+
+
+class Novelty:
+    """Offers each position to the archive, under each abstraction that a step has changed."""
+
+    def __init__(self, stepper: Stepper, offer: Offer) -> None:
+        self.stepper, self._offer = stepper, offer
+        self._shape, self._compare = cache(stepper.model.shape), cache(stepper.model.compare)
+        # By column: how often it has changed, and how often that was no increase.
+        self._counts: dict[int, list[int]] = {}
+        self._changes = 0
+        self._levels: list[frozenset[int]] = []
+        self._suspects: set[int] = set()
+
+    def is_stale_suspect(self, message: int) -> bool:
+        """Return whether `message` is of a suspect class, and stale in the present state."""
+        _, target, kind, _ = self.stepper.messages[message]
+        return kind in self._suspects and self._is_stale(message, self.stepper.current(target))
+
+    @property
+    def has_suspects(self) -> bool:
+        """Whether a stale message has ever changed a node."""
+        return bool(self._suspects)
+
+    def observe(self, step: Step, waiting: Sequence[int]) -> None:
+        """Look at the position after `step`. `waiting` are the messages that were left for later."""
+        stepper, at, slot = self.stepper, self.stepper.at, step.slot
+        context = self._context(at)
+        is_new_context = context != self._context(step.before)
+        if is_new_context:
+            self._add(_CONTEXT, context)
+        if at.novelty != step.before.novelty:
+            self._add(_USERS, at.novelty)
+        changed, is_fault = list[int](), False
+        if slot != NOWHERE and at.states[slot] != step.before.states[slot]:
+            old, new = stepper.local(slot, step.before.states[slot]), stepper.current(slot)
+            if new.kind != SCRIPT:
+                is_fault = old.is_up != new.is_up
+                changed = self._observe_node(step, old, new, is_fault)
+        has_context = stepper.reads_history or stepper.reads_ledger or stepper.setup.has_monitor
+        for index, level in enumerate(self._levels):
+            is_changed = is_fault or not level.isdisjoint(changed)
+            is_mixed = has_context and index in _MIXED_LEVELS
+            if is_changed or (is_mixed and is_new_context):
+                shapes = _joint(
+                    sorted({self._project(each, level) for each in stepper.setup.nodes})
+                )
+                if is_mixed:
+                    self._add(_MIXED, (shapes, context), index)
+                if is_changed:
+                    self._add(_SHAPES, shapes, index)
+                    self._observe_peers(slot, index)
+            if self._suspects and index in _SUSPECT_LEVELS:
+                held = at.flight if stepper.setup.is_duplicating else waiting
+                own = [m for m in held if stepper.messages[m].target == slot] if is_changed else []
+                self._observe_suspects([*own, *step.delayed], index)
+
+    def _context(self, at: Position) -> tuple[int, int, int]:
+        """Return what matters of a state beside its nodes."""
+        stepper = self.stepper
+        return at.history * stepper.reads_history, at.memory, at.ledger * stepper.reads_ledger
+
+    def _add(self, family: int, key: Hashable, level: int = -1) -> None:
+        weight = _WEIGHTS[family]
+        if level >= 0:
+            is_last = 0 < level == len(self._levels) - 1
+            weight *= _LAST_WEIGHT if is_last else _LEVEL_WEIGHTS[level]
+            family += _PER_LEVEL * level
+        self._offer(family, weight, (key, self.stepper.at.has_crashed))
+
+    # -- a node that has changed -----------------------------------------------------------------
+
+    def _observe_node(self, step: Step, old: Local, new: Local, is_fault: bool) -> list[int]:
+        """Offer the abstractions that do not depend on a level. Return the changed columns."""
+        stepper, values = self.stepper, dict(old.columns)
+        changed = [(column, value) for column, value in new.columns if values.get(column) != value]
+        if changed and not is_fault:
+            self._count(changed, values)
+        cause = step.event
+        if step.message != NOWHERE:
+            message = stepper.messages[step.message]
+            cause = self._shape(NOWHERE, message.value).template
+            is_stale = self._is_stale(step.message, old)
+            if is_stale:
+                self._suspects.add(message.kind)
+            cause = -2 - (2 * cause + is_stale)
+        pairs = enumerate(zip(old.fields, new.fields, strict=False))
+        self._add(_TRANSITIONS, (new.kind, cause, *[at for at, (a, b) in pairs if a != b]))
+        for column, value in changed:
+            if len(self._shape(column, value).integers) == 1:
+                self._add(_COUNTERS, (column, value))
+        if changed:
+            relations = self._relations(step.slot, None)
+            for at, (column, _) in enumerate(new.columns):
+                census = tuple(sorted(each[at] for each in relations))
+                for moved, _ in changed:
+                    self._add(_QUORUMS, (moved, column, census))
+        return [column for column, _ in changed]
+
+    def _count(self, changed: list[tuple[int, int]], values: dict[int, int]) -> None:
+        """Count changes from these old `values`, and rank the columns again if that is due."""
+        self._changes += 1
+        is_due = self._changes <= _RANKED_UNTIL and self._changes.bit_count() == 1
+        for column, value in changed:
+            is_due |= column not in self._counts
+            counts = self._counts.setdefault(column, [0, 0])
+            counts[0] += 1
+            counts[1] += column in values and self._compare(values[column], value) > LESS
+        if is_due:
+            scores = ((n + (_REVERSAL - 1) * back, at) for at, (n, back) in self._counts.items())
+            ranking = [column for _, column in sorted(scores)]
+            sizes = [size for size in _LEVEL_SIZES if size < len(ranking)] + [len(ranking)]
+            self._levels = [frozenset(ranking[:size]) for size in sizes]
+
+    def _relations(self, slot: int, level: frozenset[int] | None) -> list[tuple[int, ...]]:
+        """Compare the columns of `slot` with those of each other node of its class."""
+        stepper, mine, found = self.stepper, self.stepper.current(slot), []
+        columns = [each for each in mine.columns if level is None or each[0] in level]
+        for peer in stepper.setup.nodes:
+            if peer != slot and (other := stepper.current(peer)).kind == mine.kind:
+                theirs = dict(other.columns)
+                found.append(tuple([self._compare(v, theirs.get(c, v)) for c, v in columns]))
+        return found
+
+    def _observe_peers(self, slot: int, index: int) -> None:
+        level = self._levels[index]
+        relations = sorted(self._relations(slot, level))
+        self._add(_PEERS, (_joint([self._project(slot, level)]), *relations), index)
+
+    def _project(self, slot: int, level: frozenset[int]) -> _Projection:
+        local = self.stepper.current(slot)
+        templates, integers = [local.kind], list[int]()
+        for column, value in local.columns:
+            if column in level:
+                shape = self._shape(column, value)
+                templates += column, shape.template
+                integers += shape.integers
+        return tuple(templates), tuple(integers)
+
+    # -- stale messages --------------------------------------------------------------------------
+
+    def _is_stale(self, message: int, receiver: Local) -> bool:
+        stepper = self.stepper
+        if self._changes < _CLOCK_KNOWN or message not in stepper.senders:
+            return False
+        most, clock, now = 0, NOWHERE, 0
+        for column, value in receiver.columns:
+            changes, reversals = self._counts.get(column, (0, 0))
+            if changes > most and not reversals:
+                most, clock, now = changes, column, value
+        sender = stepper.local(stepper.messages[message].source, stepper.senders[message])
+        return self._compare(dict(sender.columns).get(clock, now), now) == LESS
+
+    def _observe_suspects(self, messages: list[int], index: int) -> None:
+        level = self._levels[index]
+        for each in messages:
+            source, target, kind, value = self.stepper.messages[each]
+            if kind in self._suspects:
+                template, integers = self._shape(NOWHERE, value)
+                ends = self._project(target, level), self._project(source, level)
+                self._add(_SUSPECTS, _joint([*ends, ((template,), tuple(integers))]), index)
+
+
+def _joint(projections: Iterable[_Projection]) -> Hashable:
+    """Return the templates, and the ranks of all integers within their sorts, 0 included."""
+    templates, integers = list[Hashable](), list[int]()
+    for each in projections:
+        templates.append(each[0])
+        integers += each[1]
+    commands = list(dict.fromkeys(each for each in integers if not each >> SORT_SHIFT))
+    zeros = {(each >> SORT_SHIFT << 1 | 1) << (SORT_SHIFT - 1) for each in integers}
+    ranks = {each: at for at, each in enumerate(sorted(zeros.union(integers).difference(commands)))}
+    ranks |= {each: -1 - at for at, each in enumerate(commands)}
+    return *templates, *map(ranks.__getitem__, integers)

@@ -1,0 +1,234 @@
+"""A whole guided search: its episodes, in this process or on workers, read in their order.
+
+Where an episode runs changes nothing in its result, so the search does not depend on the workers.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+import time
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager
+from dataclasses import dataclass, replace
+from functools import partial
+from operator import eq
+from typing import Any
+
+from happysim.cluster.runs import results_on
+from happysim.cluster.workers import results
+from happysim.errors import NotReproduced
+from happysim.kernel.contract import Exploration
+from happysim.search.guided.checker import Novelty
+from happysim.search.guided.episode import (
+    Episode,
+    Hit,
+    Limits,
+    Plan,
+    Result,
+    Tally,
+    guarded,
+    ignore,
+)
+from happysim.search.judge import Finding, PropertyJudge
+from happysim.search.judged_search import JudgedSearch
+from happysim.search.schedule import follow
+from happysim.spec.property import Property
+from happysim.spec.report import Report
+from happysim.spec.verdict import Verdict
+
+# A search on its own starts workers only after this much work, a few tenths of a second.
+_WORK_BEFORE_WORKERS = 20_000
+_ENDLESS = 1 << 30
+# If the last tenth of the runs, or this many, saw nothing new, the search counts as saturated.
+_QUIET_RUNS = 1000
+
+
+@dataclass(frozen=True)
+class Options:
+    """See `guided`. `tick` is called after each run that this process makes."""
+
+    seed: int
+    novelty: Novelty | None = None
+    limits: Limits = Limits()  # noqa: RUF009 - a tuple
+    workers: int | None = None
+    executor: Any = None
+    tick: Callable[[Tally], None] = ignore
+
+
+class GuidedSearch:
+    """A `Sampler` of guided runs. `handlers` says which handlers have run in any episode.
+
+    If `judge` is given, the first episode uses it and the tables of `search`. What it computes is
+    then not computed again by an exhaustive search with the same tables.
+    """
+
+    def __init__(self, search: JudgedSearch, options: Options, judge: PropertyJudge | None) -> None:
+        self.search, self.options = search, options
+        self.found: dict[Property, Verdict] = {}
+        self.notes: tuple[str, ...] = ()
+        self.handlers: dict[str, bool] = {}
+        self.deadline = search.began + (search.bounds.seconds or math.inf)
+        # Coverage is read from the tables. The first episode changes the tables of `search`, so
+        # the others start from a copy that was made before.
+        shares = search.bounds.coverage and judge is not None
+        scenario = search.scenario if shares else search.scenario.with_new_tables()
+        bounds = replace(search.bounds, by=None, history=search.history, uses_up=search.uses_up)
+        properties = search.properties[:-1]
+        self._plan = Plan(scenario, properties, bounds, options.seed, options.novelty, shares)
+        self._is_local = shares or bool(search.tables.externals)
+        self._first: Episode | None = (
+            self._plan.episode(0, options.limits)
+            if judge is None
+            else Episode(search, judge, self._plan, 0, options.limits)
+        )
+        self._finished, self._episodes = Tally(), 0
+        # The tally of the episode that is under way in this process.
+        self._present = self._first.result.tally
+        self._pid = os.getpid()
+        self._is_over = False
+
+    @property
+    def tally(self) -> Tally:
+        """The counts of all runs."""
+        return self._finished + self._present
+
+    @property
+    def runs(self) -> int:
+        """See `Sampler`."""
+        return self._finished.runs + self._present.runs
+
+    @property
+    def summary(self) -> str:
+        """See `Sampler`."""
+        runs, depth = self.runs, self.tally.depth
+        return f"{runs:,} guided run{'s' * (runs != 1)} of up to {depth:,} step{'s' * (depth != 1)}"
+
+    @property
+    def outlook(self) -> str:
+        """Whether more runs are likely to help."""
+        tally = self.tally
+        if tally.quiet_runs < max(1, min(_QUIET_RUNS, tally.runs // 10)):
+            return "new states were still turning up"
+        return f"no new kind of state in the last {tally.quiet_runs:,} guided runs"
+
+    @property
+    def explored(self) -> Exploration:
+        """The counts of the runs, in which each step counts as a state."""
+        return explored_by(self.tally, self.options.limits)
+
+    def report(self) -> Report:
+        """See `Sampler`."""
+        return self.search.report(replace(self.explored, stopped="done"), {})
+
+    def advance(self, work: int) -> Iterator[None]:
+        """See `Sampler`. Episodes after the first are run whole, so they wait until they are due."""
+        yield from self._advance_first(work)
+        if self._first is not None and self._first.is_over:
+            self._take(self._first.audited())
+        if self._first is None and not self._is_over:
+            each = self._finished.work // self._episodes
+            yield from self._whole_episodes((work - self._finished.work) // each)
+
+    def run(self) -> Iterator[None]:
+        """Search until a limit is reached or all is found, and yield whenever `found` may grow."""
+        yield from self._advance_first(_WORK_BEFORE_WORKERS)
+        if self._first is not None and self._first.is_over:
+            self._take(self._first.audited())
+        if not self._is_over:
+            yield from self._whole_episodes(_ENDLESS)
+
+    def _advance_first(self, work: int) -> Iterator[None]:
+        first = self._first
+        while first is not None and not first.is_over and first.result.tally.work < work:
+            first.run()
+            self._note_hits(first.result)
+            self.options.tick(first.result.tally)
+            yield
+
+    def _whole_episodes(self, count: int) -> Iterator[None]:
+        if count <= 0:
+            return
+        with self._results(count) as made:
+            for result in made:
+                left = self._left()
+                is_beyond = result.tally.steps >= left.steps or result.tally.runs > left.runs
+                # A worker did not know how much the episodes before its own would take.
+                is_redone = is_beyond and result.limits != left
+                self._take(self._result(self._episodes, 0) if is_redone else result)
+                yield
+                if self._is_over or (result.is_cut_short and not result.tally.runs):
+                    return
+
+    def _results(self, count: int) -> AbstractContextManager[Iterator[Result]]:
+        options = self.options
+        if options.executor is None or self._is_local:
+            workers = 1 if self._is_local else options.workers
+            return results(partial(self._result, self._episodes), count, workers, worthwhile=2)
+        job = partial(self._plan.result, self._episodes, self._left())
+        return results_on(options.executor, job, count, eq)
+
+    def _result(self, first: int, offset: int) -> Result:
+        """Finish the episode numbered `first + offset`, in this process or in a forked one."""
+        number, limits = first + offset, self._left()
+        is_home = os.getpid() == self._pid
+
+        def tick(tally: Tally) -> None:
+            self.options.tick(self._finished + tally)
+
+        def finish() -> Result:
+            started, self._first = self._first, None
+            if started is None or number > 0:
+                del started
+                episode = self._plan.episode(number, limits)
+            else:
+                episode = started
+            self._present = episode.result.tally
+            return episode.finish(self.deadline, tick if is_home else ignore)
+
+        if time.perf_counter() >= self.deadline and number > 0:
+            return Result(limits, is_cut_short=True)
+        return guarded(finish, limits)
+
+    def _left(self) -> Limits:
+        limits, used = self.options.limits, self._finished
+        return limits._replace(steps=limits.steps - used.steps, runs=limits.runs - used.runs)
+
+    def _take(self, result: Result) -> None:
+        """Add the `result` of the next episode."""
+        if result.restart is not None:
+            raise result.restart
+        self._note_hits(result)
+        self._finished += result.tally
+        self._first, self._present = None, Tally()
+        self._episodes += 1
+        for name, has_run in result.handlers.items():
+            self.handlers[name] = self.handlers.get(name, False) or has_run
+        left, asked = self._left(), self.search.properties[:-1]
+        self._is_over = (
+            min(left.steps, left.runs) <= 0
+            or result.tally.quiet_runs >= left.quiet_runs
+            or not (result.tally.runs or result.is_cut_short)
+            or (bool(asked) and all(each in self.found for each in asked))
+        )
+
+    def _note_hits(self, result: Result) -> None:
+        for index, hit in result.hits.items():
+            if (prop := self.search.properties[index]) not in self.found:
+                self.found[prop] = self._verdict(prop, hit)
+
+    def _verdict(self, prop: Property, hit: Hit) -> Verdict:
+        """Replay `hit` on worlds, which take their steps by other code, and return its verdict."""
+        search = self.search
+        start, world = list(search.starts.items())[hit.start]
+        with search.tables.using_up(True):
+            if follow(world, hit.schedule, prop).wrong is None:
+                raise NotReproduced.of(prop.name)
+        verdict = search.verdict(prop, Finding(0, hit.reason), hit.schedule, start)
+        return replace(verdict, notes=(f"found in guided run {self._finished.runs + hit.run:,}",))
+
+
+def explored_by(tally: Tally, limits: Limits) -> Exploration:
+    """Return `tally` as a search reports its progress."""
+    worlds = min(tally.steps, limits.steps)
+    return Exploration(worlds, max(0, worlds - tally.runs), tally.depth + 1, tally.runs)

@@ -1,0 +1,251 @@
+"""Takes and checks the steps of a guided run, by the rules of `worlds/world.py`.
+
+A run computes only the step that it takes, and keeps the messages in flight as one list, in the
+order in which they were sent. That is much cheaper than a `World`, whose inboxes are sorted and
+numbered. A test replays such runs on worlds, for every network and kind of fault.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from dataclasses import dataclass, field, replace
+from functools import cache
+
+from happysim.kernel.contract import DONE, FOUND, OUTSIDE
+from happysim.search.guided.checker import LEARNED, State
+from happysim.search.guided.model import SCRIPT, Local, Message, Model, Outcome
+from happysim.worlds.rows import DROP, NOWHERE
+
+
+@dataclass(slots=True)
+class Position:
+    """A global state, and the way to it.
+
+    `memory` is the state of the monitor, and `novelty` the value of the user's function. `steps`
+    lead here from the initial state numbered `start`, and `faults` of them were faults.
+    """
+
+    states: list[int]
+    flight: list[int]
+    ledger: int
+    history: int
+    start: int
+    memory: int = 0
+    novelty: int = 0
+    faults: int = 0
+    has_crashed: bool = False
+    steps: list[int] = field(default_factory=list)
+
+    @property
+    def state(self) -> State:
+        """The state as a `Checker` takes it."""
+        return self.states, self.flight, self.ledger, self.history
+
+    def copy(self) -> Position:
+        """Return a copy that shares no list with this one."""
+        return replace(self, states=self.states[:], flight=self.flight[:], steps=self.steps[:])
+
+
+class Stepper:
+    """Moves the position `at`.
+
+    `steps` counts the steps tried. `calls` and `checks` count the handler calls and the
+    evaluations of properties that they would take if nothing were cached outside this episode.
+    """
+
+    def __init__(self, model: Model) -> None:
+        self.model, self.checker, self.setup = model, model.checker, model.setup
+        self.steps = self.calls = self.checks = 0
+        self.is_done = False
+        self.messages: dict[int, Message] = {}
+        # The local state from which each message was first sent.
+        self.senders: dict[int, int] = {}
+        self.events = cache(model.events)
+        self._partitions = cache(model.partitions)
+        self._message_fault = cache(model.message_fault)
+        self._outcomes: dict[tuple[int, ...], list[Outcome]] = {}
+        self._ends: set[Hashable] = set()
+        self._relearn()
+        self.starts: list[Position] = []
+        for number, (states, flight, ledger, history) in enumerate(model.initial_states()):
+            self._learn(flight)
+            self.at = first = Position(list(states), list(flight), ledger, history, number)
+            if self._admit(first, NOWHERE, is_step=False):
+                if self.setup.has_monitor:
+                    bits, first.memory = self.checker.watch(0, first.state, NOWHERE)
+                    self._conclude(bits)
+                self.starts.append(first)
+
+    def _relearn(self) -> None:
+        """Discard what depends on the parts of a state that properties read."""
+        self._fields, self._whole, *rest = self.model.reads()
+        self.reads_history, self.reads_ledger, self.reads_messages = rest
+        self.local = cache(self.model.local)
+        self._verdicts: dict[Hashable, tuple[bool, int]] = {}
+        self._fine_steps: set[Hashable] = set()
+        self._memories: dict[Hashable, int] = {}
+
+    def _learn(self, messages: tuple[int, ...] | list[int]) -> None:
+        for message in messages:
+            if message not in self.messages:
+                self.messages[message] = self.model.message(message)
+
+    def current(self, slot: int) -> Local:
+        """Describe the present local state of `slot`."""
+        return self.local(slot, self.at.states[slot])
+
+    def outcomes(self, slot: int, what: int, which: int) -> list[Outcome]:
+        """Count a step, and return `Model.outcomes` for the present state of `slot`."""
+        self.steps += 1
+        key = slot, self.at.states[slot], what, which
+        known = self._outcomes.get(key)
+        if known is None:
+            self.calls += 1
+            known = self._outcomes[key] = self.model.outcomes(*key)
+            for each in known:
+                self._learn(each.sent)
+                for message in each.sent:
+                    self.senders.setdefault(message, each.state)
+        return known
+
+    def can_pay(self, cost: int) -> bool:
+        """Return whether the fault budgets allow a step with `cost`."""
+        return self.model.pay(self.at.ledger, cost) >= 0
+
+    def head(self, message: int) -> int:
+        """Return the next message on the link of `message`, or `NOWHERE` if that one is gone."""
+        if message not in self.at.flight:
+            return NOWHERE
+        if not self.setup.is_ordered:
+            return message
+        link = self.messages[message][:2]
+        return next(each for each in self.at.flight if self.messages[each][:2] == link)
+
+    def can_arrive(self, message: int) -> bool:
+        """Return whether the receiver of `message` is up, and no partition is in the way."""
+        source, target = self.messages[message][:2]
+        if not self.current(target).is_up:
+            return False
+        return not (
+            self.setup.has_partitions and self.model.blocked(self.at.ledger, source, target)
+        )
+
+    def partitions(self) -> list[tuple[int, int]]:
+        """Return `Model.partitions` for the present state."""
+        return self._partitions(self.at.ledger)
+
+    # -- steps: each returns the position before it, or None if the step was not taken -------------
+
+    def take(self, slot: int, outcome: Outcome, message: int) -> Position | None:
+        """Take a step of `slot`, which delivers `message` unless that is `NOWHERE`."""
+        before, setup = self.at, self.setup
+        at = self.at = before.copy()
+        at.steps.append(outcome.step)
+        if outcome.state < 0:
+            self._conclude(self.model.check_raise(slot, outcome.step))
+            self.at = before
+            return None
+        if message != NOWHERE and (outcome.is_ignored or not setup.is_duplicating):
+            at.flight.remove(message)
+        if outcome.cost and not outcome.is_ignored:
+            at.ledger = self.model.pay(at.ledger, outcome.cost)
+            at.faults += 1
+        if outcome.is_crash:
+            at.has_crashed = True
+            if setup.is_ordered:
+                at.flight = [each for each in at.flight if not self._is_cut(each, slot, outcome)]
+        for each in outcome.sent:
+            if not (setup.is_duplicating and each in at.flight):
+                at.flight.append(each)
+        if outcome.record and setup.keeps_history:
+            at.history = self.model.record(at.history, outcome.record)
+        at.states[slot] = outcome.state
+        return before if self._admit(before, slot, is_step=not outcome.is_ignored) else None
+
+    def _is_cut(self, message: int, slot: int, crash: Outcome) -> bool:
+        source, target = self.messages[message][:2]
+        return target == slot or (source == slot and target in crash.cuts)
+
+    def drop_or_duplicate(self, message: int, cost: int) -> Position | None:
+        """Take the fault with this `cost` on `message`, the next on its link, if it is allowed."""
+        if not self.can_pay(cost) or (step := self._message_fault(message, cost)) < 0:
+            return None
+        flight, index = self.at.flight[:], self.at.flight.index(message)
+        flight[index : index + 1] = [] if cost == DROP else [message, message]
+        return self.take_fault(self.model.pay(self.at.ledger, cost), step, flight)
+
+    def take_fault(self, ledger: int, step: int, flight: list[int]) -> Position | None:
+        """Take a `step` of the network, which leads to this `ledger` and `flight`."""
+        before = self.at
+        at = self.at = before.copy()
+        at.ledger, at.flight, at.faults = ledger, flight, at.faults + 1
+        at.steps.append(step)
+        self.steps += 1
+        return before if self._admit(before, NOWHERE, is_step=True) else None
+
+    # -- checks ----------------------------------------------------------------------------------
+
+    def check_end(self) -> None:
+        """Check the present state, in which nothing but faults seems to be enabled."""
+        at = self.at
+        key = tuple(at.states), tuple(sorted(at.flight)), at.ledger, at.history
+        if key not in self._ends:
+            self._ends.add(key)
+            self.checks += 1
+            self._conclude(self.checker.check_end(at.state))
+
+    def _admit(self, before: Position, slot: int, is_step: bool) -> bool:
+        """Check the present state. If it violates the state constraint, go back to `before`."""
+        at, key = self.at, self._key(self.at)
+        known = self._verdicts.get(key)
+        if known is None:
+            self.checks += 1
+            bits, novelty = self.checker.check_state(at.state)
+            known = self._verdicts[key] = not bits & OUTSIDE, novelty
+            self._conclude(bits)
+        is_inside, at.novelty = known
+        if not is_inside:
+            self.at = before
+            return False
+        if is_step and self.setup.checks_steps:
+            pair = self._key(before), self._key(at)
+            if pair not in self._fine_steps:
+                self._fine_steps.add(pair)
+                self.checks += 1
+                self._conclude(self.checker.check_step(before.state, at.state))
+        if slot != NOWHERE and self.setup.has_monitor:
+            self._watch(slot)
+        return True
+
+    def _watch(self, slot: int) -> None:
+        at = self.at
+        key = at.memory, slot, self._key(at)
+        if key in self._memories:
+            at.memory = self._memories[key]
+            return
+        self.checks += 1
+        bits, at.memory = self.checker.watch(at.memory, at.state, slot)
+        self._memories[key] = at.memory
+        self._conclude(bits)
+
+    def _key(self, at: Position) -> Hashable:
+        """Return a value that is equal for positions that agree on all that has been read."""
+        parts: list[Hashable] = []
+        for slot, state in enumerate(at.states):
+            if self._whole[slot]:
+                parts.append(state)
+            elif (local := self.local(slot, state)).kind != SCRIPT:
+                parts.append((local.is_up, *[local.fields[each] for each in self._fields[slot]]))
+        return (
+            *parts,
+            self.reads_history and at.history,
+            self.reads_ledger and at.ledger,
+            self.reads_messages and tuple(at.flight),
+        )
+
+    def _conclude(self, bits: int) -> None:
+        if bits & FOUND:
+            self.model.note_found(self.at.start, self.at.steps)
+        if bits & LEARNED:
+            self._relearn()
+        self.is_done |= bool(bits & DONE)

@@ -1,0 +1,175 @@
+"""The guided strategy: bursts of steps, restarted from rarely seen states; see `search/guided/`."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import Any, ClassVar
+
+from happysim.cluster.executors import check_executor
+from happysim.errors import ScenarioError
+from happysim.sandbox.watchdog import ended_by_the_watch
+from happysim.search.delegated import also_of_runs
+from happysim.search.guided.episode import Limits, Tally
+from happysim.search.guided.sampler import GuidedSearch, Options, explored_by
+from happysim.search.judged_search import JudgedSearch, Progress
+from happysim.search.runs.random_runs import check_counts, check_seed
+from happysim.search.strategies.uniform import uniform
+from happysim.spec.policy import LivenessSearch, register_policy
+from happysim.spec.property import Property, Sort
+from happysim.spec.report import Report
+from happysim.spec.scenario import Bounds, Scenario, Turn
+from happysim.spec.stopped import after_runs
+from happysim.spec.verdict import Unknown, Verdict
+from happysim.worlds.world import World
+
+# The limits of a search that was given none.
+_RUNS, _QUIET_RUNS = 50_000, 2_000
+_RUNS_A_TICK = 64
+# Seconds for which workers may still hand in their results once the time has run out.
+_PATIENCE = 2.0
+
+
+@dataclass(frozen=True)
+class Guided:
+    """Runs of bursts that restart from rarely seen states; see `guided`."""
+
+    seed: int = 1
+    runs: int | None = None
+    novelty: Callable[[World], Any] | None = None
+    workers: int | None = field(default=None, compare=False)
+    executor: Any = field(default=None, compare=False, repr=False)
+
+    # See `Capabilities`.
+    uses_tables: ClassVar[bool] = True
+    can_pause: ClassVar[bool] = True
+    confirms_schedules: ClassVar[bool] = True
+    is_sampling: ClassVar[bool] = True
+    judges_runs: ClassVar[bool] = False
+
+    @property
+    def liveness_search(self) -> LivenessSearch:
+        """See `Capabilities`."""
+        runs = uniform(self.seed) if self.runs is None else uniform(self.seed, self.runs)
+        return LivenessSearch(is_exhaustive=False, runs=runs, monitors=self)
+
+    def in_one_process(self) -> Guided:
+        """See `Capabilities`."""
+        return replace(self, workers=1, executor=None)
+
+    @also_of_runs
+    def explore(
+        self,
+        scenario: Scenario,
+        properties: Sequence[Property],
+        bounds: Bounds,
+        progress: Callable[[Any], None] | None = None,
+    ) -> Report:
+        """See `Policy`."""
+        search = JudgedSearch(scenario, properties, bounds)
+        if not search.tables.has_programs:
+            return self.report(search, progress)
+        report = self.liveness_search.runs.explore(scenario, properties, bounds, progress)
+        warning = "guided() is for nodes, so the programs were run by uniform() instead"
+        return replace(report, warnings=(*report.warnings, warning))
+
+    def sampler(self, search: JudgedSearch) -> GuidedSearch:
+        """Return guided runs without limits, to alternate with another search on these tables."""
+        return GuidedSearch(search, Options(self.seed), search.judge_of(search.properties))
+
+    def report(self, search: JudgedSearch, progress: Progress | None) -> Report:
+        """Make the runs for `search`, and return its report."""
+        limits = self._limits(search.bounds)
+
+        def tick(tally: Tally) -> None:
+            if progress is not None and tally.runs % _RUNS_A_TICK == 0:
+                progress(explored_by(tally, limits))
+
+        options = Options(self.seed, self.novelty, limits, self.workers, self.executor, tick)
+        runs = GuidedSearch(search, options, search.judge)
+        stopped = _run(runs, progress)
+        asked = search.properties[:-1]
+        if asked and all(each in runs.found for each in asked):
+            stopped = "done"
+        explored = replace(runs.explored, stopped=stopped)
+        verdicts: dict[Property, Verdict] = {
+            prop: runs.found[prop] if prop in runs.found else _undecided(prop, runs, stopped)
+            for prop in search.properties
+        }
+        return replace(search.report(explored, verdicts), runs=runs.runs, handlers=runs.handlers)
+
+    def _limits(self, bounds: Bounds) -> Limits:
+        has_time_limit = bounds.seconds is not None and not isinstance(bounds.seconds, Turn)
+        if self.runs is None and bounds.max_worlds is None and not has_time_limit:
+            return Limits(runs=_RUNS, quiet_runs=_QUIET_RUNS)
+        none = Limits()
+        return Limits(bounds.max_worlds or none.steps, self.runs or none.runs)
+
+
+def _run(runs: GuidedSearch, progress: Progress | None) -> str:
+    """Make the runs, announce what they find, and return what has stopped them."""
+    announce, announced = getattr(progress, "found", None), set[Property]()
+    try:
+        with ended_by_the_watch(_PATIENCE):
+            for _ in runs.run():
+                for prop in [each for each in runs.found if announce and each not in announced]:
+                    announced.add(prop)
+                    announce(prop, partial(runs.found.__getitem__, prop))  # type: ignore[misc]
+    except KeyboardInterrupt:
+        return "interrupt"
+    if runs.tally.steps >= runs.options.limits.steps:
+        return "worlds"
+    return "seconds" if time.perf_counter() >= runs.deadline else "runs"
+
+
+def _undecided(prop: Property, runs: GuidedSearch, stopped: str) -> Unknown:
+    if not runs.runs and stopped == "runs":
+        return Unknown(prop, reason="no initial state satisfies the constraint `within`")
+    said = "not reached" if prop.sort is Sort.REACHABLE else "no violation"
+    return Unknown(prop, reason=after_runs(f"{said} in {runs.summary}; {runs.outlook}", stopped))
+
+
+@register_policy
+def guided(
+    seed: int = 1,
+    runs: int | None = None,
+    *,
+    novelty: Callable[[World], Any] | None = None,
+    workers: int | None = None,
+    executor: Any = None,
+) -> Guided:
+    """Return the guided strategy, which looks for bugs that are too deep for an exhaustive search.
+
+    A run is a series of bursts. A burst takes one trigger (a timer, an action, a request, an old
+    message or a fault), and delivers the messages that it causes among a random group of nodes for
+    a random number of hops. Runs restart from states that showed something rarely seen in the
+    durable fields and in those that the properties read. No hints are needed. The default strategy
+    includes these runs, so ask for `guided()` only to give them all the time.
+
+    The verdict is `Unknown` if no violation is found. Runs respect `within`, but not `max_depth`.
+    Each step counts towards `max_worlds`. Liveness properties, monitors with fairness rules and
+    scenarios with programs are given the runs of `uniform`.
+
+    Args:
+        seed: The same seed gives the same result on every machine, kernel and number of workers.
+        runs: The most runs. If neither this, `seconds` nor `max_worlds` is given, the search ends
+            after 50,000 runs, or once 2,000 in a row have seen nothing new.
+        novelty: A function of the state, whose result is any value that a field can hold. A state
+            that gives a new result is new, and is preferred for restarts. Keep the results few, as
+            in `lambda world: tuple(len(each.log) for each in world.nodes(Server))`.
+        workers: The number of processes; by default one per CPU. External nodes and
+            `coverage=True` use only the calling process.
+        executor: A Dask `Client`, `"dask:ADDRESS"` or a `concurrent.futures.Executor` to run on.
+
+    Raises:
+        ScenarioError: If an argument is invalid.
+    """
+    check_seed("guided", seed)
+    counts = {"runs": runs, "workers": workers}
+    check_counts("guided", **{name: each for name, each in counts.items() if each is not None})
+    if novelty is not None and not callable(novelty):
+        raise ScenarioError(f"guided(novelty={novelty!r:.60}): give a function of the world")
+    check_executor(executor, workers)
+    return Guided(seed, runs, novelty, workers, executor)
