@@ -1,177 +1,151 @@
-"""Which policy finds the mistakes, and how soon? python benchmarks/find.py [NAME]...
+"""Which strategy finds deep bugs from the initial state? python benchmarks/find.py [NAME]...
 
-Each policy looks for 40 mistakes of properties/broken, on empty tables. A random policy has 1,000
-runs for each seed; every try ends after `--seconds` of processor time. A mistake is missed where
-fewer than half of the seeds find it, and in a median a try that found nothing counts as endless.
-With `--unbounded`, the scenarios that have a bound are searched without it.
+There are two sets of bugs:
 
-Exits with 1 where, with the bounds, the portfolio misses more than one mistake, or its median time
-is more than twice that of the best other policy.
+- `prefixed`: the broken variants in properties/broken whose scenarios begin after a scripted
+  prefix. Here they begin in the initial state, with the same nodes, clients and faults, and without
+  `within`, `max_depth` or a strategy of their own.
+- `other`: the protocols of benchmarks/deep_bugs, which happysim does not ship.
+
+A third of each set, chosen by a hash of the name, is never used for tuning, and is reported apart.
+Each attempt runs in a process of its own, and ends after `--seconds` of CPU time. A counterexample
+counts only if it replays.
 """
 
 from __future__ import annotations
 
 import argparse
-import gc
+import hashlib
 import importlib
 import math
+import multiprocessing
+import resource
 import sys
 import time
 from collections.abc import Callable
-from dataclasses import dataclass, replace
-from functools import partial, wraps
+from dataclasses import replace
+from functools import partial
+from multiprocessing.connection import Connection, wait
 from pathlib import Path
 from statistics import median
-from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
+from benchmarks.deep_bugs import BUGS
 from benchmarks.evidence.table import table
-from happysim import Property, bfs, bounded, delays, explore, pct, portfolio, uniform
-from happysim.kernel.switch import kernel
-from happysim.spec.policy import Policy
+from happysim import (
+    Policy,
+    Property,
+    World,
+    bfs,
+    check,
+    delays,
+    guided,
+    pct,
+    portfolio,
+    replay,
+    uniform,
+)
+from happysim.spec.scenario import Scenario
 
-MISTAKES = {
-    "byzantine": ("one_silence_stops_all", "two_values_are_delivered_by_forged_echoes"),
-    "chain": ("a_restarted_tail_answers_from_the_past", "an_answered_update_is_on_no_server"),
-    "craq": ("a_middle_server_speaks_for_the_tail", "a_read_goes_back_behind_two_writes"),
-    "crdt": ("an_element_added_again_is_lost", "three_increments_count_as_two_in_the_end"),
-    "election": ("elections_without_end", "two_halves_elect_two_leaders"),
-    "faults": (
-        "two_are_elected_by_a_majority_where_a_disk_was_wiped",
-        "two_are_elected_by_a_majority_where_a_disk_was_stale",
-    ),
-    "flexible_paxos": ("reports_ignored", "stored_in_the_wrong_slot"),
-    "lock": ("an_inner_release_frees_the_outer_hold", "the_newest_token_is_forgotten"),
-    "multi_leader": ("a_sibling_that_nobody_read_is_lost", "trees_that_differ_have_one_root"),
-    "multi_paxos": ("overtaken_entry_committed", "reports_ignored"),
-    "paxos": ("decision_forgotten", "old_configuration_decides"),
-    "primary_backup": ("a_view_that_nobody_knows_of_answers", "an_answer_is_lost_to_a_newer_entry"),
-    "raft": ("stale_tail_counted", "vote_lost_in_a_crash"),
-    "raft_elections": ("a_leader_that_works_is_deposed", "a_vote_against_a_leader_that_is_heard"),
-    "raft_leases": ("a_lease_outlasts_a_term", "a_lease_without_margin_is_trusted"),
-    "raft_membership": ("a_committed_change_is_lost", "an_old_majority_elects_a_leader"),
-    "raft_reads": ("a_new_leader_misses_a_write", "an_old_answer_confirms_a_read"),
-    "raft_snapshots": ("an_older_snapshot_is_taken", "confirmed_entries_are_thrown_away"),
-    "raft_transfer": ("two_successors_lead",),
-    "replicated_lock": ("a_new_leader_repeats_a_token", "servers_differ_by_their_clocks"),
-    "swim": ("an_old_claim_comes_back",),
-}
-POLICIES: dict[str, Callable[..., Policy]] = {
+ROOT = Path(__file__).resolve().parents[1]
+ENDLESS = 10**9
+POLICIES: dict[str, Callable[[int], Policy]] = {
+    "portfolio": lambda seed: portfolio(seed=seed),
+    "guided": partial(guided, runs=ENDLESS),
     "bfs": lambda seed: bfs(),
-    "uniform": uniform,
-    "pct": pct,
-    "pct(depth=5)": partial(pct, depth=5),
-    "delays": delays,
-    "portfolio": portfolio,
+    "uniform": partial(uniform, runs=ENDLESS),
+    "pct": partial(pct, runs=ENDLESS, depth=5),
+    "delays": partial(delays, runs=ENDLESS),
 }
 
 
-@dataclass(frozen=True)
-class Try:
-    """Random runs and processor seconds until a mistake was found; endless where it was not."""
-
-    runs: float = math.inf
-    seconds: float = math.inf
+def digest(text: str) -> bytes:
+    return hashlib.sha256(text.encode()).digest()
 
 
-def attempt(prop: Property, policy: Policy, seconds: float) -> Try:
-    """Look for a mistake once."""
-    gc.collect()
-    began = time.process_time()
-
-    def look(explored: object) -> None:
-        if time.process_time() - began > seconds:
-            raise KeyboardInterrupt
-
-    report = explore(prop.scenario, prop, by=policy, progress=look)
-    took = time.process_time() - began
-    if report.stopped == "interrupt" and took < seconds:
-        raise KeyboardInterrupt  # It was a person.
-    return Try(report.runs, took) if report[prop].broken else Try()
+def is_held_out(name: str) -> bool:
+    return digest(f"held out {name}")[0] % 3 == 0
 
 
-def tries(prop: Property, make: Callable[..., Policy], options: argparse.Namespace) -> list[Try]:
-    """One for each seed. Where no run is drawn, the first stands for all."""
-    made = [attempt(prop, make(seed=1), options.seconds)]
-    if made[0].runs == 0 or make(seed=1) == make(seed=2):
-        return made * options.seeds
-    seeds = range(2, options.seeds + 1)
-    return made + [attempt(prop, make(seed=seed), options.seconds) for seed in seeds]
+def from_the_start(prop: Property) -> Property:
+    """Return `prop` over the initial state of its scenario, without bounds."""
+
+    def scenario() -> World:
+        tables = next(iter(prop.scenario.afresh().worlds.values())).tables
+        return World(tables, tables.first[:-2], *tables.first[-2:])
+
+    return replace(prop, scenario=Scenario(scenario))
 
 
-def without_bounds(prop: Property) -> Property:
-    @bounded()
-    @wraps(prop.scenario.function)
-    def scenario(**arguments: Any) -> Any:
-        return prop.scenario.function(**arguments)
-
-    return replace(prop, scenario=replace(prop.scenario, function=scenario))
-
-
-def mistakes(options: argparse.Namespace) -> dict[str, Property]:
-    """Those that are asked for, by name."""
-    found = {}
-    for module, names in MISTAKES.items():
-        for name in names:
-            if options.names and not any(part in f"{module}.{name}" for part in options.names):
-                continue
-            prop = getattr(importlib.import_module(f"properties.broken.{module}"), name)
-            if not options.unbounded:
-                found[f"{module}.{name}"] = prop
-            elif prop.scenario.bounds.within or prop.scenario.bounds.max_depth:
-                found[f"{module}.{name}"] = without_bounds(prop)
-    return found
+def prefixed() -> dict[str, Property]:
+    """Return the bugs in ascending order of the SHA-256 of their variables' names."""
+    found: dict[int, tuple[str, Property]] = {}
+    for file in sorted((ROOT / "properties" / "broken").glob("*.py")):
+        for name, prop in vars(importlib.import_module(f"properties.broken.{file.stem}")).items():
+            if isinstance(prop, Property) and prop.must_break and not name.startswith("_"):
+                worlds = prop.scenario.afresh().worlds.values()
+                if any(each.numbers != each.tables.first for each in worlds):
+                    found.setdefault(id(prop), (f"{file.stem}.{name}", from_the_start(prop)))
+    return dict(sorted(found.values(), key=lambda each: digest(each[0].partition(".")[2])))
 
 
-def against_hindsight(made: dict[str, list[list[Try]]]) -> float:
-    """The portfolio's time over that of whichever policy is fastest for a mistake: the median."""
-    times = {by: [median(each.seconds for each in some) for some in made[by]] for by in made}
-    rows = zip(times.pop("portfolio"), *times.values(), strict=True)
-    return median(1.0 if own == min(others) else own / min(others) for own, *others in rows)
+def attempt(prop: Property, policy: Policy, seconds: int, pipe: Connection) -> None:
+    """Send the CPU seconds to the bug. A daemonic process forks no workers, so that is all CPU."""
+    resource.setrlimit(resource.RLIMIT_CPU, (seconds + 1, seconds + 1))
+    verdict = check(prop, by=policy)
+    took = time.process_time()
+    if verdict.broken and took <= seconds:
+        assert check(prop, by=replay(verdict.schedule)).broken
+        pipe.send(took)
 
 
-def shown(number: float, form: str) -> str:
-    return "-" if number == math.inf else format(number, form)
+def seconds_to_bug(prop: Property, policy: Policy, seconds: int) -> float:
+    """Return the CPU seconds of one attempt, or infinity if it has found nothing."""
+    fork = multiprocessing.get_context("fork")
+    here, there = fork.Pipe(duplex=False)
+    child = fork.Process(target=attempt, args=(prop, policy, seconds, there), daemon=True)
+    child.start()
+    wait([child.sentinel])
+    child.join()
+    if (child.exitcode or 0) > 0:
+        sys.exit(f"the attempt on {prop.name} failed")
+    return here.recv() if here.poll() else math.inf
 
 
-def main() -> int:
+def shown(seconds: float) -> str:
+    return "-" if seconds == math.inf else f"{seconds:.1f}"
+
+
+def main() -> None:
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
-    parser.add_argument("names", nargs="*", help="parts of the names of mistakes (default: all)")
-    parser.add_argument("--by", nargs="+", choices=POLICIES, default=list(POLICIES))
-    parser.add_argument("--seeds", type=int, default=3, help="default 3")
-    parser.add_argument("--seconds", type=float, default=3.0, help="of one try (default 3)")
-    parser.add_argument("--unbounded", action="store_true", help="without within and max_depth")
+    add = parser.add_argument
+    add("names", nargs="*", help="parts of the names of bugs (default: all)")
+    add("--sets", nargs="+", choices=["prefixed", "other"], default=["prefixed", "other"])
+    add("--first", type=int, default=40, help="bugs to take of each set (default 40)")
+    add("--by", nargs="+", choices=POLICIES, default=["portfolio"])
+    add("--seeds", type=int, default=1, help="default 1")
+    add("--seconds", type=int, default=60, help="CPU seconds of one attempt (default 60)")
     options = parser.parse_args()
-    wanted = mistakes(options)
-    if not wanted:
-        parser.error("no mistake has such a name")
-    gc.freeze()
-    made: dict[str, list[list[Try]]] = {by: [] for by in options.by}
-    print("".join(f"{by:>13}" for by in made), f" median seconds, {kernel().name} kernel")
-    for name, prop in wanted.items():
-        for by, all_tries in made.items():
-            all_tries.append(tries(prop, POLICIES[by], options))
-            print(f"{shown(median(each.seconds for each in all_tries[-1]), '.3f'):>13}", end="")
-        print(f"  {name}", flush=True)
-    rows = [("policy", "tries that find it", f"missed of {len(wanted)}", "median runs", "seconds")]
-    missed, seconds = {}, {}
-    for by, all_tries in made.items():
-        every = [each for some in all_tries for each in some]
-        finds = [sum(each != Try() for each in some) for some in all_tries]
-        missed[by] = sum(2 * count < options.seeds for count in finds)
-        seconds[by] = median(each.seconds for each in every)
-        share, runs = f"{sum(finds) / len(every):.0%}", median(each.runs for each in every)
-        rows.append((by, share, str(missed[by]), shown(runs, ".0f"), shown(seconds[by], ".3f")))
+    times: dict[tuple[str, str, str], list[float]] = {}
+    for group in options.sets:
+        bugs = prefixed() if group == "prefixed" else BUGS
+        names = [n for n in bugs if not options.names or any(part in n for part in options.names)]
+        for name in names[: options.first]:
+            part = "held out" if is_held_out(name) else "tuning"
+            for by in options.by:
+                policies = map(POLICIES[by], range(1, options.seeds + 1))
+                made = [seconds_to_bug(bugs[name], each, options.seconds) for each in policies]
+                times.setdefault((group, part, by), []).extend(made)
+                print(f"{name:72} {part:9} {by:10}", *map(shown, made), flush=True)
+    if not times:
+        parser.error("no bug has such a name")
+    rows = [("set", "part", "strategy", "found", "median CPU seconds")]
+    for key, made in sorted(times.items()):
+        found = sum(each < math.inf for each in made)
+        rows.append((*key, f"{found} of {len(made)}", shown(median(made))))
     print(f"\n{table(rows)}")
-    own = seconds.pop("portfolio", None)
-    if own is None or not seconds:
-        return 0
-    best = min(seconds, key=seconds.__getitem__)
-    print(f"\nportfolio / {best}, median seconds: {own / seconds[best]:.2f}")
-    print(f"portfolio / the best for each mistake, median: {against_hindsight(made):.2f}")
-    return int(not options.unbounded and (missed["portfolio"] > 1 or own > 2 * seconds[best]))
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

@@ -19,16 +19,23 @@ from happysim.search.guided.stepper import Position
 
 # A fault costs as much as this many steps, so states with budget left are preferred.
 _FAULT_COST = 3
-# An entry is used in inverse proportion to (1 + cost / _COST_SCALE) ** 5.
+# An entry is used in inverse proportion to a power of 1 + cost / _COST_SCALE.
 _COST_SCALE = 50
 # Seeing an abstract state again counts as this share of a restart from it.
 _HIT = 0.2
 # So does a restart that has led to something new.
-_FRUITFUL_USE = 0.3
+_FRUITFUL_USE = 0.6
 # A family with fewer entries is drawn less often.
 _FULL_FAMILY = 40
 # An entry whose hits have made its priority so many times the next one's goes back in the queue.
 _OUTDATED = 2.3
+
+
+class Share(NamedTuple):
+    """How often a family is drawn, and by which `power` it prefers cheap entries."""
+
+    weight: float = 0.0
+    power: int = 0
 
 
 class Snapshot(NamedTuple):
@@ -56,7 +63,7 @@ class Entry:
 
 @dataclass
 class _Family:
-    weight: float = 0.0
+    share: Share = Share()  # noqa: RUF009 - a tuple
     numbers: dict[Hashable, int] = field(default_factory=dict)
     entries: list[Entry] = field(default_factory=list)
     # The priority, the number and the version of entries; the least comes first.
@@ -80,13 +87,13 @@ class Archive:
         self.size = 0
 
     def offer(
-        self, index: int, weight: float, key: Hashable, at: Position, save: Callable[[], Snapshot]
+        self, index: int, share: Share, key: Hashable, at: Position, save: Callable[[], Snapshot]
     ) -> None:
         """Archive `at`, by calling `save`, if `key` is new in this family or was more costly."""
         while len(self._families) <= index:
             self._families.append(_Family())
         family, cost = self._families[index], len(at.steps) + _FAULT_COST * at.faults
-        family.weight = weight
+        family.share = share
         number = family.numbers.setdefault(key, len(family.entries))
         if number == len(family.entries):
             family.entries.append(Entry(cost, save()))
@@ -104,7 +111,7 @@ class Archive:
         """Return the entry to restart from, if there is one. Give it back with `release`."""
         total, bounds = 0.0, []
         for each in self._families:
-            total += each.weight * min(len(each.entries), _FULL_FAMILY)
+            total += each.share.weight * min(len(each.entries), _FULL_FAMILY)
             bounds.append(total)
         drawn = self._draw() * total
         index = next((at for at, bound in enumerate(bounds) if drawn < bound), None)
@@ -116,7 +123,7 @@ class Archive:
             entry = family.entries[number]
             if entry.version != version:
                 continue
-            priority = self._priority(entry)
+            priority = self._priority(family, entry)
             if not family.queue or priority <= _OUTDATED * family.queue[0][0]:
                 return Lease(index, number, version), entry.snapshot
             heappush(family.queue, (priority, number, version))
@@ -132,9 +139,12 @@ class Archive:
 
     def _enqueue(self, family: _Family, number: int) -> None:
         entry = family.entries[number]
-        heappush(family.queue, (self._priority(entry), number, entry.version))
+        heappush(family.queue, (self._priority(family, entry), number, entry.version))
 
-    def _priority(self, entry: Entry) -> float:
+    def _priority(self, family: _Family, entry: Entry) -> float:
         depth = 1.0 + entry.cost / _COST_SCALE
         wear = 1.0 + entry.uses + _HIT * entry.hits
-        return depth * depth * depth * depth * depth * wear * (1.0 + self._draw())
+        priority = wear * (1.0 + self._draw())
+        for _ in range(family.share.power):
+            priority *= depth
+        return priority

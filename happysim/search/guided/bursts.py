@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Hashable
 
 from happysim.content.prng import Random
-from happysim.search.guided.archive import Archive, Snapshot
+from happysim.search.guided.archive import Archive, Share, Snapshot
 from happysim.search.guided.model import DELIVERY, EVENT, FAULT, SCRIPT, Model, Outcome
 from happysim.search.guided.novelty import Novelty, Step
 from happysim.search.guided.stepper import Position, Stepper
 from happysim.worlds.rows import DROP, DUPLICATE, NOWHERE
 
-# The bursts of a run. One run in `_LONG_RUN` has four times as many, and so on, at most twice.
-_BURSTS, _LONG_RUN = 8, 1 / 24
+# The bursts of a run, and the probability of four times as many, and so on, at most three times.
+_BURSTS, _LONG_RUN = 2, 0.06
 # A burst delivers messages for 2 to 9 hops, and at most so many for each process.
 _HOPS_MIN, _HOPS_SPREAD, _DELIVERIES = 2, 8, 12
 # The most steps with which a run tries to become quiescent.
@@ -20,16 +20,17 @@ _DRAIN_STEPS = 100
 
 # Probabilities for a run: it begins at an initial state; it continues the burst in which its state
 # was archived; it uses up the messages that are ignored, if the properties can tell.
-_FROM_START, _RESUME, _USE_UP = 0.02, 0.5, 0.7
+_FROM_START, _RESUME, _USE_UP = 0.02, 0.6, 0.7
 # For a burst: it begins with a crash or a restart (three times as likely while a node is down), a
 # partition or a heal (much less likely if no property can tell), or an old message.
-_CRASH, _PARTITION, _UNSEEN_PARTITION, _OLD_MESSAGE = 0.1, 0.15, 0.002, 0.22
+_CRASH, _PARTITION, _UNSEEN_PARTITION, _OLD_MESSAGE = 0.1, 0.15, 0.002, 0.18
 # It picks the kind of trigger before the node; it follows each chain of messages to its end.
-_BY_KIND, _DEPTH_FIRST = 0.3, 0.4
+_BY_KIND, _DEPTH_FIRST = 0.5, 0.5
 # Its group is that of the last burst. Otherwise it is everyone, a bare majority, one other node, or
 # each node with the probability `_MEMBER`.
-_SAME_GROUP, _EVERYONE, _MAJORITY, _ONE_OTHER, _MEMBER = 0.2, 0.1, 0.6, 0.15, 0.6
-# After a broadcast: the group is drawn again; the stale suspects for its sender arrive at once.
+_SAME_GROUP, _EVERYONE, _MAJORITY, _ONE_OTHER, _MEMBER = 0.3, 0.1, 0.65, 0.1, 0.6
+# After a broadcast: the group is drawn again; the stale suspects for its sender arrive at once, as
+# they also may when a run restarts.
 _REGROUP, _PROBE = 0.3, 0.6
 # A fault concerns a node that is down, if there is one; a node that crashes restarts at once; a
 # handler crashes inside.
@@ -86,7 +87,7 @@ class GuidedRuns:
         self._group = [False] * self._setup.slots
         self._uses_up = self._setup.uses_up and self._chance(_USE_UP)
         bursts = _BURSTS
-        while bursts < 16 * _BURSTS and self._chance(_LONG_RUN):
+        while bursts < 64 * _BURSTS and self._chance(_LONG_RUN):
             bursts *= 4
         self._resume(snapshot.pending)
         while bursts and not self._is_over() and self._trigger():
@@ -107,8 +108,8 @@ class GuidedRuns:
     def _below(self, bound: int) -> int:
         return int(self._draw() * bound)
 
-    def _offer(self, family: int, weight: float, key: Hashable) -> None:
-        self._archive.offer(family, weight, key, self._stepper.at, self._save)
+    def _offer(self, family: int, share: Share, key: Hashable) -> None:
+        self._archive.offer(family, share, key, self._stepper.at, self._save)
 
     def _save(self) -> Snapshot:
         if self._snapshot is None:
@@ -140,12 +141,15 @@ class GuidedRuns:
             group[others.pop(self._below(len(others)))] = False
 
     def _resume(self, pending: list[int]) -> None:
+        if self._novelty.has_suspects and self._chance(_PROBE):
+            self._probe(self._actor)
         if pending and self._chance(_RESUME):
             self._begin(self._actor)
             self._route(pending, 0)
-            self._spread()
         else:
             self._waiting += pending
+            self._hops = 0
+        self._spread()
 
     def _trigger(self) -> bool:
         """Begin a burst. Return False if nothing can happen any more."""

@@ -76,6 +76,8 @@ class Reads:
                 self.fields[where[0]].append(where[1])
             elif what in ("state", "timers"):
                 self.whole[where[0]] = True
+            elif what == "all":
+                self.whole = [True] * len(self.whole)
             self.history |= what == "history"
             self.ledger |= what in ("ledger", "all")
             self.messages |= what in ("inbox", "all")

@@ -28,9 +28,9 @@ from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
 _FACTS_MAX, _STEPS_MAX = 140_000, 4_000_000
 # The work of a handler call and of an evaluation; that of a step is 1.
 _CALL, _CHECK = 4, 2
-# The work of a step in a run that called no handler. Such runs are cheap, but they suggest that an
-# exhaustive search will end, so they should take little from it.
-_STALE_STEP = 16
+# A run's steps beyond so many for each handler call are stale, and count as this much. They are
+# cheap, but they suggest that an exhaustive search will end, so they should take little from it.
+_STEPS_A_CALL, _STALE_STEP = 12, 64
 _NO_LIMIT = 1 << 62
 
 
@@ -118,7 +118,8 @@ class Episode:
         self._counts = now
         tally.runs += 1
         tally.steps, tally.depth = now[0], max(tally.depth, depth)
-        tally.work += steps * (1 if calls else _STALE_STEP) + _CALL * calls + _CHECK * checks
+        stale = max(0, steps - _STEPS_A_CALL * calls)
+        tally.work += steps + _STALE_STEP * stale + _CALL * calls + _CHECK * checks
         tally.quiet_runs = tally.quiet_runs + 1 if now[1:] == before[1:] else 0
         if len(self.model.found) > len(self.result.hits):
             self._note_hits()
@@ -183,7 +184,7 @@ class Plan:
 
 
 def guarded(make: Callable[[], Result], limits: Limits) -> Result:
-    """Call `make`, and turn a request to restart the search into a result that a worker can send."""
+    """Call `make`, and turn a request to restart the search into a result, for a worker to send."""
     try:
         return make()
     except (HistoryNotKept, IgnoredNotUsedUp) as error:

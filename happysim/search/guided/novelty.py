@@ -14,24 +14,30 @@ are in flight.
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Sequence
+from dataclasses import dataclass
 from functools import cache
 from typing import NamedTuple
 
+from happysim.search.guided.archive import Share
 from happysim.search.guided.model import SCRIPT, Local
 from happysim.search.guided.stepper import Position, Stepper
 from happysim.search.guided.values import LESS, SORT_SHIFT
 from happysim.worlds.rows import NOWHERE
 
 # The families of the archive. Those from `_SHAPES` on exist once for each level.
-_CONTEXT, _TRANSITIONS, _QUORUMS, _COUNTERS, _USERS, _SHAPES, _PEERS, _SUSPECTS, _MIXED = range(9)
-_PER_LEVEL = 4
+_CONTEXT, _TRANSITIONS, _QUORUMS, _COUNTERS, _USERS = range(5)
+_SHAPES, _PEERS, _SUSPECTS, _MIXED, _SCENES = range(5, 10)
+_PER_LEVEL = 5
 # How often each is drawn. That of a level is multiplied by the level's weight.
-_WEIGHTS = (1.0, 1.5, 1.0, 0.3, 8.0, 1.0, 1.0, 4.0, 1.0)
+_WEIGHTS = (1.0, 0.7, 1.5, 0.3, 8.0, 1.2, 1.0, 5.0, 1.0, 9.0)
+# How much a family prefers shallow states. Those with suspects are large, and need it more.
+_POWER, _STEEP_POWER = 3, 16
 # The number of columns in each level but the last, which has all, and the weights of the levels.
-_LEVEL_SIZES, _LEVEL_WEIGHTS, _LAST_WEIGHT = (1, 2, 3, 5), (1.0, 1.0, 1.0, 0.5), 0.3
-# The levels that are combined with suspects, and with the context.
-_SUSPECT_LEVELS, _MIXED_LEVELS = (1, 2), (0, 1)
-# A change that is not an increase counts so many times, because a field that cycles is no progress.
+_LEVEL_SIZES, _LEVEL_WEIGHTS, _LAST_WEIGHT = (1, 2, 3, 5), (0.4, 1.0, 1.0, 0.5), 0.15
+# The levels at which a suspect is seen with its two ends, at which it is seen with all nodes, and
+# which are combined with the context.
+_SUSPECT_LEVELS, _SCENE_LEVEL, _MIXED_LEVELS = (1, 2), 1, (0, 1)
+# A change of a flag or a role that is not an increase counts so many times, because it may cycle.
 _REVERSAL = 3
 # The ranking is updated whenever the number of changes has doubled, up to this.
 _RANKED_UNTIL = 4096
@@ -40,11 +46,11 @@ _CLOCK_KNOWN = 100
 
 # The templates of a node's columns, and their integers.
 _Projection = tuple[tuple[int, ...], tuple[int, ...]]
-Offer = Callable[[int, float, Hashable], None]
+Offer = Callable[[int, Share, Hashable], None]
 
 
 class Step(NamedTuple):
-    """A step of `slot`, or of the network if that is `NOWHERE`. `event` is a number for its trigger.
+    """A step of `slot`, or of the network if that is `NOWHERE`. `event` numbers its trigger.
 
     `delayed` are the messages that it has sent, and that its burst will not deliver.
     """
@@ -56,14 +62,22 @@ class Step(NamedTuple):
     delayed: Sequence[int] = ()
 
 
+@dataclass
+class _Counts:
+    """The changes of a column. It is ranked by its `score`."""
+
+    changes: int = 0
+    score: int = 0
+    has_fallen: bool = False
+
+
 class Novelty:
     """Offers each position to the archive, under each abstraction that a step has changed."""
 
     def __init__(self, stepper: Stepper, offer: Offer) -> None:
         self.stepper, self._offer = stepper, offer
         self._shape, self._compare = cache(stepper.model.shape), cache(stepper.model.compare)
-        # By column: how often it has changed, and how often that was no increase.
-        self._counts: dict[int, list[int]] = {}
+        self._counts: dict[int, _Counts] = {}
         self._changes = 0
         self._levels: list[frozenset[int]] = []
         self._suspects: set[int] = set()
@@ -79,7 +93,7 @@ class Novelty:
         return bool(self._suspects)
 
     def observe(self, step: Step, waiting: Sequence[int]) -> None:
-        """Look at the position after `step`. `waiting` are the messages that were left for later."""
+        """Look at the position after `step`. `waiting` are the messages left for later."""
         stepper, at, slot = self.stepper, self.stepper.at, step.slot
         context = self._context(at)
         is_new_context = context != self._context(step.before)
@@ -98,9 +112,7 @@ class Novelty:
             is_changed = is_fault or not level.isdisjoint(changed)
             is_mixed = has_context and index in _MIXED_LEVELS
             if is_changed or (is_mixed and is_new_context):
-                shapes = _joint(
-                    sorted({self._project(each, level) for each in stepper.setup.nodes})
-                )
+                shapes = _joint(self._distinct(level))
                 if is_mixed:
                     self._add(_MIXED, (shapes, context), index)
                 if is_changed:
@@ -108,8 +120,7 @@ class Novelty:
                     self._observe_peers(slot, index)
             if self._suspects and index in _SUSPECT_LEVELS:
                 held = at.flight if stepper.setup.is_duplicating else waiting
-                own = [m for m in held if stepper.messages[m].target == slot] if is_changed else []
-                self._observe_suspects([*own, *step.delayed], index)
+                self._observe_suspects(held if is_changed else step.delayed, index)
 
     def _context(self, at: Position) -> tuple[int, int, int]:
         """Return what matters of a state beside its nodes."""
@@ -118,11 +129,12 @@ class Novelty:
 
     def _add(self, family: int, key: Hashable, level: int = -1) -> None:
         weight = _WEIGHTS[family]
+        power = _STEEP_POWER if family in (_SUSPECTS, _SCENES) else _POWER
         if level >= 0:
             is_last = 0 < level == len(self._levels) - 1
             weight *= _LAST_WEIGHT if is_last else _LEVEL_WEIGHTS[level]
             family += _PER_LEVEL * level
-        self._offer(family, weight, (key, self.stepper.at.has_crashed))
+        self._offer(family, Share(weight, power), (key, self.stepper.at.has_crashed))
 
     # -- a node that has changed -----------------------------------------------------------------
 
@@ -159,12 +171,14 @@ class Novelty:
         is_due = self._changes <= _RANKED_UNTIL and self._changes.bit_count() == 1
         for column, value in changed:
             is_due |= column not in self._counts
-            counts = self._counts.setdefault(column, [0, 0])
-            counts[0] += 1
-            counts[1] += column in values and self._compare(values[column], value) > LESS
+            is_reversal = self._compare(values.get(column, value), value) > LESS
+            is_flag = not self._shape(column, value).integers
+            counts = self._counts.setdefault(column, _Counts())
+            counts.changes += 1
+            counts.score += _REVERSAL if is_reversal and is_flag else 1
+            counts.has_fallen |= is_reversal
         if is_due:
-            scores = ((n + (_REVERSAL - 1) * back, at) for at, (n, back) in self._counts.items())
-            ranking = [column for _, column in sorted(scores)]
+            ranking = sorted(self._counts, key=lambda column: (self._counts[column].score, column))
             sizes = [size for size in _LEVEL_SIZES if size < len(ranking)] + [len(ranking)]
             self._levels = [frozenset(ranking[:size]) for size in sizes]
 
@@ -182,6 +196,9 @@ class Novelty:
         level = self._levels[index]
         relations = sorted(self._relations(slot, level))
         self._add(_PEERS, (_joint([self._project(slot, level)]), *relations), index)
+
+    def _distinct(self, level: frozenset[int]) -> list[_Projection]:
+        return sorted({self._project(each, level) for each in self.stepper.setup.nodes})
 
     def _project(self, slot: int, level: frozenset[int]) -> _Projection:
         local = self.stepper.current(slot)
@@ -201,20 +218,23 @@ class Novelty:
             return False
         most, clock, now = 0, NOWHERE, 0
         for column, value in receiver.columns:
-            changes, reversals = self._counts.get(column, (0, 0))
-            if changes > most and not reversals:
-                most, clock, now = changes, column, value
+            counts = self._counts.get(column)
+            if counts and counts.changes > most and not counts.has_fallen:
+                most, clock, now = counts.changes, column, value
         sender = stepper.local(stepper.messages[message].source, stepper.senders[message])
         return self._compare(dict(sender.columns).get(clock, now), now) == LESS
 
-    def _observe_suspects(self, messages: list[int], index: int) -> None:
+    def _observe_suspects(self, messages: Sequence[int], index: int) -> None:
         level = self._levels[index]
         for each in messages:
             source, target, kind, value = self.stepper.messages[each]
             if kind in self._suspects:
                 template, integers = self._shape(NOWHERE, value)
                 ends = self._project(target, level), self._project(source, level)
-                self._add(_SUSPECTS, _joint([*ends, ((template,), tuple(integers))]), index)
+                shapes = [*ends, ((template,), tuple(integers))]
+                self._add(_SUSPECTS, _joint(shapes), index)
+                if index == _SCENE_LEVEL:
+                    self._add(_SCENES, _joint(shapes + self._distinct(level)), index)
 
 
 def _joint(projections: Iterable[_Projection]) -> Hashable:

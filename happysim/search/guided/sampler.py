@@ -37,8 +37,8 @@ from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.verdict import Verdict
 
-# A search on its own starts workers only after this much work, a few tenths of a second.
-_WORK_BEFORE_WORKERS = 20_000
+# A search on its own starts workers only after so many steps, about a second at most.
+_STEPS_BEFORE_WORKERS = 15_000
 _ENDLESS = 1 << 30
 # If the last tenth of the runs, or this many, saw nothing new, the search counts as saturated.
 _QUIET_RUNS = 1000
@@ -122,8 +122,8 @@ class GuidedSearch:
         return self.search.report(replace(self.explored, stopped="done"), {})
 
     def advance(self, work: int) -> Iterator[None]:
-        """See `Sampler`. Episodes after the first are run whole, so they wait until they are due."""
-        yield from self._advance_first(work)
+        """See `Sampler`. Episodes after the first are run whole, once they are due."""
+        yield from self._advance_first(lambda tally: tally.work < work)
         if self._first is not None and self._first.is_over:
             self._take(self._first.audited())
         if self._first is None and not self._is_over:
@@ -132,15 +132,15 @@ class GuidedSearch:
 
     def run(self) -> Iterator[None]:
         """Search until a limit is reached or all is found, and yield whenever `found` may grow."""
-        yield from self._advance_first(_WORK_BEFORE_WORKERS)
+        yield from self._advance_first(lambda tally: tally.steps < _STEPS_BEFORE_WORKERS)
         if self._first is not None and self._first.is_over:
             self._take(self._first.audited())
         if not self._is_over:
             yield from self._whole_episodes(_ENDLESS)
 
-    def _advance_first(self, work: int) -> Iterator[None]:
+    def _advance_first(self, is_due: Callable[[Tally], bool]) -> Iterator[None]:
         first = self._first
-        while first is not None and not first.is_over and first.result.tally.work < work:
+        while first is not None and not first.is_over and is_due(first.result.tally):
             first.run()
             self._note_hits(first.result)
             self.options.tick(first.result.tally)

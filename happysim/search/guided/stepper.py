@@ -7,7 +7,7 @@ numbered. A test replays such runs on worlds, for every network and kind of faul
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache
 
@@ -85,7 +85,7 @@ class Stepper:
         self._fine_steps: set[Hashable] = set()
         self._memories: dict[Hashable, int] = {}
 
-    def _learn(self, messages: tuple[int, ...] | list[int]) -> None:
+    def _learn(self, messages: Sequence[int]) -> None:
         for message in messages:
             if message not in self.messages:
                 self.messages[message] = self.model.message(message)

@@ -20,7 +20,7 @@ _UNORDERED = (set, frozenset, dict)
 _ATOMIC = (bool, float, Name)
 
 
-class Numbers(dict[Hashable, int]):
+class Numbers(dict[Any, int]):
     """Numbers keys from 0, in the order in which they are first looked up."""
 
     def __init__(self) -> None:
@@ -113,7 +113,7 @@ class Values:
         known = self._labels.get(kind)
         if known is None:
             names = getattr(kind, "_fields", None) or getattr(kind, "__dataclass_fields__", ())
-            known = self._labels[kind] = tuple(names)
+            known = self._labels[kind] = tuple(names or ())
         return known
 
 

@@ -6,12 +6,15 @@ graph is one of the whole; only `Holds` needs all of it.
 
 from __future__ import annotations
 
+from typing import Any
+
 from happysim.search.exhaustive import NEEDS_END
 from happysim.search.liveness.explorer import PlainExplorer, explorer_of
 from happysim.search.liveness.graph import ASKED, HOT, Path
 from happysim.search.liveness.run_search import RunSearch
 from happysim.search.liveness.walk import Walk
 from happysim.search.runs.random_runs import RandomRuns
+from happysim.search.runs.sampler import HEAD_START, Sampler
 from happysim.spec.stopped import Stop
 from happysim.spec.verdict import Holds, Unknown, Verdict
 
@@ -23,6 +26,8 @@ _FIRST_JUDGED, _GROWTH = 1024, 4
 _WORLDS_A_RANDOM_STEP = 64
 # Where messages can pile up they get so many more: early, and before a verdict within bounds.
 _STEPS_FOR_PILES = 2000
+# The work of guided runs that takes about as long as one state with a monitor.
+_WORK_A_STATE = 6
 # The native library numbers a world and one bit in 32.
 _WORLDS_MAX = 2**31 - 1
 
@@ -30,10 +35,17 @@ _TOO_COARSE = "the view is not a sound abstraction: it merges states that behave
 
 
 class GraphSearch:
-    """With `random`, runs of that policy look for cycles that are far away meanwhile."""
+    """With `random`, runs of that policy look for cycles that are far away meanwhile.
 
-    def __init__(self, search: RunSearch, random: RandomRuns | None = None) -> None:
-        self.search, self.random = search, random
+    With `guided`, so do its runs for deep violations of a monitor, once the graph is large.
+    """
+
+    def __init__(
+        self, search: RunSearch, random: RandomRuns | None = None, guided: Any = None
+    ) -> None:
+        self.search, self.random, self.guided = search, random, guided
+        self.sampler: Sampler | None = None
+        self.mark = HEAD_START
         self.space, self.graph, self.exploration = search.space, search.graph, search.exploration
         self.explorer = explorer_of(self.space, self.graph)
         # Which of the scenario's first states each first world of the graph is.
@@ -84,6 +96,18 @@ class GraphSearch:
                 if judged_at == _FIRST_JUDGED:
                     self._look_for_piles()
                 judged_at *= _GROWTH
+            if self.guided is not None and graph.expanded > self.mark and done.waiting:
+                self._run_guided()
+
+    def _run_guided(self) -> None:
+        search = self.search
+        sampler = self.sampler = self.sampler or self.guided.sampler(search)
+        work = _WORK_A_STATE * (self.mark if search.bounds.max_depth is None else self.mark // 32)
+        for _ in sampler.advance(work) if search.goes_on() else ():
+            search.found |= sampler.found
+            if not search.goes_on():
+                break
+        self.mark += self.mark // 2
 
     def _run_at_random(self, steps: int) -> None:
         while self.random is not None and steps > 0 and self.search.goes_on():
@@ -164,6 +188,8 @@ class GraphSearch:
             return self.doubt
         if stopped is not None:
             runs = f" and {search.runs:,} random runs" if search.runs else ""
+            if self.sampler is not None:
+                runs += f" and {self.sampler.summary}; {self.sampler.outlook}"
             advice = "" if bounds or stopped == "worlds" else f"{NEEDS_END}, or view="
             return Stop(stopped, "", f" after {graph.worlds:,} states{runs}", advice).reason
         is_never_met = graph.count(HOT) == graph.worlds and (self.space.anew or graph.count(ASKED))

@@ -101,9 +101,16 @@ class _OfRuns:
                 Unknown(prop, reason="no initial state satisfies the constraint `within`")
             )
         limitations = [f"{prop.name} was searched {each}" for each in self.how.limitations]
-        if not self.how.is_exhaustive:
+        # Fairness rules hold some timers back, which guided runs know nothing of.
+        is_safety = not (prop.is_of_liveness or prop.liveness.rules or search.tables.has_programs)
+        guided: Any = self.how.monitors if is_safety else None
+        if not self.how.is_exhaustive and guided is None:
             return search.conclude(_at_random(search, self.how.runs), *limitations)
-        exhaustive = GraphSearch(search, self.how.runs)
+        if not self.how.is_exhaustive:
+            report: Report = guided.report(search, progress)
+            search.check_monitor_class()
+            return report
+        exhaustive = GraphSearch(search, self.how.runs, guided)
         _until_interrupted(search, exhaustive.run)
         warnings = [*exhaustive.vacuous(), *limitations]
         return search.conclude(exhaustive.verdict(), *warnings)

@@ -108,14 +108,18 @@ class RunSearch(JudgedSearch):
                 return True
         return False
 
-    def conclude(self, otherwise: Verdict, *warnings: str) -> Report:
-        """The report; `otherwise` is the verdict where there is no counterexample."""
+    def check_monitor_class(self) -> None:
+        """Raise `PropertyError` if a monitor has changed a container of its class."""
         for name, text in shared_by(self.prop.function).items():
             if text != self.shared.get(name):
                 raise PropertyError(
                     f"the monitor {self.prop.name} changed `{name}` of its class, which all runs "
                     f"share; set self.{name} in __init__"
                 )
+
+    def conclude(self, otherwise: Verdict, *warnings: str) -> Report:
+        """The report; `otherwise` is the verdict where there is no counterexample."""
+        self.check_monitor_class()
         questions = self.space.inside, self.space.good, self.space.asks
         if self.exploration.stopped != "interrupt":
             for each in questions:

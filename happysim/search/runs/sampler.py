@@ -9,6 +9,9 @@ from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.verdict import Verdict
 
+# An exhaustive search expands so many states before any sampler gets a turn.
+HEAD_START = 1 << 15
+
 
 class Sampler(Protocol):
     """An endless, deterministic series of runs.

@@ -12,10 +12,10 @@ from happysim.model.choice import BUDGETS, Choice
 from happysim.model.disk import LIES_KEPT
 from happysim.model.raised import site_of
 from happysim.search.check import explore
+from happysim.search.runs.sampler import HEAD_START
 from happysim.search.schedule import first_world
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.strategies.bfs import Bfs
-from happysim.search.strategies.portfolio import HEAD_START
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.scenario import Scenario

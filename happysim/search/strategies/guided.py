@@ -71,7 +71,7 @@ class Guided:
         search = JudgedSearch(scenario, properties, bounds)
         if not search.tables.has_programs:
             return self.report(search, progress)
-        report = self.liveness_search.runs.explore(scenario, properties, bounds, progress)
+        report: Report = self.liveness_search.runs.explore(scenario, properties, bounds, progress)
         warning = "guided() is for nodes, so the programs were run by uniform() instead"
         return replace(report, warnings=(*report.warnings, warning))
 

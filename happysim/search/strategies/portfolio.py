@@ -1,4 +1,4 @@
-"""The portfolio: breadth-first search, interleaved with random runs once it has grown large.
+"""The portfolio: breadth-first search, interleaved with random and guided runs once it is large.
 
 One loop advances the search to a *mark*, a number of expanded states, and then gives the samplers
 the work that is due at that mark. A kernel may overshoot a mark, even to the end of the search. So
@@ -24,8 +24,8 @@ from happysim.search.guided.sampler import GuidedSearch, Options
 from happysim.search.judged_search import JudgedSearch
 from happysim.search.programs.rounds import ProgramRounds
 from happysim.search.runs.mixed_runs import MixedRuns
-from happysim.search.runs.random_runs import check_seed
-from happysim.search.runs.sampler import Sampler
+from happysim.search.runs.random_runs import check_counts, check_seed
+from happysim.search.runs.sampler import HEAD_START, Sampler
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.guided import Guided
 from happysim.search.strategies.uniform import uniform
@@ -36,11 +36,8 @@ from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stopped import STOPPED, stop_in
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
-# The first mark. Each further one is half as far again.
-HEAD_START = 1 << 15
-# At a mark, random runs have had one unit of work for so many worlds. A search with a `max_depth`
-# is sure to end, and has no use for the steps that runs compute beyond it: there they have less.
-_WORLDS_A_UNIT, _WORLDS_A_UNIT_TO_A_DEPTH = 2, 32
+# A search within a state constraint may well end, so guided runs hold back for so many states.
+_BOUNDED_STATES = 1 << 20
 _RUNS_A_TICK = 16
 
 
@@ -123,8 +120,8 @@ class _Interleaving:
                     if explored.expanded <= self.mark or explored.stopped in BROKEN_OFF:
                         break
                     self.samplers = self.samplers or self.new_samplers()
-                    for sampler in self.samplers:
-                        self.take_turn(sampler)
+                    for sampler, work in zip(self.samplers, self.work_due(), strict=False):
+                        self.take_turn(sampler, work)
                     if not self.undecided():
                         self.is_decided = True
                         break
@@ -167,12 +164,27 @@ class _Interleaving:
         side.needs_all_steps |= bool(self.policy.checkpoint or self.policy.resume)
         return side
 
-    def take_turn(self, sampler: Sampler) -> None:
-        """Give `sampler` the work that is due at the mark."""
-        per_unit = _WORLDS_A_UNIT_TO_A_DEPTH if self.search.bounds.max_depth else _WORLDS_A_UNIT
+    def work_due(self) -> tuple[int, int]:
+        """Return the total work of the random runs and of the guided runs at the mark.
+
+        Guided runs then take about three quarters of the time, for as long as they keep reaching
+        new local states.
+        """
+        mark, bounds = self.mark, self.search.bounds
+        if bounds.max_depth:
+            # This search is sure to end, and has no use for the steps beyond its depth.
+            return math.ceil(mark / 32), math.ceil(mark / 32)
+        if self.search.tables.has_programs:
+            return math.ceil(mark / 2), 0
+        held_back = 0 if bounds.within is None else min(mark, _BOUNDED_STATES)
+        random = min(math.ceil(mark / 2), (mark + 2 * HEAD_START) // 4)
+        return random, (5 * mark - 4 * held_back) // 2
+
+    def take_turn(self, sampler: Sampler, work: int) -> None:
+        """Advance `sampler` to a total of `work`."""
         if not self.wants_runs():
             return
-        for _ in sampler.advance(math.ceil(self.mark / per_unit)):
+        for _ in sampler.advance(work):
             self.announce(sampler)
             self.tick()
             if not self.wants_runs():
@@ -257,21 +269,27 @@ def _with_what_was_covered(
 
 
 @register_policy
-def portfolio(seconds: float | None = None, seed: int = 1) -> Portfolio:
-    """Return the default strategy: breadth-first search, interleaved with random runs.
+def portfolio(
+    seconds: float | None = None, seed: int = 1, *, workers: int | None = None
+) -> Portfolio:
+    """Return the default strategy: breadth-first search, interleaved with guided and random runs.
 
-    For the first 32,768 states it is exactly `bfs()`. After that, random runs get a turn whenever
-    the search has grown by half. `delays`, `uniform` and `pct(depth=5)` have equal shares, with
-    runs of 25 to 100 steps (up to 400 for `delays`). If the scenario has timers and no `within`,
-    simulations of 1,000 to 16,000 events get a share too. They use only the faults that the
-    scenario declares, and a violation counts only after an untimed replay.
+    For the first 32,768 states it is exactly `bfs()`. After that, the runs get a turn whenever the
+    search has grown by half. Those of `guided` take most of the time while they keep reaching new
+    local states, and little once they do not. They get less in the first million states of a search
+    with `within`, and little with `max_depth`.
 
-    For programs, the search widens step by step after 128 states. It takes turns with random runs,
-    with a search that has one value for each random draw and clock read and no overlapping events,
-    and with one that has all values and no overlaps. Random runs of programs and external nodes
-    compute only the step that they take.
+    Of the random runs, `delays`, `uniform` and `pct(depth=5)` have equal shares, with runs of 25 to
+    100 steps (up to 400 for `delays`). If the scenario has timers and no `within`, simulations of
+    1,000 to 16,000 events get a share too. They use only the faults that the scenario declares, and
+    a violation counts only after an untimed replay.
 
-    `Holds` always comes from the exhaustive search, with its counts. A counterexample from a random
+    Programs get no guided runs. Their search widens step by step after 128 states. It takes turns
+    with random runs, with a search that has one value for each random draw and clock read and no
+    overlapping events, and with one that has all values and no overlaps. Random runs of programs
+    and external nodes compute only the step that they take.
+
+    `Holds` always comes from the exhaustive search, with its counts. A counterexample from a
     run has a note that says so. It respects `within`, but need not be shortest and may be deeper
     than `max_depth`; use `bfs()` if it must be shortest.
 
@@ -280,13 +298,16 @@ def portfolio(seconds: float | None = None, seed: int = 1) -> Portfolio:
     Args:
         seconds: A wall-clock limit. When it is reached, the verdict is `Unknown` and says what was
             covered.
-        seed: Seeds the random runs.
+        seed: Seeds the guided and the random runs.
+        workers: The number of processes for guided runs; by default one per CPU. They start only
+            in searches of several million states.
 
     Raises:
-        ScenarioError: If `seconds` is not positive, or the seed is not an integer.
+        ScenarioError: If `seconds` or `workers` is not positive, or the seed is not an integer.
     """
     is_number = isinstance(seconds, int | float) and not isinstance(seconds, bool)
     if seconds is not None and not (is_number and seconds > 0):
         raise ScenarioError(f"portfolio(seconds={seconds!r}): give a number above 0, or None")
     check_seed("portfolio", seed)
-    return Portfolio(seconds=seconds, seed=seed)
+    check_counts("portfolio", workers=1 if workers is None else workers)
+    return Portfolio(seconds=seconds, seed=seed, workers=workers)

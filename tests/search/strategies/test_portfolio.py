@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import pytest
@@ -169,11 +170,15 @@ def test_an_unknown_verdict_says_what_was_covered() -> None:
     far = reachable(dials)(lambda world: world["d0"].at == 2000)
     # C(13, 8) = 1,287 worlds lie within 5 choices, and 3,003 within 6.
     report = explore(dials, holds, at_rest, far, by=EAGER, max_worlds=3000)
-    assert [str(report[each]).partition("; ")[2] for each in (holds, at_rest, far)] == [
-        f"no violation in any run of up to 5 steps, nor in {report.runs} random runs)",
-        f"no violation in any run of up to 4 steps, nor in {report.runs} random runs)",
-        f"no run of up to 5 steps reaches it, nor do {report.runs} random runs)",
-    ]
+    runs = r"(\d+) random runs and (\d+) guided runs of up to \d+ steps; new states were still"
+    for prop, complete in (
+        (holds, "no violation in any run of up to 5 steps, nor in"),
+        (at_rest, "no violation in any run of up to 4 steps, nor in"),
+        (far, "no run of up to 5 steps reaches it, nor do"),
+    ):
+        said = re.search(f"; {complete} {runs}", str(report[prop]))
+        assert said
+        assert sum(map(int, said.groups())) == report.runs
 
 
 def test_it_ends_after_its_seconds() -> None:

@@ -64,7 +64,7 @@ impl Codec {
                 }
                 return Ok(parts.tuple);
             }
-            Kind::Enum => made.extend([class.into_any(), value.getattr(intern!(py, "name"))?]),
+            Kind::Enum => made.extend([class.into_any(), value.getattr(intern!(py, "_name_"))?]),
             Kind::Name => return Ok(PyTuple::new(py, [class.into_any(), value.str()?.into_any()])?.into_any()),
             Kind::Float => return self.frozen_float(value),
             Kind::Deque => {

@@ -64,7 +64,7 @@ impl Codec {
                 made
             }
             Kind::Name => class.call1((frozen.get_item(1)?,))?,
-            Kind::Enum => class.get_item(frozen.get_item(1)?)?,
+            Kind::Enum => class.getattr(intern!(py, "_member_map_"))?.get_item(frozen.get_item(1)?)?,
             Kind::Float => class.call_method1(intern!(py, "fromhex"), (frozen.get_item(1)?,))?,
             Kind::Deque => {
                 let made = items().skip(1).map(|item| self.thawed(&item, depth)).collect::<Done<Vec<_>>>()?;

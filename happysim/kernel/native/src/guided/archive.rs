@@ -10,7 +10,7 @@ use super::{Draws, Map};
 const FAULT_COST: usize = 3;
 const COST_SCALE: f64 = 50.0;
 const HIT: f64 = 0.2;
-const FRUITFUL_USE: f64 = 0.3;
+const FRUITFUL_USE: f64 = 0.6;
 const FULL_FAMILY: usize = 40;
 const OUTDATED: f64 = 2.3;
 
@@ -30,16 +30,17 @@ struct Entry {
 }
 
 impl Entry {
-    fn priority(&self, draws: &mut Draws) -> f64 {
+    fn priority(&self, power: u32, draws: &mut Draws) -> f64 {
         let depth = 1.0 + self.cost as f64 / COST_SCALE;
         let wear = 1.0 + self.uses + HIT * f64::from(self.hits);
-        depth * depth * depth * depth * depth * wear * (1.0 + draws.unit())
+        (0..power).fold(wear * (1.0 + draws.unit()), |priority, _| priority * depth)
     }
 }
 
 #[derive(Default)]
 struct Family {
     weight: f64,
+    power: u32,
     numbers: Map<u64, u32>,
     entries: Vec<Entry>,
     /// Positive floats have the order of their bits.
@@ -49,7 +50,7 @@ struct Family {
 impl Family {
     fn enqueue(&mut self, number: u32, draws: &mut Draws) {
         let entry = &self.entries[number as usize];
-        self.queue.push(Reverse((entry.priority(draws).to_bits(), number, entry.version)));
+        self.queue.push(Reverse((entry.priority(self.power, draws).to_bits(), number, entry.version)));
     }
 
     fn share(&self) -> f64 {
@@ -63,10 +64,11 @@ pub struct Lease {
     version: u32,
 }
 
-/// An abstract state, the index of its family, and that family's weight.
+/// An abstract state, the index of its family, and the `Share` of that family.
 pub struct Offer {
     pub family: usize,
     pub weight: f64,
+    pub power: u32,
     pub key: u64,
 }
 
@@ -83,7 +85,7 @@ impl Archive {
         }
         let family = &mut self.families[offer.family];
         let cost = at.steps.len() + FAULT_COST * at.faults;
-        family.weight = offer.weight;
+        (family.weight, family.power) = (offer.weight, offer.power);
         let number = *family.numbers.entry(offer.key).or_insert(family.entries.len() as u32);
         if let Some(entry) = family.entries.get_mut(number as usize) {
             entry.hits = entry.hits.saturating_add(1);
@@ -112,7 +114,7 @@ impl Archive {
             if entry.version != version {
                 continue;
             }
-            let priority = entry.priority(draws);
+            let priority = entry.priority(family.power, draws);
             if family.queue.peek().is_none_or(|next| priority <= OUTDATED * f64::from_bits(next.0 .0)) {
                 return Some((Lease { family: index, number, version }, entry.snapshot.clone()));
             }

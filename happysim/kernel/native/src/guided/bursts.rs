@@ -11,25 +11,25 @@ use super::stepper::{remove_first, Outcome, Position, Setup, Stepper, DROP, DUPL
 use super::Draws;
 use crate::random::Random;
 
-const BURSTS: u32 = 8;
-const LONG_RUN: f64 = 1.0 / 24.0;
+const BURSTS: u32 = 2;
+const LONG_RUN: f64 = 0.06;
 const HOPS_MIN: usize = 2;
 const HOPS_SPREAD: usize = 8;
 const DELIVERIES: usize = 12;
 const DRAIN_STEPS: u32 = 100;
 const FROM_START: f64 = 0.02;
-const RESUME: f64 = 0.5;
+const RESUME: f64 = 0.6;
 const USE_UP: f64 = 0.7;
 const CRASH: f64 = 0.1;
 const PARTITION: f64 = 0.15;
 const UNSEEN_PARTITION: f64 = 0.002;
-const OLD_MESSAGE: f64 = 0.22;
-const BY_KIND: f64 = 0.3;
-const DEPTH_FIRST: f64 = 0.4;
-const SAME_GROUP: f64 = 0.2;
+const OLD_MESSAGE: f64 = 0.18;
+const BY_KIND: f64 = 0.5;
+const DEPTH_FIRST: f64 = 0.5;
+const SAME_GROUP: f64 = 0.3;
 const EVERYONE: f64 = 0.1;
-const MAJORITY: f64 = 0.6;
-const ONE_OTHER: f64 = 0.15;
+const MAJORITY: f64 = 0.65;
+const ONE_OTHER: f64 = 0.1;
 const MEMBER: f64 = 0.6;
 const REGROUP: f64 = 0.3;
 const PROBE: f64 = 0.6;
@@ -113,7 +113,7 @@ impl GuidedRuns {
         self.group = vec![false; self.setup.slots];
         self.uses_up = self.setup.uses_up && self.draws.chance(USE_UP);
         let mut bursts = BURSTS;
-        while bursts < 16 * BURSTS && self.draws.chance(LONG_RUN) {
+        while bursts < 64 * BURSTS && self.draws.chance(LONG_RUN) {
             bursts *= 4;
         }
         self.resume(py, &snapshot.pending)?;
@@ -168,13 +168,17 @@ impl GuidedRuns {
     }
 
     fn resume(&mut self, py: Python<'_>, pending: &[u32]) -> PyResult<()> {
+        if self.novelty.has_suspects() && self.draws.chance(PROBE) {
+            self.probe(py, self.actor)?;
+        }
         if !pending.is_empty() && self.draws.chance(RESUME) {
             self.begin(self.actor);
             self.route(pending, 0);
             return self.spread(py);
         }
         self.waiting.extend(pending);
-        Ok(())
+        self.hops = 0;
+        self.spread(py)
     }
 
     fn trigger(&mut self, py: Python<'_>) -> PyResult<bool> {

@@ -18,12 +18,16 @@ const SHAPES: usize = 5;
 const PEERS: usize = 6;
 const SUSPECTS: usize = 7;
 const MIXED: usize = 8;
-const PER_LEVEL: usize = 4;
-const WEIGHTS: [f64; 9] = [1.0, 1.5, 1.0, 0.3, 8.0, 1.0, 1.0, 4.0, 1.0];
+const SCENES: usize = 9;
+const PER_LEVEL: usize = 5;
+const WEIGHTS: [f64; 10] = [1.0, 0.7, 1.5, 0.3, 8.0, 1.2, 1.0, 5.0, 1.0, 9.0];
+const POWER: u32 = 3;
+const STEEP_POWER: u32 = 16;
 const LEVEL_SIZES: [usize; 4] = [1, 2, 3, 5];
-const LEVEL_WEIGHTS: [f64; 4] = [1.0, 1.0, 1.0, 0.5];
-const LAST_WEIGHT: f64 = 0.3;
+const LEVEL_WEIGHTS: [f64; 4] = [0.4, 1.0, 1.0, 0.5];
+const LAST_WEIGHT: f64 = 0.15;
 const SUSPECT_LEVELS: [usize; 2] = [1, 2];
+const SCENE_LEVEL: usize = 1;
 const MIXED_LEVELS: [usize; 2] = [0, 1];
 const REVERSAL: u64 = 3;
 const RANKED_UNTIL: u64 = 4096;
@@ -45,11 +49,18 @@ pub struct Step<'a> {
     pub delayed: &'a [u32],
 }
 
+#[derive(Clone, Copy, Default)]
+struct Counts {
+    changes: u64,
+    score: u64,
+    has_fallen: bool,
+}
+
 #[derive(Default)]
 pub struct Novelty {
     shapes: Map<(i64, u32), Arc<Shape>>,
     orders: Map<(u32, u32), u8>,
-    counts: Map<u32, (u64, u64)>,
+    counts: Map<u32, Counts>,
     changes: u64,
     levels: Vec<Arc<[u32]>>,
     suspects: Vec<u32>,
@@ -95,11 +106,7 @@ impl Novelty {
             let mover = step.slot.filter(|_| is_fault || changed.iter().any(|each| level.contains(&each.0)));
             let is_mixed = has_context && MIXED_LEVELS.contains(&index);
             if mover.is_some() || (is_mixed && is_new_context) {
-                let nodes = setup.nodes.iter().map(|&each| self.project(py, stepper, each, &level));
-                let mut nodes = nodes.collect::<PyResult<Vec<_>>>()?;
-                nodes.sort_unstable();
-                nodes.dedup();
-                let shapes = joint(&nodes);
+                let shapes = joint(&self.distinct(py, stepper, &level)?);
                 if is_mixed {
                     self.add(stepper, MIXED, hash_of((shapes, context)), Some(index));
                 }
@@ -110,8 +117,7 @@ impl Novelty {
             }
             if self.has_suspects() && SUSPECT_LEVELS.contains(&index) {
                 let held = if setup.is_duplicating { &stepper.at.flight } else { waiting };
-                let own = held.iter().filter(|each| Some(stepper.messages[each].target) == mover);
-                let messages: Vec<u32> = own.chain(step.delayed).copied().collect();
+                let messages = if mover.is_some() { held } else { step.delayed }.to_vec();
                 self.observe_suspects(py, stepper, &messages, index)?;
             }
         }
@@ -120,12 +126,13 @@ impl Novelty {
 
     fn add(&mut self, stepper: &Stepper, mut family: usize, key: u64, level: Option<usize>) {
         let mut weight = WEIGHTS[family];
+        let power = if family == SUSPECTS || family == SCENES { STEEP_POWER } else { POWER };
         if let Some(level) = level {
             let is_last = 0 < level && level == self.levels.len() - 1;
             weight *= if is_last { LAST_WEIGHT } else { LEVEL_WEIGHTS[level] };
             family += PER_LEVEL * level;
         }
-        self.offers.push(Offer { family, weight, key: hash_of((key, stepper.at.has_crashed)) });
+        self.offers.push(Offer { family, weight, power, key: hash_of((key, stepper.at.has_crashed)) });
     }
 
     fn shape(&mut self, py: Python<'_>, stepper: &Stepper, column: i64, value: u32) -> PyResult<Arc<Shape>> {
@@ -191,12 +198,14 @@ impl Novelty {
         for &(column, value) in changed {
             is_due |= !self.counts.contains_key(&column);
             let is_reversal = self.compare(py, stepper, old.value(column).unwrap_or(value), value)? > LESS;
+            let is_flag = self.shape(py, stepper, column.into(), value)?.1.is_empty();
             let counts = self.counts.entry(column).or_default();
-            *counts = (counts.0 + 1, counts.1 + u64::from(is_reversal));
+            counts.changes += 1;
+            counts.score += if is_reversal && is_flag { REVERSAL } else { 1 };
+            counts.has_fallen |= is_reversal;
         }
         if is_due {
-            let mut scores: Vec<_> =
-                self.counts.iter().map(|(&at, &(n, back))| (n + (REVERSAL - 1) * back, at)).collect();
+            let mut scores: Vec<_> = self.counts.iter().map(|(&column, counts)| (counts.score, column)).collect();
             scores.sort_unstable();
             let sizes = LEVEL_SIZES.into_iter().filter(|&size| size < scores.len()).chain([scores.len()]);
             self.levels = sizes.map(|size| scores[..size].iter().map(|each| each.1).collect()).collect();
@@ -233,6 +242,15 @@ impl Novelty {
         Ok(())
     }
 
+    fn distinct(&mut self, py: Python<'_>, stepper: &mut Stepper, level: &[u32]) -> PyResult<Vec<Shape>> {
+        let setup = stepper.setup.clone();
+        let nodes = setup.nodes.iter().map(|&each| self.project(py, stepper, each, level));
+        let mut nodes = nodes.collect::<PyResult<Vec<_>>>()?;
+        nodes.sort_unstable();
+        nodes.dedup();
+        Ok(nodes)
+    }
+
     fn project(&mut self, py: Python<'_>, stepper: &mut Stepper, slot: usize, level: &[u32]) -> PyResult<Shape> {
         let local = stepper.current(py, slot)?;
         let (mut templates, mut integers) = (Folded::default(), Vec::new());
@@ -251,8 +269,8 @@ impl Novelty {
         let Some(state) = message.sender.filter(|_| self.changes >= CLOCK_KNOWN) else { return Ok(false) };
         let (mut most, mut clock) = (0, None);
         for &(column, value) in &receiver.columns {
-            let (changes, reversals) = self.counts.get(&column).copied().unwrap_or_default();
-            if changes > most && reversals == 0 {
+            let Counts { changes, has_fallen, .. } = self.counts.get(&column).copied().unwrap_or_default();
+            if changes > most && !has_fallen {
                 (most, clock) = (changes, Some((column, value)));
             }
         }
@@ -275,7 +293,12 @@ impl Novelty {
                 let content = (*self.shape(py, stepper, NO_COLUMN, message.value)?).clone();
                 let target = self.project(py, stepper, message.target, &level)?;
                 let source = self.project(py, stepper, message.source, &level)?;
-                self.add(stepper, SUSPECTS, joint(&[target, source, content]), Some(index));
+                let mut shapes = vec![target, source, content];
+                self.add(stepper, SUSPECTS, joint(&shapes), Some(index));
+                if index == SCENE_LEVEL {
+                    shapes.extend(self.distinct(py, stepper, &level)?);
+                    self.add(stepper, SCENES, joint(&shapes), Some(index));
+                }
             }
         }
         Ok(())

@@ -1,0 +1,111 @@
+"""Protocols for the tests of the guided search."""
+
+from happysim import (
+    ClientRequest,
+    Faults,
+    Node,
+    RaftNode,
+    Register,
+    Script,
+    World,
+    Write,
+    action,
+    always,
+    call,
+    duplicating,
+    durable,
+    message,
+    on,
+    ordered,
+    unordered,
+)
+
+NETWORKS = {"unordered": unordered, "ordered": ordered, "duplicating": duplicating}
+
+
+@message
+class Count:
+    value: int
+
+
+class Gossip(Node):
+    """Broadcasts a growing number, and uses every kind of step."""
+
+    seen: int = durable(0)
+    log: list[int] = durable(factory=list)
+    heard: set[str] = set()
+
+    def on_start(self, host):
+        host.set_timer("tick", 1.0)
+
+    @on.timer("tick")
+    def tick(self, host):
+        self.seen += host.choose([1, 2])
+        host.sync()
+        for peer in (*host.peers, self.name):
+            host.send(peer, Count(self.seen))
+        if self.seen < 4:
+            host.set_timer("tick", 1.0)
+
+    @on(Count)
+    def hear(self, host, sender, count):
+        if count.value > self.seen:
+            self.seen, self.log = count.value, [*self.log[-1:], count.value]
+            self.heard.add(sender)
+            host.send(sender, Count(count.value - 1))
+
+    @on(Write)
+    def serve(self, host, sender, write):
+        host.respond(self.seen)
+
+
+def write(server, request):
+    yield call(server, request)
+
+
+def gossip(network="unordered", **faults):
+    nodes = [Gossip(name) for name in "abc"]
+    client = Script("client", write, "a", Write(1))
+    return World.of(*nodes, client, network=NETWORKS[network](), faults=Faults(**faults))
+
+
+class Dial(Node):
+    at: int = 0
+    most: int = 1000
+
+    @action(when=lambda self: self.at < self.most)
+    def turn(self, host):
+        self.at += 1
+
+
+def dials(count=4, most=1000):
+    return World.of(*(Dial(f"d{n}", most=most) for n in range(count)))
+
+
+class CountsOldEntries(RaftNode):
+    """Figure 8 of the Raft paper."""
+
+    def may_commit(self, index):
+        return True
+
+
+def raft(kind=RaftNode, crashes=0):
+    plain = {"no_op": False, "pre_vote": False, "check_quorum": False, "heartbeat_seconds": None}
+    servers = [kind(name, machine=Register(), **plain) for name in ("n1", "n2", "n3")]
+    clients = [Script(f"c{n}", write, f"n{n}", ClientRequest(Write(n))) for n in (1, 2)]
+    return World.of(*servers, *clients, faults=Faults(crashes=crashes))
+
+
+@always(raft)
+def _leader_completeness(world):
+    servers = world.nodes(RaftNode)
+    return all(
+        leader.log.entries[: other.commit_index] == other.log.entries[: other.commit_index]
+        for leader in servers
+        for other in servers
+        if leader.is_leader and leader.current_term >= other.current_term
+    )
+
+
+def leader_completeness(**arguments):
+    return _leader_completeness.over(raft, **arguments)

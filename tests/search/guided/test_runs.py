@@ -1,0 +1,103 @@
+"""Guided runs take the steps that worlds take, and the same ones on both kernels."""
+
+import pytest
+
+from happysim import always, monitor, quiescent, step_always
+from happysim.kernel.switch import VARIABLE
+from happysim.search.guided.episode import Limits, Plan
+from happysim.spec.scenario import Bounds
+from properties.broken import raft as broken_raft
+from tests.search.guided.protocols import NETWORKS, Gossip, gossip, leader_completeness
+from tests.support.kernels import needs_native, one_kernel
+
+FAULTS = {
+    "messages": {"drops": 2, "duplicates": 2, "partitions": 2},
+    "crashes": {"crashes": 2, "partial_sends": 1, "unsynced_loss": True, "down_max": 1},
+    "disks": {"crashes": 3, "wipes": 1, "stales": 1, "lies": 1, "fills": 1},
+}
+
+
+def episode(*properties, seed=1, novelty=None, **bounds):
+    bounds = Bounds(**{"history": True, "uses_up": True, **bounds})
+    plan = Plan(properties[0].scenario.afresh(), properties, bounds, seed, novelty, True)
+    return plan.episode(0, Limits())
+
+
+def schedules(made, count):
+    for _ in range(count):
+        made.run()
+        yield made.model.schedule(made.runs.steps())
+
+
+@pytest.mark.parametrize("network", NETWORKS)
+@pytest.mark.parametrize("faults", FAULTS)
+@one_kernel
+def test_each_run_ends_in_the_state_that_its_steps_reach_in_a_world(network, faults):
+    seen = set()
+
+    def note(world):
+        seen.add((world.digest(), world.history))
+        return True
+
+    made = episode(always(gossip, network=network, **FAULTS[faults])(note))
+    first, budgets = made.search.starts[""], set()
+    for schedule in schedules(made, 250):
+        last = first.after(*schedule)
+        assert (last.digest(), last.history) in seen
+        budgets.update(name for step in schedule for name in step.budgets)
+    declared = {name for name in FAULTS[faults] if name not in ("unsynced_loss", "down_max")}
+    assert budgets >= declared - {"duplicates" if network == "duplicating" else ""}
+
+
+def watching(**arguments):
+    @monitor(gossip, **arguments)
+    class Most:
+        def __init__(self):
+            self.most = 0
+
+        def __call__(self, world, name):
+            self.most = max(self.most, world["a"].seen)
+            return True
+
+    return Most
+
+
+def everything(**arguments):
+    return [
+        always(gossip, **arguments)(lambda world: len(world["a"].heard) < 9),
+        step_always(gossip, **arguments)(lambda _, after: after["b"].seen < 99),
+        quiescent(gossip, **arguments)(lambda world: len(world.history.completed) < 9),
+    ]
+
+
+CASES = {
+    "stale messages": lambda: episode(broken_raft.late_reply_counted, history=False),
+    "raft": lambda: episode(leader_completeness(crashes=1), uses_up=False, seed=2**70),
+    "monitor": lambda: episode(watching(crashes=1)),
+    "within": lambda: episode(*everything(), within=lambda world: world["a"].seen < 3),
+    "novelty": lambda: episode(
+        *everything(), novelty=lambda world: sum(each.seen for each in world.nodes(Gossip))
+    ),
+    **{
+        f"{network} {faults}": lambda n=network, f=faults: episode(
+            *everything(network=n, **FAULTS[f])
+        )
+        for network, faults in zip([*NETWORKS, "ordered"], [*FAULTS, "messages"], strict=True)
+    },
+}
+
+
+@needs_native
+@pytest.mark.parametrize("case", CASES)
+@one_kernel
+def test_both_kernels_make_the_same_runs(monkeypatch, case):
+    def runs():
+        made = CASES[case]()
+        count = 150 if case in ("stale messages", "raft") else 40
+        return [(each, made.runs.counts()) for each in schedules(made, count)], type(made.runs)
+
+    native, kind = runs()
+    monkeypatch.setenv(VARIABLE, "reference")
+    reference, other = runs()
+    assert kind is not other
+    assert reference == native

@@ -1,0 +1,217 @@
+"""`guided()`, on its own and in the portfolio."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from benchmarks.deep_bugs import BUGS
+from happysim import (
+    DeterminismError,
+    Node,
+    PropertyError,
+    ScenarioError,
+    World,
+    action,
+    always,
+    check,
+    durable,
+    explore,
+    guided,
+    monitor,
+    reachable,
+    replay,
+    shrink,
+)
+from happysim.search.guided import episode, sampler
+from happysim.search.liveness import graph_search
+from happysim.search.strategies.portfolio import Portfolio
+from tests.external.support import election, one_wins
+from tests.search.guided.protocols import (
+    CountsOldEntries,
+    Dial,
+    dials,
+    gossip,
+    leader_completeness,
+)
+from tests.support.kernels import needs_native, one_kernel
+
+pytestmark = one_kernel
+
+
+def below(limit, **arguments):
+    return always(dials, **arguments)(lambda world: world["d0"].at < limit)
+
+
+def outcome(*properties, **options):
+    report = explore(properties[0].scenario, *properties, **options)
+    verdicts = [(str(v), v.notes, getattr(v, "schedule", None)) for v in report.verdicts.values()]
+    return verdicts, report.worlds, report.steps, report.depth, report.stopped, report.runs
+
+
+@pytest.fixture
+def short_episodes(monkeypatch):
+    monkeypatch.setattr(episode, "_STEPS_MAX", 400)
+    monkeypatch.setattr(sampler, "_STEPS_BEFORE_WORKERS", 100)
+
+
+@needs_native
+def test_the_default_finds_figure_8_from_the_initial_state():
+    prop = leader_completeness(kind=CountsOldEntries)
+    verdict = check(prop, max_worlds=400_000)
+    assert verdict.notes[0].startswith("found in guided run ")
+    assert check(prop, by=replay(verdict.schedule)).broken
+
+
+@pytest.mark.parametrize(
+    "name", ["abd.no_write_back", "chain.resends_only_unacked", "shards.late_discard"]
+)
+def test_it_checks_histories_and_quiescent_states(name):
+    verdict = check(BUGS[name], by=guided(workers=1), max_worlds=100_000)
+    assert check(BUGS[name], by=replay(verdict.schedule)).broken
+
+
+def test_a_bug_at_a_high_count_is_reached_and_shrinks():
+    assert len(shrink(check(below(60), by=guided()), prove_worlds=0).schedule) == 60
+
+
+def test_a_partition_is_placed_where_a_property_needs_it():
+    @reachable(gossip, partitions=1)
+    def cut_off_with_news(world):
+        return world["c"].log == [2, 4] and not world["b"].seen and world.partition == "b | a c"
+
+    assert check(cut_off_with_news, by=guided(runs=5000)).holds
+
+
+def test_runs_keep_to_the_state_constraint():
+    verdict = check(below(5), by=guided(), within=lambda world: world["d0"].at < 5, max_worlds=3000)
+    assert verdict.unknown
+    assert "no initial state" in str(check(below(5), by=guided(), within=lambda world: False))
+
+
+def test_a_property_may_begin_to_read_messages_or_the_history_late():
+    crowded = always(gossip)(lambda world: world["a"].seen < 4 or len(world.in_flight) < 6)
+    answered = always(gossip)(lambda world: world["a"].seen < 4 or not world.history.completed)
+    for prop in crowded, answered:
+        assert check(prop, by=replay(check(prop, by=guided()).schedule)).broken
+
+
+def turns_in_a_row(limit):
+    @monitor(dials)
+    class Impatient:
+        def __init__(self):
+            self.turns = 0
+
+        def __call__(self, world, name):
+            self.turns = self.turns + 1 if name == "d0" else 0
+            return self.turns < limit
+
+    return Impatient
+
+
+def test_a_monitor_guides_the_runs(monkeypatch):
+    # A random run turns one of four dials 25 times in a row with a probability of 1e-15.
+    assert check(turns_in_a_row(25), by=guided()).broken
+    monkeypatch.setattr(graph_search, "HEAD_START", 200)
+    monkeypatch.setattr(graph_search, "_WORK_A_STATE", 5000)
+    assert "guided run" in check(turns_in_a_row(25), max_worlds=2000).notes[0]
+
+
+class Safe(Node):
+    """Opens after a code of 12 digits, which leaves no trace in what the property reads."""
+
+    is_open: bool = False
+    entered: int = 0
+    serial: int = durable(0)
+
+    @action
+    def press(self, host):
+        is_right = host.choose(range(6)) == self.entered % 6
+        self.entered = self.entered + 1 if is_right else 0
+        self.is_open = self.entered == 12
+
+
+def test_the_users_novelty_leads_where_the_default_sees_nothing():
+    prop = always(World.of(Safe("safe")))(lambda world: not world["safe"].is_open)
+    assert check(prop, by=guided(runs=3000)).unknown
+    assert check(prop, by=guided(runs=3000, novelty=lambda world: world["safe"].entered)).broken
+
+
+@pytest.mark.parametrize(
+    ("novelty", "message"),
+    [(lambda world: 1 / 0, "novelty raised ZeroDivisionError"), (lambda world: print, "a tuple")],
+)
+def test_a_faulty_novelty_is_an_error(novelty, message):
+    with pytest.raises(PropertyError, match=message):
+        check(below(5), by=guided(novelty=novelty))
+
+
+@pytest.mark.parametrize("bad", [{"seed": "1"}, {"runs": 0}, {"workers": 0}, {"novelty": 3}])
+def test_bad_arguments_are_rejected(bad):
+    with pytest.raises(ScenarioError, match=rf"guided\({next(iter(bad))}="):
+        guided(**bad)
+
+
+def test_unknown_says_whether_new_states_were_still_turning_up():
+    endless = explore(dials, prop := below(2000), by=guided(runs=200))
+    assert str(endless[prop]) == (
+        f"Unknown (no violation in 200 guided runs of up to {endless.depth - 1} steps; "
+        "new states were still turning up)"
+    )
+    assert "no new kind of state in the last 2,000" in str(check(below(9, most=2), by=guided()))
+
+
+@pytest.mark.usefixtures("short_episodes")
+@pytest.mark.parametrize("limits", [{"max_worlds": 1500}, {"max_worlds": 800}, {"runs": 150}])
+def test_no_result_depends_on_the_workers(limits):
+    properties, runs = (below(9), below(2000)), limits.get("runs")
+    bounds = {"max_worlds": limits.get("max_worlds")}
+    alone = outcome(*properties, by=guided(runs=runs, workers=1), **bounds)
+    assert (alone[1] if runs is None else alone[-1]) == next(iter(limits.values()))
+    assert outcome(*properties, by=guided(runs=runs, workers=3), **bounds) == alone
+    with ThreadPoolExecutor(2) as pool:
+        assert outcome(*properties, by=guided(runs=runs, executor=pool), **bounds) == alone
+
+
+@pytest.mark.usefixtures("short_episodes")
+def test_no_result_of_the_portfolio_depends_on_the_workers():
+    def made(workers):
+        return outcome(
+            below(2000), by=Portfolio(head_start=100, workers=workers), max_worlds=40_000
+        )
+
+    assert made(1) == made(3)
+
+
+def test_episodes_run_on_dask():
+    pytest.importorskip("distributed")
+    from tests.support.dask_cluster import loopback_cluster  # noqa: PLC0415
+
+    prop = below(2000)
+    with loopback_cluster(1) as client:
+        spread = outcome(prop, by=guided(executor=client), max_worlds=20_000)
+    assert spread == outcome(prop, by=guided(workers=1), max_worlds=20_000)
+
+
+@pytest.mark.usefixtures("short_episodes")
+def test_state_outside_the_fields_is_noticed_in_a_worker():
+    kept = []
+
+    class Hoarder(Dial):
+        def turn(self, host):
+            self.at += 1
+            kept.extend([self.at] * (self.at > 12))
+
+    prop = always(World.of(Hoarder("d")))(lambda world: world["d"].at >= 0)
+    with pytest.raises(DeterminismError):
+        check(prop, by=guided(workers=2), max_worlds=3000)
+
+
+def test_coverage_counts_what_the_runs_did():
+    prop = always(gossip, crashes=1)(lambda world: True)
+    report = explore(prop.scenario, prop, by=guided(runs=200), coverage=True)
+    assert not report.coverage.never
+    assert all(report.handlers.values())
+
+
+def test_external_nodes_are_searched():
+    assert check(one_wins.over(election, order="careless"), by=guided(runs=2000)).broken
