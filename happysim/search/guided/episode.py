@@ -28,9 +28,9 @@ from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
 _FACTS_MAX, _STEPS_MAX = 140_000, 4_000_000
 # The work of a handler call and of an evaluation; that of a step is 1.
 _CALL, _CHECK = 4, 2
-# A run's steps beyond so many for each handler call are stale, and count as this much. They are
+# Steps beyond so many for each handler call are stale, and count as this much. They are
 # cheap, but they suggest that an exhaustive search will end, so they should take little from it.
-_STEPS_A_CALL, _STALE_STEP = 12, 64
+_STEPS_A_CALL, _STALE_STEP = 12, 256
 _NO_LIMIT = 1 << 62
 
 
@@ -114,18 +114,16 @@ class Episode:
             self.is_over = True
             return
         before, now = self._counts, self.runs.counts()
-        steps, calls, checks = now[0] - before[0], now[1] - before[1], now[2] - before[2]
-        self._counts = now
-        tally.runs += 1
-        tally.steps, tally.depth = now[0], max(tally.depth, depth)
+        steps, calls, checks, _ = self._counts = now
         stale = max(0, steps - _STEPS_A_CALL * calls)
-        tally.work += steps + _STALE_STEP * stale + _CALL * calls + _CHECK * checks
+        tally.work = max(tally.work, steps + _STALE_STEP * stale + _CALL * calls + _CHECK * checks)
+        tally.runs, tally.steps, tally.depth = tally.runs + 1, steps, max(tally.depth, depth)
         tally.quiet_runs = tally.quiet_runs + 1 if now[1:] == before[1:] else 0
         if len(self.model.found) > len(self.result.hits):
             self._note_hits()
         self.is_over = (
             self.model.is_done
-            or now[1] + now[2] >= _FACTS_MAX
+            or calls + checks >= _FACTS_MAX
             or tally.steps >= min(_STEPS_MAX, limits.steps)
             or tally.runs >= limits.runs
             or tally.quiet_runs >= limits.quiet_runs

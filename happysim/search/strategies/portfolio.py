@@ -20,6 +20,7 @@ from happysim.kernel.contract import Exploration, Plan
 from happysim.search.checkpoint import Checkpoint
 from happysim.search.delegated import also_of_runs
 from happysim.search.exhaustive import BROKEN_OFF, Exhaustive
+from happysim.search.guided.episode import Limits
 from happysim.search.guided.sampler import GuidedSearch, Options
 from happysim.search.judged_search import JudgedSearch
 from happysim.search.programs.rounds import ProgramRounds
@@ -143,7 +144,8 @@ class _Interleaving:
             side.judge = side.judge_of(side.properties)
         # A checkpoint has the steps of the tables in order, and so they must be whole rows.
         has_checkpoints = policy.checkpoint or policy.resume
-        options = Options(policy.seed, workers=policy.workers, tick=self.tick)
+        limits = Limits(steps=self.search.bounds.max_worlds or Limits().steps)
+        options = Options(policy.seed, limits=limits, workers=policy.workers, tick=self.tick)
         return GuidedSearch(side, options, None if has_checkpoints else side.judge)
 
     def tick(self, _: object = None) -> None:

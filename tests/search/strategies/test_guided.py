@@ -112,7 +112,7 @@ def test_a_monitor_guides_the_runs(monkeypatch):
     # A random run turns one of four dials 25 times in a row with a probability of 1e-15.
     assert check(turns_in_a_row(25), by=guided()).broken
     monkeypatch.setattr(graph_search, "HEAD_START", 200)
-    monkeypatch.setattr(graph_search, "_WORK_A_STATE", 5000)
+    monkeypatch.setattr(graph_search, "_WORK_A_STATE", 20_000)
     assert "guided run" in check(turns_in_a_row(25), max_worlds=2000).notes[0]
 
 
@@ -214,4 +214,4 @@ def test_coverage_counts_what_the_runs_did():
 
 
 def test_external_nodes_are_searched():
-    assert check(one_wins.over(election, order="careless"), by=guided(runs=2000)).broken
+    assert check(one_wins.over(election, order="hasty"), by=guided(runs=2000)).broken
