@@ -27,7 +27,7 @@ from happysim.worlds.world_parts import IgnoredNotUsedUp
 # Parts that say what is in flight.
 _IN_FLIGHT = frozenset({"inbox", "all"})
 Asked = Remembered | Invariant
-_OF_WORLDS = (Sort.ALWAYS, Sort.REACHABLE, Sort.LINEARIZABLE, Sort.CONSISTENT, Sort.ISOLATED)
+OF_WORLDS = (Sort.ALWAYS, Sort.REACHABLE, Sort.LINEARIZABLE, Sort.CONSISTENT, Sort.ISOLATED)
 
 
 @dataclass(frozen=True)
@@ -66,7 +66,7 @@ class PropertyJudge:
         self.properties = list(properties)
         self.findings: dict[Property, Finding] = {}
         self.raised_property = next((p for p in properties if p.sort is Sort.NO_RAISE), None)
-        self._of_worlds = self._open(properties, *_OF_WORLDS)
+        self._of_worlds = self._open(properties, *OF_WORLDS)
         self._of_steps = self._open(properties, Sort.STEP_ALWAYS)
         ends = self._open(properties, Sort.QUIESCENT)
         self._of_ends = [each for each in ends if not each[0].is_of_deadlock]

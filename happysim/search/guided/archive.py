@@ -4,12 +4,13 @@ There is one *family* for each abstraction, and in it one *entry* for each abstr
 keeps the cheapest concrete state seen. A restart draws a family first, so a coarse abstraction with
 few entries gets as much attention as a fine one with thousands.
 
-Only additions, multiplications and divisions of floats are used, because they give the same bits
-on every machine.
+Only basic arithmetic and square roots of floats are used, because they give the same bits on every
+machine.
 """
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass, field
 from heapq import heappop, heappush
@@ -21,9 +22,10 @@ from happysim.search.guided.stepper import Position
 _FAULT_COST = 3
 # An entry is used in inverse proportion to a power of 1 + cost / _COST_SCALE.
 _COST_SCALE = 50
-# Seeing an abstract state again counts as this share of a restart from it.
-_HIT = 0.2
-# So does a restart that has led to something new.
+# The square root of how often an abstract state was seen counts as so many restarts from it. A full
+# count would starve the common states through which every deep run has to pass.
+_HIT = 1.0
+# A restart that has led to something new counts as this share of one.
 _FRUITFUL_USE = 0.6
 # A family with fewer entries is drawn less often.
 _FULL_FAMILY = 40
@@ -32,10 +34,14 @@ _OUTDATED = 2.3
 
 
 class Share(NamedTuple):
-    """How often a family is drawn, and by which `power` it prefers cheap entries."""
+    """How often a family is drawn, and by which `power` it prefers cheap entries.
+
+    If the `columns` of its abstraction change, the family starts over.
+    """
 
     weight: float = 0.0
     power: int = 0
+    columns: frozenset[int] = frozenset()
 
 
 class Snapshot(NamedTuple):
@@ -74,12 +80,13 @@ class Lease(NamedTuple):
     """An entry that is out of its queue while a run restarts from it."""
 
     family: int
+    columns: frozenset[int]
     number: int
     version: int
 
 
 class Archive:
-    """`size` is the number of entries."""
+    """`size` is the number of entries that were ever added."""
 
     def __init__(self, draw: Callable[[], float]) -> None:
         self._draw = draw
@@ -92,6 +99,8 @@ class Archive:
         """Archive `at`, by calling `save`, if `key` is new in this family or was more costly."""
         while len(self._families) <= index:
             self._families.append(_Family())
+        if self._families[index].share.columns != share.columns:
+            self._families[index] = _Family()
         family, cost = self._families[index], len(at.steps) + _FAULT_COST * at.faults
         family.share = share
         number = family.numbers.setdefault(key, len(family.entries))
@@ -125,13 +134,15 @@ class Archive:
                 continue
             priority = self._priority(family, entry)
             if not family.queue or priority <= _OUTDATED * family.queue[0][0]:
-                return Lease(index, number, version), entry.snapshot
+                return Lease(index, family.share.columns, number, version), entry.snapshot
             heappush(family.queue, (priority, number, version))
         return None
 
     def release(self, lease: Lease, was_fruitful: bool) -> None:
         """Count a use of a borrowed entry, and put it back in its queue."""
         family = self._families[lease.family]
+        if family.share.columns != lease.columns or lease.number >= len(family.entries):
+            return
         entry = family.entries[lease.number]
         if entry.version == lease.version:
             entry.uses += _FRUITFUL_USE if was_fruitful else 1.0
@@ -143,7 +154,7 @@ class Archive:
 
     def _priority(self, family: _Family, entry: Entry) -> float:
         depth = 1.0 + entry.cost / _COST_SCALE
-        wear = 1.0 + entry.uses + _HIT * entry.hits
+        wear = 1.0 + entry.uses + _HIT * math.sqrt(entry.hits)
         priority = wear * (1.0 + self._draw())
         for _ in range(family.share.power):
             priority *= depth

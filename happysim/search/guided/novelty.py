@@ -130,11 +130,12 @@ class Novelty:
     def _add(self, family: int, key: Hashable, level: int = -1) -> None:
         weight = _WEIGHTS[family]
         power = _STEEP_POWER if family in (_SUSPECTS, _SCENES) else _POWER
+        columns = self._levels[level] if level >= 0 else frozenset[int]()
         if level >= 0:
             is_last = 0 < level == len(self._levels) - 1
             weight *= _LAST_WEIGHT if is_last else _LEVEL_WEIGHTS[level]
             family += _PER_LEVEL * level
-        self._offer(family, Share(weight, power), (key, self.stepper.at.has_crashed))
+        self._offer(family, Share(weight, power, columns), (key, self.stepper.at.has_crashed))
 
     # -- a node that has changed -----------------------------------------------------------------
 

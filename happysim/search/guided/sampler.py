@@ -132,7 +132,11 @@ class GuidedSearch:
 
     def run(self) -> Iterator[None]:
         """Search until a limit is reached or all is found, and yield whenever `found` may grow."""
-        yield from self._advance_first(lambda tally: tally.steps < _STEPS_BEFORE_WORKERS)
+        yield from self._advance_first(
+            lambda tally: (
+                tally.steps < _STEPS_BEFORE_WORKERS and time.perf_counter() < self.deadline
+            )
+        )
         if self._first is not None and self._first.is_over:
             self._take(self._first.audited())
         if not self._is_over:

@@ -96,7 +96,7 @@ class GraphSearch:
                 if judged_at == _FIRST_JUDGED:
                     self._look_for_piles()
                 judged_at *= _GROWTH
-            if self.guided is not None and graph.expanded > self.mark and done.waiting:
+            if self.guided is not None and graph.worlds > self.mark and done.waiting:
                 self._run_guided()
 
     def _run_guided(self) -> None:

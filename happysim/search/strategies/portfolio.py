@@ -10,18 +10,20 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
+from itertools import chain
 from typing import Any
 
 from happysim.errors import ScenarioError
-from happysim.kernel.contract import Exploration, Plan
+from happysim.kernel.contract import Exploration, Plan, Search
 from happysim.search.checkpoint import Checkpoint
 from happysim.search.delegated import also_of_runs
 from happysim.search.exhaustive import BROKEN_OFF, Exhaustive
 from happysim.search.guided.episode import Limits
 from happysim.search.guided.sampler import GuidedSearch, Options
+from happysim.search.judge import OF_WORLDS
 from happysim.search.judged_search import JudgedSearch
 from happysim.search.programs.rounds import ProgramRounds
 from happysim.search.runs.mixed_runs import MixedRuns
@@ -39,6 +41,9 @@ from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
 # A search within a state constraint may well end, so guided runs hold back for so many states.
 _BOUNDED_STATES = 1 << 20
+# Guided runs get a turn at these multiples of the head start in visited states. By then at least
+# this fraction of it must be expanded. The count is looked at after every so many expanded states.
+_EARLY_TURNS, _EARLY_MARK, _STATES_A_LOOK = (1, 2, 4), 32, 512
 _RUNS_A_TICK = 16
 
 
@@ -105,7 +110,8 @@ class _Interleaving:
         self.policy, self.search = policy, search
         self.properties = search.properties[:-1]
         self.deadline = search.began + (search.bounds.seconds or math.inf)
-        self.mark = policy.head_start
+        # Of the present turn: the states that are sure to be expanded, and to be visited.
+        self.mark, self.visited = policy.head_start, 0
         # Created at the first mark. If several find a property, the first in the list counts.
         self.samplers: list[Sampler] = []
         self.announced: set[Property] = set()
@@ -116,20 +122,47 @@ class _Interleaving:
         """Alternate between the search and the samplers, until it ends or all is decided."""
         with self.search.start(plan) as search:
             try:
-                while True:
-                    explored = self.explored = search.advance(self.mark + 1)
-                    if explored.expanded <= self.mark or explored.stopped in BROKEN_OFF:
-                        break
+                for shares in chain(self.early_turns(search), self.regular_turns(search)):
                     self.samplers = self.samplers or self.new_samplers()
-                    for sampler, work in zip(self.samplers, self.work_due(), strict=False):
+                    for sampler, work in zip(self.samplers, shares, strict=False):
                         self.take_turn(sampler, work)
                     if not self.undecided():
                         self.is_decided = True
                         break
-                    self.mark += (self.mark + 1) // 2
             except KeyboardInterrupt:
                 self.is_interrupted = True
             return search.finish()
+
+    def early_turns(self, search: Search) -> Iterator[tuple[int, int]]:
+        """Advance `search` to a few numbers of *visited* states, and yield the work due at each.
+
+        With many successors per state, the first mark may be a long way off.
+        """
+        head_start = self.policy.head_start
+        for visited in () if self.search.tables.has_programs else _EARLY_TURNS:
+            self.visited, self.mark = visited * head_start, head_start // _EARLY_MARK
+            wanted = self.mark + 1
+            while True:
+                explored = self.explored = search.advance(wanted)
+                if explored.worlds > self.visited or explored.stopped or not explored.waiting:
+                    break
+                wanted = explored.expanded + _STATES_A_LOOK
+            if explored.worlds <= self.visited or not self.is_past_mark(explored):
+                return
+            yield 0, self.work_due(self.visited // 2)[1]
+
+    def regular_turns(self, search: Search) -> Iterator[tuple[int, int]]:
+        """Advance `search` from mark to mark, and yield the work due at each."""
+        self.visited, self.mark = 0, self.policy.head_start
+        while True:
+            self.explored = search.advance(self.mark + 1)
+            if not self.is_past_mark(self.explored):
+                return
+            yield self.work_due(self.mark)
+            self.mark += (self.mark + 1) // 2
+
+    def is_past_mark(self, explored: Exploration) -> bool:
+        return explored.expanded > self.mark and explored.stopped not in BROKEN_OFF
 
     def new_samplers(self) -> list[Sampler]:
         search = self.search
@@ -166,13 +199,13 @@ class _Interleaving:
         side.needs_all_steps |= bool(self.policy.checkpoint or self.policy.resume)
         return side
 
-    def work_due(self) -> tuple[int, int]:
-        """Return the total work of the random runs and of the guided runs at the mark.
+    def work_due(self, mark: int) -> tuple[int, int]:
+        """Return the total work of the random runs and of the guided runs at `mark`.
 
         Guided runs then take about three quarters of the time, for as long as they keep reaching
         new local states.
         """
-        mark, bounds = self.mark, self.search.bounds
+        bounds = self.search.bounds
         if bounds.max_depth:
             # This search is sure to end, and has no use for the steps beyond its depth.
             return math.ceil(mark / 32), math.ceil(mark / 32)
@@ -203,7 +236,12 @@ class _Interleaving:
     def found_before_mark(self) -> set[Property]:
         """Return the properties that the search has violated or reached before the mark."""
         findings = self.search.judge.findings
-        return {prop for prop, found in findings.items() if found.at < self.mark}
+        checked = max(self.mark, self.visited)
+        return {
+            prop
+            for prop, found in findings.items()
+            if found.at < (checked if prop.sort in OF_WORLDS else self.mark)
+        }
 
     def announce(self, sampler: Sampler) -> None:
         """Pass new verdicts to `progress.found`, unless the search will announce its own."""

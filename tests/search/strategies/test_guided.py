@@ -215,3 +215,20 @@ def test_coverage_counts_what_the_runs_did():
 
 def test_external_nodes_are_searched():
     assert check(one_wins.over(election, order="hasty"), by=guided(runs=2000)).broken
+
+
+def test_the_default_makes_guided_runs_before_it_has_expanded_its_head_start():
+    # 2,000 of these states are visited when about 400 are expanded.
+    report = explore(
+        (prop := below(2000, count=20)).scenario,
+        prop,
+        by=Portfolio(head_start=1000),
+        max_worlds=2000,
+    )
+    assert "guided runs" in str(report[prop])
+
+
+def test_the_time_limit_holds_before_workers_start(monkeypatch):
+    monkeypatch.setattr(sampler, "_STEPS_BEFORE_WORKERS", 10**9)
+    report = explore(dials, below(2000), by=guided(workers=1), seconds=1e-9)
+    assert (report.stopped, report.runs) == ("seconds", 0)

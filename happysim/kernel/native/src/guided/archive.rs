@@ -9,7 +9,7 @@ use super::{Draws, Map};
 
 const FAULT_COST: usize = 3;
 const COST_SCALE: f64 = 50.0;
-const HIT: f64 = 0.2;
+const HIT: f64 = 1.0;
 const FRUITFUL_USE: f64 = 0.6;
 const FULL_FAMILY: usize = 40;
 const OUTDATED: f64 = 2.3;
@@ -32,7 +32,7 @@ struct Entry {
 impl Entry {
     fn priority(&self, power: u32, draws: &mut Draws) -> f64 {
         let depth = 1.0 + self.cost as f64 / COST_SCALE;
-        let wear = 1.0 + self.uses + HIT * f64::from(self.hits);
+        let wear = 1.0 + self.uses + HIT * f64::from(self.hits).sqrt();
         (0..power).fold(wear * (1.0 + draws.unit()), |priority, _| priority * depth)
     }
 }
@@ -41,6 +41,7 @@ impl Entry {
 struct Family {
     weight: f64,
     power: u32,
+    columns: u64,
     numbers: Map<u64, u32>,
     entries: Vec<Entry>,
     /// Positive floats have the order of their bits.
@@ -60,6 +61,7 @@ impl Family {
 
 pub struct Lease {
     family: usize,
+    columns: u64,
     number: u32,
     version: u32,
 }
@@ -69,6 +71,7 @@ pub struct Offer {
     pub family: usize,
     pub weight: f64,
     pub power: u32,
+    pub columns: u64,
     pub key: u64,
 }
 
@@ -85,6 +88,9 @@ impl Archive {
         }
         let family = &mut self.families[offer.family];
         let cost = at.steps.len() + FAULT_COST * at.faults;
+        if family.columns != offer.columns {
+            *family = Family { columns: offer.columns, ..Family::default() };
+        }
         (family.weight, family.power) = (offer.weight, offer.power);
         let number = *family.numbers.entry(offer.key).or_insert(family.entries.len() as u32);
         if let Some(entry) = family.entries.get_mut(number as usize) {
@@ -116,7 +122,10 @@ impl Archive {
             }
             let priority = entry.priority(family.power, draws);
             if family.queue.peek().is_none_or(|next| priority <= OUTDATED * f64::from_bits(next.0 .0)) {
-                return Some((Lease { family: index, number, version }, entry.snapshot.clone()));
+                return Some((
+                    Lease { family: index, columns: family.columns, number, version },
+                    entry.snapshot.clone(),
+                ));
             }
             family.queue.push(Reverse((priority.to_bits(), number, version)));
         }
@@ -125,8 +134,8 @@ impl Archive {
 
     pub fn release(&mut self, lease: &Lease, was_fruitful: bool, draws: &mut Draws) {
         let family = &mut self.families[lease.family];
-        let entry = &mut family.entries[lease.number as usize];
-        if entry.version == lease.version {
+        let Some(entry) = family.entries.get_mut(lease.number as usize) else { return };
+        if family.columns == lease.columns && entry.version == lease.version {
             entry.uses += if was_fruitful { FRUITFUL_USE } else { 1.0 };
             family.enqueue(lease.number, draws);
         }

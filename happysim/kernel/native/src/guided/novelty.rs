@@ -126,13 +126,14 @@ impl Novelty {
 
     fn add(&mut self, stepper: &Stepper, mut family: usize, key: u64, level: Option<usize>) {
         let mut weight = WEIGHTS[family];
+        let columns = level.map_or(0, |at| self.levels[at].iter().fold(0, |sum, each| sum ^ hash_of(each)));
         let power = if family == SUSPECTS || family == SCENES { STEEP_POWER } else { POWER };
         if let Some(level) = level {
             let is_last = 0 < level && level == self.levels.len() - 1;
             weight *= if is_last { LAST_WEIGHT } else { LEVEL_WEIGHTS[level] };
             family += PER_LEVEL * level;
         }
-        self.offers.push(Offer { family, weight, power, key: hash_of((key, stepper.at.has_crashed)) });
+        self.offers.push(Offer { family, weight, power, columns, key: hash_of((key, stepper.at.has_crashed)) });
     }
 
     fn shape(&mut self, py: Python<'_>, stepper: &Stepper, column: i64, value: u32) -> PyResult<Arc<Shape>> {
