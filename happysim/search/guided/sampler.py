@@ -40,7 +40,7 @@ from happysim.spec.verdict import Verdict
 # A search on its own starts workers only after so many steps, about a second at most.
 _STEPS_BEFORE_WORKERS = 15_000
 _ENDLESS = 1 << 30
-# If the last tenth of the runs, or this many, saw nothing new, the search counts as saturated.
+# If the last half of the runs, or this many, saw nothing new, the search counts as saturated.
 _QUIET_RUNS = 1000
 
 
@@ -108,7 +108,7 @@ class GuidedSearch:
     def outlook(self) -> str:
         """Whether more runs are likely to help."""
         tally = self.tally
-        if tally.quiet_runs < max(1, min(_QUIET_RUNS, tally.runs // 10)):
+        if tally.quiet_runs < max(1, min(_QUIET_RUNS, tally.runs // 2)):
             return "new states were still turning up"
         return f"no new kind of state in the last {tally.quiet_runs:,} guided runs"
 

@@ -41,12 +41,15 @@ def test_each_run_ends_in_the_state_that_its_steps_reach_in_a_world(network, fau
 
     made = episode(always(gossip, network=network, **FAULTS[faults])(note))
     first, budgets = made.search.starts[""], set()
-    for schedule in schedules(made, 250):
+    declared = {name for name in FAULTS[faults] if name not in ("unsynced_loss", "down_max")}
+    declared -= {"duplicates"} if network == "duplicating" else set()
+    for count, schedule in enumerate(schedules(made, 5000)):
         last = first.after(*schedule)
         assert (last.digest(), last.history) in seen
         budgets.update(name for step in schedule for name in step.budgets)
-    declared = {name for name in FAULTS[faults] if name not in ("unsynced_loss", "down_max")}
-    assert budgets >= declared - {"duplicates" if network == "duplicating" else ""}
+        if count >= 100 and budgets >= declared:
+            break
+    assert budgets >= declared
 
 
 def watching(**arguments):
