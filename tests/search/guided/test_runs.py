@@ -42,7 +42,8 @@ def test_each_run_ends_in_the_state_that_its_steps_reach_in_a_world(network, fau
     made = episode(always(gossip, network=network, **FAULTS[faults])(note))
     first, budgets = made.search.starts[""], set()
     declared = {name for name in FAULTS[faults] if name not in ("unsynced_loss", "down_max")}
-    declared -= {"duplicates"} if network == "duplicating" else set()
+    # These networks have no step that pays this budget.
+    declared.discard({"duplicating": "duplicates", "ordered": "partial_sends"}.get(network))
     for count, schedule in enumerate(schedules(made, 5000)):
         last = first.after(*schedule)
         assert (last.digest(), last.history) in seen
