@@ -69,8 +69,7 @@ class GuidedSearch:
         self.notes: tuple[str, ...] = ()
         self.handlers: dict[str, bool] = {}
         self.deadline = search.began + (search.bounds.seconds or math.inf)
-        # Coverage is read from the tables. The first episode changes the tables of `search`, so
-        # the others start from a copy that was made before.
+        # Coverage is read from the tables of `search`, so then all episodes use them.
         shares = search.bounds.coverage and judge is not None
         scenario = search.scenario if shares else search.scenario.with_new_tables()
         bounds = replace(search.bounds, by=None, history=search.history, uses_up=search.uses_up)

@@ -3,7 +3,8 @@
 One loop advances the search to a *mark*, a number of expanded states, and then gives the samplers
 the work that is due at that mark. A kernel may overshoot a mark, even to the end of the search. So
 a turn ignores what the search has found beyond its mark, and every mark that the search has passed
-gets its turn. That keeps the results independent of the kernel and of its threads.
+gets its turn. That keeps the results independent of the kernel and of its threads. A few early
+turns come at numbers of visited states instead, by the same rules.
 """
 
 from __future__ import annotations
