@@ -70,7 +70,18 @@ def one_leader(world):
 in_time = one_leader.over(timed)
 """
 NAMES = ("one_leader", "in_time")
-BUILT_IN = ("portfolio", "bfs", "dfs", "smt", "uniform", "pct", "delays", "simulated", "swarm")
+BUILT_IN = (
+    "portfolio",
+    "bfs",
+    "dfs",
+    "smt",
+    "uniform",
+    "pct",
+    "delays",
+    "simulated",
+    "swarm",
+    "guided",
+)
 VALUES = {
     "seed": "2", "runs": "5", "steps": "3", "depth": "1", "until": "8", "calm": "1", "workers": "2",
     "memory": "fingerprint", "reduce": "", "disk": "worlds", "checkpoint": "state",

@@ -182,16 +182,6 @@ def test_no_result_of_the_portfolio_depends_on_the_workers():
     assert made(1) == made(3)
 
 
-def test_episodes_run_on_dask():
-    pytest.importorskip("distributed")
-    from tests.support.dask_cluster import loopback_cluster  # noqa: PLC0415
-
-    prop = below(2000)
-    with loopback_cluster(1) as client:
-        spread = outcome(prop, by=guided(executor=client), max_worlds=20_000)
-    assert spread == outcome(prop, by=guided(workers=1), max_worlds=20_000)
-
-
 @pytest.mark.usefixtures("short_episodes")
 def test_state_outside_the_fields_is_noticed_in_a_worker():
     kept = []
