@@ -39,3 +39,23 @@ def test_a_worker_that_is_killed_changes_no_result(runs, managers, worlds_min):
     assert searched["counts"][0] >= worlds_min
     # Behind the verdict: each manager prepares, is heard and commits, and the coordinator decides.
     assert len(searched["verdicts"][1][1:]) == 3 * managers + 1
+
+
+GUIDED = """
+from happysim import always, check, guided
+from tests.search.guided.protocols import dials
+from tests.support.dask_cluster import loopback_cluster
+
+prop = always(dials)(lambda world: world["d0"].at < 2000)
+with loopback_cluster(1) as client:
+    for by in guided(executor=client), guided(workers=1):
+        print(check(prop, by=by, max_worlds=20_000))
+"""
+
+
+def test_guided_runs_give_the_same_result_on_dask():
+    command, root = [sys.executable, "-c", GUIDED], Path(__file__).parents[2]
+    done = subprocess.run(command, cwd=root, stdout=subprocess.PIPE, check=True, timeout=600)
+    there, here = done.stdout.splitlines()
+    assert there == here
+    assert b"guided runs" in here

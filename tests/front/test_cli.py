@@ -292,7 +292,7 @@ WRONG = {
     "no number": ("check p.py --runs many", r"'many' is not a whole number of at least 1"),
     "no time": ("check p.py --seconds 0", r"'0' is not a positive number"),
     "no seconds": ("check p.py --seconds soon", r"'soon' is not a positive number"),
-    "runs of bfs": ("check p.py --runs 50", r"--runs needs --by delays or guided or pct or simulated"),
+    "runs of bfs": ("check p.py --runs 50", r"--runs needs --by delays or guided or pct"),
     "random runs reduced": ("check p.py --by uniform --reduce",
                             r"--reduce needs --by bfs or dfs; --by uniform takes --seed, "),
     "random runs on disk": ("check p.py --by uniform --disk there",
