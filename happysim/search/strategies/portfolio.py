@@ -41,10 +41,10 @@ from happysim.spec.stopped import STOPPED, stop_in
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
 # A search within a state constraint may well end, so guided runs hold back for so many states.
-_BOUNDED_STATES = 1 << 20
+_BOUNDED_STATES = 1 << 16
 # Guided runs get a turn at these multiples of the head start in visited states. By then at least
-# this fraction of it must be expanded. The count is looked at after every so many expanded states.
-_EARLY_TURNS, _EARLY_MARK, _STATES_A_LOOK = (1, 2, 4), 32, 512
+# this fraction of it must be expanded.
+_EARLY_TURNS, _EARLY_MARK = (1, 2, 4), 32
 _RUNS_A_TICK = 16
 
 
@@ -147,7 +147,7 @@ class _Interleaving:
                 explored = self.explored = search.advance(wanted)
                 if explored.worlds > self.visited or explored.stopped or not explored.waiting:
                     break
-                wanted = explored.expanded + _STATES_A_LOOK
+                wanted = explored.expanded + explored.expanded // 2 + 1
             if explored.worlds <= self.visited or not self.is_past_mark(explored):
                 return
             yield 0, self.work_due(self.visited // 2)[1]
@@ -317,7 +317,7 @@ def portfolio(
 
     For the first 32,768 states it is exactly `bfs()`. After that, the runs get a turn whenever the
     search has grown by half. Those of `guided` take most of the time while they keep reaching new
-    local states, and little once they do not. They get less in the first million states of a search
+    local states, and little once they do not. They get less in the first 65,536 states of a search
     with `within`, and little with `max_depth`.
 
     Of the random runs, `delays`, `uniform` and `pct(depth=5)` have equal shares, with runs of 25 to
