@@ -77,7 +77,8 @@ class Guided:
 
     def sampler(self, search: JudgedSearch) -> GuidedSearch:
         """Return guided runs without limits, to alternate with another search on these tables."""
-        return GuidedSearch(search, Options(self.seed), search.judge_of(search.properties))
+        options = Options(self.seed, workers=self.workers)
+        return GuidedSearch(search, options, search.judge_of(search.properties))
 
     def report(self, search: JudgedSearch, progress: Progress | None) -> Report:
         """Make the runs for `search`, and return its report."""

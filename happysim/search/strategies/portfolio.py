@@ -65,7 +65,8 @@ class Portfolio(Bfs):
     @property
     def liveness_search(self) -> LivenessSearch:
         """See `Capabilities`."""
-        return replace(super().liveness_search, runs=uniform(self.seed), monitors=Guided(self.seed))
+        monitors = Guided(self.seed, workers=self.workers)
+        return replace(super().liveness_search, runs=uniform(self.seed), monitors=monitors)
 
     @also_of_runs
     def explore(

@@ -222,3 +222,18 @@ def test_the_time_limit_holds_before_workers_start(monkeypatch):
     monkeypatch.setattr(sampler, "_STEPS_BEFORE_WORKERS", 10**9)
     report = explore(dials, below(2000), by=guided(workers=1), seconds=1e-9)
     assert (report.stopped, report.runs) == ("seconds", 0)
+
+
+def test_the_portfolios_workers_apply_to_monitors_too(monkeypatch):
+    asked = []
+
+    def results(job, count, workers, worthwhile):
+        asked.append(workers)
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(sampler, "results", results)
+    monkeypatch.setattr(episode, "_STEPS_MAX", 20)
+    monkeypatch.setattr(graph_search, "HEAD_START", 200)
+    monkeypatch.setattr(graph_search, "_WORK_A_STATE", 1000)
+    check(turns_in_a_row(99), by=Portfolio(workers=1), max_worlds=2000)
+    assert asked == [1]
