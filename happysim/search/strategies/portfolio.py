@@ -50,7 +50,7 @@ _RUNS_A_TICK = 16
 
 @dataclass(frozen=True)
 class Portfolio(Bfs):
-    """A search with random runs in between; see `portfolio`. To a property of runs it is `Bfs`."""
+    """A search with other runs in between; see `portfolio`. To a property of runs it is `Bfs`."""
 
     seconds: float | None = None
     seed: int = 1
@@ -114,7 +114,7 @@ class _Interleaving:
         self.deadline = search.began + (search.bounds.seconds or math.inf)
         # Of the present turn: the states that are sure to be expanded, and to be visited.
         self.mark, self.visited = policy.head_start, 0
-        # Created at the first mark. If several find a property, the first in the list counts.
+        # Created at the first turn. If several find a property, the first in the list counts.
         self.samplers: list[Sampler] = []
         self.announced: set[Property] = set()
         self.is_decided = self.is_interrupted = False

@@ -200,7 +200,7 @@ impl Paths {
     }
 }
 
-/// Visits worlds until the search ends or pauses, packing them anew where a number outgrows its field.
+/// Visits worlds until the search ends or pauses, repacking them if a number outgrows its field.
 fn drive(search: &mut Search, context: &mut Context, mut worlds: Worlds) -> (Worlds, Result<(), Stop>) {
     loop {
         let ended = with_store!(&mut worlds, store => search.run(context, store));
