@@ -46,6 +46,7 @@ PROTOCOLS = (
 # Modules that are imported by their own path. Each gets a page.
 MODULES = [
     "invariants",
+    "notes",
     "suites",
     "smt.quorums",
     *(f"protocols.{name}" for name in PROTOCOLS.split()),

@@ -54,6 +54,7 @@ ARROWS = {
     # The topic namespaces only re-export.
     "faults": {"sim", "model"},
     "networks": {"model"},
+    "notes": {"model"},
     "objects": {"spec"},
     "front": {
         "front",

@@ -68,7 +68,7 @@ def test_the_package_matches_no_prose() -> None:
         if (name := path.relative_to(PACKAGE).as_posix()) not in FOREIGN
         for line in text_matches(path.read_text(encoding="utf-8"))
     ]
-    assert not found, "carry the fact as a field, as `RaisedReason` and `StopReason` do"
+    assert not found, "carry the fact as a field, as `RaisedReason` and `Note` do"
 
 
 @pytest.mark.parametrize(

@@ -13,13 +13,13 @@ from happysim.content.describe import digest
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
-from happysim.model.unexplored import Unexplored
+from happysim.model.note import unexplored
 from happysim.sandbox.intercept import Reach, Surroundings, here
 from happysim.sandbox.refusal import is_free
 from happysim.sandbox.virtual import FIRST_PID, OUTCOMES_MAX, WALL_START_NS, VirtualSystem
 
 CLOCK_ASSUMED = "the clocks of adopted objects moved only when a handler advanced them"
-CHANCE_ASSUMED = Unexplored("only one outcome was tried for some random draws of adopted objects")
+CHANCE_ASSUMED = unexplored("only one outcome was tried for some random draws of adopted objects")
 PID_ASSUMED = "all adopted objects had the same process id"
 
 

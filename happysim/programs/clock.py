@@ -12,6 +12,7 @@ from functools import cache
 from types import CodeType, FrameType
 from typing import Any
 
+from happysim.model.note import assumption
 from happysim.programs.config import US_PER_S, microseconds, whole_milliseconds, without_ticks
 from happysim.programs.frames import package_of
 from happysim.programs.scheduler import UNSCHEDULED
@@ -93,7 +94,12 @@ class Clock:
             return 0
         if package in ROUGH_READERS:
             self.looks = max(self.looks, ROUGHLY)
-            self._loop.note("clock reads inside frameworks returned the earliest possible time")
+            self._loop.note(
+                assumption(
+                    "clock reads inside frameworks returned the earliest possible time",
+                    "frameworks read the earliest time",
+                )
+            )
             return self._now_us(ROUGHLY)
         if package != "asyncio":
             self.keep_time()
@@ -118,7 +124,12 @@ class Clock:
         self._reads = self._reads + 1 if self.answers else 0
         if self._reads >= self._reads_max and self._loop.scheduler is not UNSCHEDULED:
             self._reads, self._reads_max = 0, _SPIN_READS_AGAIN
-            self._loop.note(f"a loop that polled the clock saw it advance by {_SPIN_S} s at a time")
+            self._loop.note(
+                assumption(
+                    f"a loop that polled the clock saw it advance by {_SPIN_S} s at a time",
+                    "a polled clock jumps",
+                )
+            )
             self._loop.threads.stall(_SPIN_S)
 
     def monotonic(self, caller: FrameType) -> float:

@@ -18,8 +18,8 @@ from typing import Any, NoReturn
 from weakref import ref
 
 from happysim.errors import HappysimError
+from happysim.model.note import Note, NoteKind, assumption
 from happysim.model.raised import Stack
-from happysim.model.unexplored import Unhandled
 from happysim.programs.blame import own_error, rejection
 from happysim.programs.config import Start
 from happysim.programs.errors import ProgramError, is_assertion
@@ -145,7 +145,12 @@ class Loop(TimedLoop):
 
     def run_in_executor(self, executor: Any, function: Any, *args: Any) -> asyncio.Future[Any]:  # type: ignore[override]
         if type(executor).__module__ == "concurrent.futures.process":
-            self.note(f"the process pool jobs of program {self.start.name} ran in threads")
+            self.note(
+                assumption(
+                    f"the process pool jobs of program {self.start.name} ran in threads",
+                    "process pools run in threads",
+                )
+            )
             executor = None
         if executor is None:
             self._check_default_executor()  # type: ignore[attr-defined]
@@ -225,7 +230,8 @@ class Loop(TimedLoop):
             self.logged.append(logged_stack(message, error, self, task))
             if is_noted:
                 what = f"program {self.start.name} raised {type(error).__name__}"
-                self.note(Unhandled(f"{what} in a task or callback that was never awaited"))
+                text = f"{what} in a task or callback that was never awaited"
+                self.note(Note(NoteKind.UNHANDLED, text))
 
     # -- a loop that a plain function runs -------------------------------------------------------
 

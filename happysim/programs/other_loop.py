@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
+from happysim.model.note import assumption
 from happysim.programs.clock import EXACTLY
 from happysim.programs.heap.fingerprint import tell_by
 from happysim.programs.tasks import Future, Task
@@ -61,8 +62,11 @@ class OtherLoop(asyncio.BaseEventLoop):
 
     def call_at(self, *args: Any, **how: Any) -> Any:  # type: ignore[override]
         self.main.note(
-            "only one order was tried for the timers of additional event loops in program "
-            f"{self.start.name}"
+            assumption(
+                "only one order was tried for the timers of additional event loops in program "
+                f"{self.start.name}",
+                "one order of timers in other loops",
+            )
         )
         return super().call_at(*args, **how)
 

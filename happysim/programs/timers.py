@@ -14,6 +14,7 @@ from contextvars import Context
 from operator import itemgetter
 from typing import Any
 
+from happysim.model.note import assumption
 from happysim.programs.clock import ROUGH_READERS, ROUGHLY, Clock
 from happysim.programs.config import EVERYWHERE, Start, seconds
 from happysim.programs.frames import own_caller, own_frame, package_of
@@ -138,7 +139,12 @@ class TimedLoop(asyncio.BaseEventLoop):
         function = "" if frame is None else frame.f_code.co_name
         longer = slow.get(function, slow.get(EVERYWHERE, 0))
         how = f"up to {seconds(longer)} longer than" if longer else "exactly as long as"
-        self.note(f"sleeps of program {name}{function and f' in {function}'} took {how} requested")
+        self.note(
+            assumption(
+                f"sleeps of program {name}{function and f' in {function}'} took {how} requested",
+                "late sleeps" if longer else "exact sleeps",
+            )
+        )
         return longer
 
     # -- pending events --------------------------------------------------------------------------
@@ -170,7 +176,12 @@ class TimedLoop(asyncio.BaseEventLoop):
         if len(handles) == 1:
             return handles
         if not self.start.reorders_timers or len(handles) > _PERMUTED_MAX:
-            self.note("timers with the same deadline fired in the order in which they were set")
+            self.note(
+                assumption(
+                    "timers with the same deadline fired in the order in which they were set",
+                    "tied timers in order",
+                )
+            )
             return handles
         left = {f"timer {number}": each for number, each in enumerate(handles, 1)}
         found = [left.pop(self.scheduler.choose(tuple(left))) for _ in handles[1:]]

@@ -20,8 +20,8 @@ from happysim.content.freeze import Frozen, freeze
 from happysim.errors import FreezeError, ScenarioError
 from happysim.kernel.memory import machine_mib
 from happysim.model.external_control import children_stopped
+from happysim.model.note import NoteKind
 from happysim.model.program_control import WrongMerge
-from happysim.model.unexplored import Unexplored
 from happysim.sandbox.watchdog import OutOfBudget, Watch
 from happysim.search.covered import coverage_of, handlers_run, tracing_handlers
 from happysim.search.exhaustive import OBJECTS_A_COLLECTION, SHARE_OF_MEMORY
@@ -40,7 +40,6 @@ from happysim.spec.scenario import Bounds, Scenario, scenario_of
 from happysim.spec.stopped import INTERRUPTED, stop_in
 from happysim.spec.suite import Suite
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
-from happysim.spec.witness import Vacuous
 from happysim.worlds.program_forms import confirm
 from happysim.worlds.tables import Tables
 from happysim.worlds.world import World
@@ -92,8 +91,8 @@ def _verdict_in(report: Report, prop: Property) -> Verdict:
         for other, found in report.verdicts.items():
             if other.sort is Sort.NO_RAISE and found.broken:
                 return found
-    notes = (*verdict.notes, *report.notes)
-    gaps = [note for note in notes if isinstance(note, Unexplored | Vacuous)]
+    notes = (*verdict.notes, *report.notes_on(prop))
+    gaps = [note for note in notes if note.kind.is_gap or note.kind is NoteKind.VACUOUS]
     if isinstance(verdict, Holds) and gaps:
         verdict = replace(verdict, assumed=", ".join(filter(None, [verdict.assumed, *gaps])))
     return replace(verdict, notes=notes)

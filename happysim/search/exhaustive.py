@@ -18,6 +18,7 @@ from happysim.kernel.contract import OUTSIDE, Exploration, Numbers, Plan, Search
 from happysim.kernel.memory import machine_mib
 from happysim.kernel.switch import kernel_for
 from happysim.model.choice import Choice
+from happysim.model.note import info
 from happysim.sandbox.watchdog import ended_by_the_watch
 from happysim.search.dead_messages import ReducedModel
 from happysim.search.endless import places_round, way_round
@@ -371,7 +372,7 @@ class Exhaustive(JudgedSearch):
             return Unknown(holds.of, reason=why)
         if holds.of.is_of_deadlock:
             stops = str(holds.of.__doc__) if judged or waiting else "no run ever stops"
-            return replace(holds, notes=(stops,))
+            return replace(holds, notes=(info(stops),))
         if judged:
             worlds = "1 quiescent state was" if judged == 1 else f"{judged:,} quiescent states were"
             notes = [f"{worlds} checked"]
@@ -381,7 +382,9 @@ class Exhaustive(JudgedSearch):
                 notes.append(
                     f"some runs never become quiescent, because they can repeat: {steps}{more}"
                 )
-            return replace(holds, waiting=waiting, endless=tuple(repeated), notes=tuple(notes))
+            return replace(
+                holds, waiting=waiting, endless=tuple(repeated), notes=tuple(map(info, notes))
+            )
         why = "no state is quiescent, so there was nothing to check"
         if waiting:
             why += f"; deadlock in {waiting:,} states: a client waits forever"

@@ -9,14 +9,14 @@ from dataclasses import replace
 
 from happysim.errors import ExternalError, HappysimError
 from happysim.model.external_control import THIS_THREAD, ExternalControl
-from happysim.model.unexplored import Unexplored
+from happysim.model.note import unexplored
 from happysim.sandbox.watchdog import ended_by_the_watch
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stopped import Stop
 from happysim.spec.verdict import Unknown
 
-_KEYS = Unexplored("assuming that the audited state keys are complete")
+_KEYS = unexplored("assuming that the audited state keys are complete")
 _SECONDS_MIN = 5.0
 _AUDIT_INTERRUPTED = Stop("interrupt", after=" during the audit of external nodes").reason
 

@@ -11,6 +11,7 @@ from typing import Any
 
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import BUDGETS
+from happysim.model.note import vacuous
 from happysim.search.judge import Finding, PropertyJudge
 from happysim.spec.assumed import ignored_of_links
 from happysim.spec.kept_outside import check_outside, note_outside
@@ -151,13 +152,15 @@ class JudgedSearch:
             if name == "restarts" and self.tables.faults.fills and not self._fell():
                 continue
             if first[at] and not self.tables.fault_budgets.was_paid(at) and name not in self.hidden:
-                found.append(f"the faults declare {name}, but none ever happened")
+                found.append(vacuous(f"the faults declare {name}, but none ever happened"))
         sorts = {prop.sort for prop in self.properties}
         histories = self.tables.histories.values
         unanswered = not any(each.completed for each in histories)
         for sort in Sort:
             if sort in sorts and sort.is_of_clients and unanswered:
-                found.append(f"no client was ever answered, so any history is {sort.value}")
+                found.append(
+                    vacuous(f"no client was ever answered, so any history is {sort.value}")
+                )
         if not exploration.steps and sorts - {Sort.NO_RAISE}:
-            found.append("there is no step, so only the initial state was checked")
+            found.append(vacuous("there is no step, so only the initial state was checked"))
         return tuple(found)

@@ -6,10 +6,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
+from happysim.model.note import vacuous
 from happysim.spec.policy import Capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
-from happysim.spec.witness import Vacuous, Witness, witnesses_of
+from happysim.spec.witness import Witness, witnesses_of
 from happysim.worlds.world import World
 
 
@@ -40,7 +41,7 @@ class Witnesses:
             not report.complete and any(each.broken for each in verdicts.values())
         )
         warnings = [
-            Vacuous(f"{prop.name} is vacuous: {witness.lack}")
+            vacuous(f"{prop.name} is vacuous: {witness.lack}", witness.lack, prop.name)
             for companion, (prop, witness) in self.companions.items()
             if not (is_cut_short or report[companion].holds or report[prop].broken)
         ]

@@ -14,6 +14,7 @@ from happysim.cluster.runs import results_on
 from happysim.cluster.workers import results
 from happysim.errors import NotReproduced, ScenarioError
 from happysim.model.external_control import children_stopped
+from happysim.model.note import info, vacuous
 from happysim.model.raised import is_deadlock
 from happysim.sandbox.hidden_state import HiddenState
 from happysim.sandbox.watchdog import OutOfBudget, Watch, end_with, ended_by_the_watch
@@ -348,7 +349,7 @@ class _Runs:
         reason = dict(broken).get(prop, reason)  # an error is noted by its text in this process
         of = replace(prop, scenario=self._scenario(knobs).loosened(), case_of=prop)
         drawn = f": {knobs.description}" if knobs.description else ""
-        notes = (f"run {number}, seed {knobs.seed}{drawn}",)
+        notes = (info(f"run {number}, seed {knobs.seed}{drawn}"),)
         schedule = simulation.schedule
         if prop.sort is Sort.QUIESCENT or is_deadlock(reason):
             lost = losses(of.scenario.worlds[start], schedule, simulation.now)
@@ -371,8 +372,8 @@ class _Runs:
         """What was vacuous."""
         if self.broken:
             return ()
-        found = [
-            f"{prop.name} had nothing to check"
+        found: list[str] = [
+            vacuous(f"{prop.name} had nothing to check", "it had nothing to check", prop.name)
             for at, prop in enumerate(self.properties)
             if prop.sort in _WARNED and not self.judged[at] and self.made
         ]
@@ -382,7 +383,7 @@ class _Runs:
             for name in self.aliasing
         ]
         if self.policy.faults and not self.faults:
-            found.append("no fault ever happened, although some were declared")
+            found.append(vacuous("no fault ever happened, although some were declared"))
         return tuple(found)
 
 

@@ -21,6 +21,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from happysim.errors import ScenarioError
+from happysim.model.note import info
 from happysim.search.judge import bound
 from happysim.smt.induction_solver import InductionCounterexample, InductionSolver
 from happysim.smt.local.box import Box, merge_boxes
@@ -98,7 +99,7 @@ class _NotProvedError(Exception):
 
     def __init__(self, reason: str, notes: Sequence[str] = ()) -> None:
         super().__init__(reason)
-        self.notes = tuple(notes)
+        self.notes = tuple(map(info, notes))
 
 
 class _InductionProver:

@@ -12,6 +12,7 @@ from typing import Any
 
 from happysim.errors import ScenarioError
 from happysim.model.external_control import children_stopped
+from happysim.model.note import NoteKind, as_notes
 from happysim.search.external_nodes import audited, external_nodes_used
 from happysim.smt.runs.encoding import CLOCKS
 from happysim.smt.runs.smt_prover import SmtProver
@@ -139,7 +140,8 @@ def prove(prop: Property, **options: float | int | str | bool) -> Verdict:
     assumed = assumption(
         tables.allows, ignored_of_links(tables, [prop]), is_drawn=scenario.is_drawn
     )
-    return replace(verdict, notes=(*verdict.notes, *report.held_fixed, *filter(None, [assumed])))
+    notes = (*verdict.notes, *report.held_fixed, *filter(None, [assumed]))
+    return replace(verdict, notes=as_notes(notes, NoteKind.ASSUMPTION))
 
 
 __all__ = ["Smt", "prove", "smt"]

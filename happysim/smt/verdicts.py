@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from typing import Protocol
 
 from happysim.errors import ScenarioError
+from happysim.model.note import Note
 from happysim.smt.errors import NotCoveredError, TooLargeError
 from happysim.smt.solver import SolverMissingError, load_z3, z3_error
 from happysim.spec.assumed import ignored_of_links
@@ -107,7 +108,7 @@ def report_of(
     )
 
 
-def proved_verdict(prop: Property, bounds: str, notes: tuple[str, ...] = ()) -> Verdict:
+def proved_verdict(prop: Property, bounds: str, notes: tuple[Note, ...] = ()) -> Verdict:
     """The verdict where no run, within bounds, breaks a property, or reaches it."""
     if prop.sort is not Sort.REACHABLE:
         return Holds(prop, bounds=bounds, proved=True, notes=notes)

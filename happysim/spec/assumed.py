@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from itertools import permutations
 
+from happysim.model.note import Note, NoteKind
 from happysim.spec.property import Property, Sort
 from happysim.worlds.tables import Tables
 
@@ -16,7 +17,8 @@ def assumption(
     assumed = [f"no handler depends on {' or '.join(allows)}"] if allows else []
     assumed += [f"no link {does} a message" for does in links]
     assumed += ["the scenario's random draws are representative"] * is_drawn
-    return f"assuming that {' and '.join(assumed)}" if assumed else ""
+    text = " and ".join(assumed)
+    return Note(NoteKind.ASSUMPTION, f"assuming that {text}", text) if assumed else ""
 
 
 def ignored_of_links(tables: Tables, properties: Collection[Property]) -> tuple[str, ...]:

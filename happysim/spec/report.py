@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
+from happysim.model.note import Note, NoteKind, as_notes
 from happysim.spec.assumed import assumption
 from happysim.spec.coverage import Coverage
 from happysim.spec.property import Property
@@ -78,9 +79,12 @@ class Report:
     runs: int = 0
     handlers: Mapping[str, bool] = field(default_factory=dict)
     coverage: Coverage | None = None
-    # Of programs: what was not varied. It is said with a verdict, and warns of nothing.
     held_fixed: tuple[str, ...] = ()
     is_simulated: bool = False
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "warnings", as_notes(self.warnings, NoteKind.WARNING))
+        object.__setattr__(self, "held_fixed", as_notes(self.held_fixed, NoteKind.ASSUMPTION))
 
     def __getitem__(self, prop: Property) -> Verdict:
         return self.verdicts[prop]
@@ -105,9 +109,14 @@ class Report:
         return assumption(self.allows, self.links, is_drawn=self.scenario.is_drawn)
 
     @property
-    def notes(self) -> tuple[str, ...]:
-        """The assumptions and warnings that apply to every verdict."""
-        return tuple(filter(None, (self.assumption, *self.held_fixed, *self.warnings)))
+    def notes(self) -> tuple[Note, ...]:
+        """The assumptions and warnings of all verdicts."""
+        texts = filter(None, (self.assumption, *self.held_fixed, *self.warnings))
+        return as_notes(texts, NoteKind.ASSUMPTION)
+
+    def notes_on(self, prop: Property) -> tuple[Note, ...]:
+        """Return the notes that qualify the verdict on `prop`."""
+        return tuple(note for note in self.notes if note.concerns(prop.name))
 
     @property
     def generated(self) -> int:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from happysim.model.note import Note, NoteKind
+
 # By the value of `Report.stopped`.
 STOPPED = {
     "worlds": "the state budget ran out",
@@ -25,17 +27,10 @@ class Stop:
     advice: str = ""
 
     @property
-    def reason(self) -> StopReason:
-        """The reason of the verdict."""
-        made = StopReason(f"{self.before}{STOPPED[self.cause]}{self.after}{self.advice}")
-        made.stop = self
-        return made
-
-
-class StopReason(str):
-    """The text of a `Stop`, with its fields at hand so that no code has to parse the text."""
-
-    stop: Stop
+    def reason(self) -> Note:
+        """The reason of the verdict. Its `detail` is this stop."""
+        text = f"{self.before}{STOPPED[self.cause]}{self.after}{self.advice}"
+        return Note(NoteKind.STOPPED, text, STOPPED[self.cause], detail=self)
 
 
 INTERRUPTED = Stop("interrupt").reason
@@ -43,7 +38,8 @@ INTERRUPTED = Stop("interrupt").reason
 
 def stop_in(reason: str) -> Stop | None:
     """Return the stop that `reason` describes, or None if it is any other text."""
-    return reason.stop if isinstance(reason, StopReason) else None
+    is_stop = isinstance(reason, Note) and reason.kind is NoteKind.STOPPED
+    return getattr(reason, "detail", None) if is_stop else None
 
 
 def after_runs(result: str, cause: str | None, more: str = "") -> str:

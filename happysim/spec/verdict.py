@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from happysim.model.choice import Choice
-from happysim.model.unexplored import Sampled
+from happysim.model.note import Note, NoteKind, as_notes, kind_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -24,11 +24,15 @@ class Verdict:
 
     Attributes:
         of: The property that was checked.
-        notes: Assumptions and warnings that qualify the result.
+        notes: Assumptions and warnings that qualify the result; see `happysim.notes.Note`.
     """
 
     of: Property
-    notes: tuple[str, ...] = field(default=(), kw_only=True)
+    notes: tuple[Note, ...] = field(default=(), kw_only=True)
+
+    def __post_init__(self) -> None:
+        if self.notes:
+            object.__setattr__(self, "notes", as_notes(self.notes, NoteKind.INFO))
 
     @property
     def holds(self) -> bool:
@@ -193,7 +197,7 @@ class Unknown(Verdict):
     @property
     def is_sampled(self) -> bool:
         """True if every schedule was checked, but only for some values of the random draws."""
-        return isinstance(self.reason, Sampled)
+        return kind_of(self.reason) is NoteKind.SAMPLED
 
     def __str__(self) -> str:
         return f"Unknown ({self.reason})"

@@ -19,10 +19,6 @@ class Witness(NamedTuple):
     lack: str
 
 
-class Vacuous(str):
-    """The warning that an invariant's witness was not reached."""
-
-
 def witnesses_of(function: object) -> tuple[Witness, ...]:
     """Return the witnesses that the function of a property has declared."""
     return getattr(function, "happysim_witnesses", ())

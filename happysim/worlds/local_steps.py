@@ -19,10 +19,10 @@ from happysim.errors import HappysimError, NoClock, ProtocolError
 from happysim.model.choice import BUDGET_OF, Choice, Faults, Kind
 from happysim.model.disk import DiskFault
 from happysim.model.network import Delivery
+from happysim.model.note import joined, unexplored
 from happysim.model.program_control import RunsDiffer
 from happysim.model.raised import Misused
 from happysim.model.script import Operation
-from happysim.model.unexplored import Unexplored, joined
 from happysim.step.guard_error import GuardError
 from happysim.step.interrupted import interrupted
 from happysim.step.local_step import FAILING, UP, Event, NodeState, Outcome
@@ -105,7 +105,7 @@ class LocalSteps:
                 f"crashes inside the first on_start of {', '.join(names)} were not explored, "
                 "because it runs before the initial state; Faults(partial_sends=1) includes them"
             )
-            found.append(Unexplored(text))
+            found.append(unexplored(text))
         return tuple(found)
 
     def _hides_crashes(self, slot: int) -> bool:

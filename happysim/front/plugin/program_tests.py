@@ -27,12 +27,10 @@ from happysim.front.policies import policy_text
 from happysim.front.pytest_plugin import FAILURE, MARK
 from happysim.front.reporting.counterexamples import show
 from happysim.front.reporting.errors_as_text import error_as_text
-from happysim.model.unexplored import Unexplored
+from happysim.model.note import NoteKind
 from happysim.programs.errors import ProgramError
 from happysim.programs.program import Program, program
-from happysim.programs.schedulers.nontermination import NeverEnds
 from happysim.programs.schedulers.single_run import run_programs
-from happysim.programs.states.instance import PytestOutcome
 from happysim.sandbox.watchdog import OutOfBudget, Watch
 from happysim.search.programs.until_raised import until_raised
 from happysim.search.strategies.uniform import uniform
@@ -206,7 +204,7 @@ def _search(search: _Search, main: Callable[[], Any], ends: ExitStack) -> str:
         _raise_if_expected(item, programs, options.get("seconds"))
     _raise_outcome(item, verdict, report)
     if isinstance(verdict, Holds):
-        gaps = [each for each in verdict.notes if isinstance(each, Unexplored)]
+        gaps = [each for each in verdict.notes if each.kind.is_gap]
         return "; ".join(gaps)
     assert isinstance(verdict, Unknown)
     if verdict.is_sampled and ENDED.runs > ended:
@@ -289,8 +287,9 @@ def _raise_outcome(item: pytest.Function, verdict: Verdict, report: Report) -> N
     if report.stopped == "interrupt":
         pytest.exit(f"{item.name}: {verdict}", pytest.ExitCode.INTERRUPTED)
     for note in verdict.notes:
-        if isinstance(note, NeverEnds):
+        if note.kind is NoteKind.NEVER_ENDS:
             _fail(f"{note}\nIf that is intended, write {MARK}(daemon=True)")
     for note in verdict.notes:
-        if isinstance(note, PytestOutcome):
-            getattr(pytest, note.function)(note.reason)
+        if note.kind is NoteKind.PYTEST_OUTCOME:
+            function, reason = note.detail
+            getattr(pytest, function)(reason)

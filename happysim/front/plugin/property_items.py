@@ -25,7 +25,6 @@ from happysim.front.reporting.results import (
     raised_in,
     result_of,
 )
-from happysim.model.unexplored import Unexplored
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Holds
@@ -187,7 +186,7 @@ class PropertyItem(pytest.Function):
         ]
         if note := self._searches.policy_note(self.prop.scenario):
             self.user_properties.append(("policy", note))
-        if gaps := [note for note in report.notes if isinstance(note, Unexplored)]:
+        if gaps := [note for note in report.notes if note.kind.is_gap]:
             self.user_properties.append(("unexplored", f"{report.scenario}: {'; '.join(gaps)}"))
         for warning in report.warnings:
             self.add_report_section("call", "vacuous", warning)

@@ -6,8 +6,8 @@ import enum
 from dataclasses import dataclass
 
 from happysim.errors import HappysimError
+from happysim.model.note import NoteKind
 from happysim.model.raised import is_deadlock
-from happysim.model.unexplored import Unexplored, Unhandled
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Unknown, Verdict
@@ -69,7 +69,7 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
         passes = prop.scenario.bounds.unknown_passes and prop.sort is not Sort.REACHABLE
         # A scenario can allow a partial search, but not one that has checked nothing.
         if not passes or report.stopped == "interrupt" or not (report.worlds or report.runs):
-            logged = (note for note in report.held_fixed if isinstance(note, Unhandled))
+            logged = (note for note in report.notes if note.kind is NoteKind.UNHANDLED)
             text = "; ".join((str(verdict), *logged))
             return PropertyResult(prop, verdict, ResultStatus.UNDECIDED, text)
     said = f"{verdict}, {report.assumption}" if report.assumption else str(verdict)
@@ -77,6 +77,6 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
     if report.warnings:
         status = ResultStatus.UNDECIDED if strict else ResultStatus.PASSED
         return PropertyResult(prop, verdict, status, f"{said}, but {report.warnings[0]}")
-    is_partial = strict and any(isinstance(note, Unexplored) for note in report.held_fixed)
+    is_partial = strict and any(note.kind.is_gap for note in report.notes)
     status = ResultStatus.UNDECIDED if is_partial else ResultStatus.PASSED
     return PropertyResult(prop, verdict, status, said)

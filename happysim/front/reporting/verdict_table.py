@@ -12,7 +12,6 @@ from happysim.front.reporting.plain_console import cell
 from happysim.front.reporting.results import PropertyResult, ResultStatus
 from happysim.front.reporting.suite_summary import SAMPLED, SuiteSummary, is_clean_sample
 from happysim.kernel.switch import kernel
-from happysim.model.unexplored import Unexplored
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.verdict import Holds, Unknown
@@ -138,7 +137,7 @@ def _has_warning(result: PropertyResult, report: Report) -> bool:
     verdict = result.verdict
     if not isinstance(verdict, Holds):
         return bool(report.warnings)
-    is_partial = any(isinstance(note, Unexplored) for note in report.held_fixed)
+    is_partial = any(note.kind.is_gap for note in report.notes)
     return bool(report.warnings or is_partial or verdict.waiting or verdict.endless)
 
 

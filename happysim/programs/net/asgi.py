@@ -9,6 +9,7 @@ import asyncio
 from functools import partial
 from typing import Any
 
+from happysim.model.note import assumption
 from happysim.programs.loop import settle
 from happysim.programs.net.asgi_http import Connection, parser
 from happysim.programs.net.asgi_websocket import ASGI, Message
@@ -39,8 +40,11 @@ async def serve(app: Any, shutdown_after: tuple[int, int] | None = None) -> None
     server._start_serving()
     is_endless = shutdown_after is None and not lifespan.task.done()
     loop.note(
-        f"idle connections to app {loop.start.name} did not time out"
-        + ", and it was never shut down (set shutdown_after= to check that)" * is_endless
+        assumption(
+            f"idle connections to app {loop.start.name} did not time out"
+            + ", and it was never shut down (set shutdown_after= to check that)" * is_endless,
+            "no idle timeout" + " or shutdown" * is_endless,
+        )
     )
     signal = loop.create_future()
     if shutdown_after is not None:

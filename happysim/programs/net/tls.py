@@ -10,6 +10,7 @@ import sys
 from contextlib import suppress
 from typing import Any
 
+from happysim.model.note import assumption
 from happysim.programs.net.socket_api import Socket
 from happysim.programs.net.sockets import Network
 from happysim.programs.net.tls_terms import Terms, negotiate
@@ -126,8 +127,11 @@ class _Session:
                 self._push(_SECOND_FLIGHT)
         network.keep("tls offers", offers or None)
         network.loop.note(
-            "TLS did not encrypt the data"
-            + ", and no certificate was checked" * (not self.terms.is_real)
+            assumption(
+                "TLS did not encrypt the data"
+                + ", and no certificate was checked" * (not self.terms.is_real),
+                "no encryption",
+            )
         )
         if self.server_side and self.terms.server_fails_late:
             self._pull(len(_SECOND_FLIGHT))

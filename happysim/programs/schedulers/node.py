@@ -17,8 +17,8 @@ from happysim.errors import HappysimError, ScenarioError
 from happysim.model.choice import BUDGETS, Faults
 from happysim.model.host import Host
 from happysim.model.node import IN_TIME, ONE_NODE, Node, durable, on
+from happysim.model.note import joined
 from happysim.model.program_control import Branched
-from happysim.model.unexplored import joined
 from happysim.programs.blame import own_errors_rejected
 from happysim.programs.config import Start, in_one_world
 from happysim.programs.packets import Packet

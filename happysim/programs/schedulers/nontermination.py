@@ -6,11 +6,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
+from happysim.model.note import Note, NoteKind
 from happysim.programs.config import Start
-
-
-class NeverEnds(str):
-    """The note of a verdict that a program can reach a state from which it never ends."""
 
 
 def unending(
@@ -33,7 +30,8 @@ def unending(
         left = [each for name, each in states.items() if name not in may_end]
         if left and not (start.daemon or start.is_app or (starts[1:] and left[-1].ports)):
             tasks = "; ".join(left[-1].tasks)
-            yield NeverEnds(f"program {start.name} can never terminate from this state: {tasks}")
+            text = f"program {start.name} can never terminate from this state: {tasks}"
+            yield Note(NoteKind.NEVER_ENDS, text)
 
 
 def _leading_to(names: list[str], before: Mapping[str, list[str]]) -> set[str]:

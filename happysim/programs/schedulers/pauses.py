@@ -11,7 +11,7 @@ import math
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
-from happysim.model.unexplored import Unexplored
+from happysim.model.note import assumption, unexplored
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, Start, microseconds, seconds
 from happysim.programs.packets import End, Packet
@@ -261,13 +261,14 @@ class PausingSystem(System):
         found = super().assumptions()
         if "pauses" in self._spent:
             most = self.faults.pause_max
-            found.append(f"pauses lasted up to {seconds(microseconds(most) if most else _HOUR_US)}")
+            longest = seconds(microseconds(most) if most else _HOUR_US)
+            found.append(assumption(f"pauses lasted up to {longest}", f"pauses up to {longest}"))
         if self._was_cut_short:
             text = (
                 f"some pauses ended {pause_limit.TIMERS_MAX} timers after the deadlines that were "
                 "pending when they began; set Faults(pause_max=...) to try longer ones"
             )
-            found.append(Unexplored(text))
+            found.append(unexplored(text))
         return found
 
 

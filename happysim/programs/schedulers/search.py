@@ -9,7 +9,7 @@ from operator import attrgetter
 from typing import Any, NamedTuple
 
 from happysim.model.choice import DISK_BUDGETS
-from happysim.model.unexplored import Unexplored
+from happysim.model.note import assumption, unexplored
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, Start, seconds
 from happysim.programs.errors import ProgramError
@@ -41,6 +41,13 @@ class Reached(NamedTuple):
     options: dict[str, _Option]
     faults: int
     wait: float
+
+
+def _latency_note(names: list[str], least: float, most: float, overlaps: float) -> str:
+    took = seconds(least) + f" to {seconds(most)}" * (least != most)
+    text = f"each packet or job result on its way to program {', '.join(names)} took {took}"
+    at_once = f"; up to {overlaps + 1} arrived at once" * (overlaps != math.inf)
+    return assumption(text + at_once, f"latency {took}")
 
 
 class System(Control):
@@ -194,7 +201,11 @@ class System(Control):
                 raise each.stuck.with_traceback(None)
             if each.is_up and not self._start(name).is_app:
                 self.remarks.fixed.add(
-                    f"program {name} was treated as a server, so waiting forever is not a deadlock"
+                    assumption(
+                        f"program {name} was treated as a server, so waiting forever is not a "
+                        "deadlock",
+                        f"{name} may wait forever",
+                    )
                 )
 
     def _has(self, moment: Moment, budget: str) -> bool:
@@ -211,12 +222,18 @@ class System(Control):
                 yield f"{text}, cut", Change.cut, at
             if not cuts:
                 self.remarks.fixed.add(
-                    "no segment of a stream was split; set program(..., cuts=1) to check partial "
-                    "reads"
+                    assumption(
+                        "no segment of a stream was split; set program(..., cuts=1) to check "
+                        "partial reads",
+                        "no partial reads",
+                    )
                 )
             elif len(packet.data) > CUT_EVERYWHERE_MAX:
                 self.remarks.fixed.add(
-                    "long segments were only split near their ends and in the middle"
+                    assumption(
+                        "long segments were only split near their ends and in the middle",
+                        "few cuts of long segments",
+                    )
                 )
         may_drop = self.faults.may_drop(packet.end.client, packet.end.server)
         if (is_segment or is_datagram) and may_drop and self._has(moment, "drops"):
@@ -263,27 +280,30 @@ class System(Control):
             by_latency.setdefault(
                 (*self._start(name).latency, self._start(name).overlaps), []
             ).append(name)
-        found = [
-            f"each packet or job result on its way to program {', '.join(names)} took "
-            f"{seconds(least)}"
-            + f" to {seconds(most)}" * (least != most)
-            + f"; up to {overlaps + 1} arrived at once" * (overlaps != math.inf)
-            for (least, most, overlaps), names in by_latency.items()
-        ]
+        found: list[str] = [_latency_note(names, *latency) for latency, names in by_latency.items()]
         found += [
-            f"a run ended without waiting for program {name}"
+            assumption(f"a run ended without waiting for program {name}", f"{name} need not end")
             for name in self.states
             if self._start(name).daemon and self._start(name).server is None
         ]
         if "crashes" in self._spent:
-            found.append("programs only crashed while they were waiting")
+            found.append(
+                assumption(
+                    "programs only crashed while they were waiting", "crashes only while waiting"
+                )
+            )
         found += self._unused_budgets()
         for name in self.states:
             start = self._start(name)
             if start.cancels and f"cancels {name}" not in self._spent:
-                found.append(Unexplored(f"program {name} has `cancels`, but no task was cancelled"))
+                found.append(unexplored(f"program {name} has `cancels`, but no task was cancelled"))
             if not start.reorders_timers:
-                found.append(f"timers of program {name} that were due together kept their order")
+                found.append(
+                    assumption(
+                        f"timers of program {name} that were due together kept their order",
+                        "tied timers in order",
+                    )
+                )
         if not (self.mode.sample or self.mode.without):  # Only the full search reports its notes.
             found += unending([*map(self._start, self.states)], self.known, self._steps)
         return [*found, *sorted(self.remarks.fixed), _SHARED]
@@ -291,7 +311,10 @@ class System(Control):
     def _unused_budgets(self) -> list[str]:
         declared = (each for each in _BUDGETS if getattr(self.faults, each))
         return [
-            f"the fault budget allows {each}, but none was injected into a program"
+            assumption(
+                f"the fault budget allows {each}, but none was injected into a program",
+                f"no {each} in programs",
+            )
             for each in declared
             if each not in self._spent
         ]
@@ -302,7 +325,10 @@ class System(Control):
             each.close()
 
 
-_SHARED = "the internal state of the standard library and of frameworks was not compared"
+_SHARED = assumption(
+    "the internal state of the standard library and of frameworks was not compared",
+    "framework internals not compared",
+)
 _BUDGETS = ("crashes", "partitions", "drops", "duplicates", "fills", "pauses", *DISK_BUDGETS)
 _NO_FAULTS = frozenset({Change.happen, Change.go_on, Change.start, Change.restart, Change.heal})
 _IS_BUSY, _IS_DONE = attrgetter("is_busy"), attrgetter("is_done")

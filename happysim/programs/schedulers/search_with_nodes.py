@@ -14,8 +14,8 @@ from typing import Any, ClassVar
 from happysim.model.host import Host
 from happysim.model.host_ping import HostPing, HostPong
 from happysim.model.node import on
+from happysim.model.note import assumption, joined
 from happysim.model.script import Response
-from happysim.model.unexplored import joined
 from happysim.programs.blame import own_errors_rejected
 from happysim.programs.net.mail import letter, send_letter
 from happysim.programs.packets import LETTER, Packet
@@ -26,9 +26,10 @@ from happysim.programs.schedulers.search import BEGINS, ENDS, System
 from happysim.programs.schedulers.transition import Change
 from happysim.programs.states.local_state import Local
 
-_UNTIMED = (
+_UNTIMED = assumption(
     "nodes and scripts are untimed, so any timeout may fire while a program waits for one of "
-    "them; deadlocks were checked only in quiescent states"
+    "them; deadlocks were checked only in quiescent states",
+    "untimed nodes",
 )
 # The world counts these.
 _UNCOUNTED = ("partitions", "heals")
@@ -72,7 +73,11 @@ class JointSystem(System):
         for name, each in zip(self.states, moment.programs, strict=True):
             if each.is_up and each.stuck is None and not self._start(name).is_app:
                 self.remarks.fixed.add(
-                    f"program {name} was treated as a server, so waiting forever is not a deadlock"
+                    assumption(
+                        f"program {name} was treated as a server, so waiting forever is not a "
+                        "deadlock",
+                        f"{name} may wait forever",
+                    )
                 )
 
     def assumptions(self) -> list[str]:

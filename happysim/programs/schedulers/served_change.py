@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from happysim.model.unexplored import Unexplored
+from happysim.model.note import assumption, unexplored
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, Start, without_ticks
 from happysim.programs.engine import ServerError
@@ -25,8 +25,11 @@ from happysim.programs.servers.states import ServerStates
 _START = -3
 # The steps of the clocks that programs derive, as `int(time.time())` does.
 _RESOLUTIONS_US = 1000, US_PER_S
-_TICKS = "each reading of a clock took a microsecond, and none came between two in one step"
-_FEW_TIMES = Unexplored(
+_TICKS = assumption(
+    "each reading of a clock took a microsecond, and none came between two in one step",
+    "1 microsecond per clock reading",
+)
+_FEW_TIMES = unexplored(
     "after a pause or a crash, clocks were read at only four times: the earliest, a millisecond "
     "and a second after it, and the latest"
 )

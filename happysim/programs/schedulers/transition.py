@@ -11,8 +11,8 @@ from itertools import count
 from operator import attrgetter
 from typing import Any, Self, TypeVar
 
+from happysim.model.note import assumption, sampled
 from happysim.model.program_control import Variety
-from happysim.model.unexplored import Sampled
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, seconds
 from happysim.programs.net import rules
@@ -364,7 +364,7 @@ class Change(Scheduler):
         number = self.picks.draw(outcomes)
         if self.picks.has_too_many:
             what = f"draws more than {BRANCHES_MAX:,} combinations of values in one step"
-            self._start.remarks.gaps.add(Sampled(f"program {self._start.name} {what}"))
+            self._start.remarks.gaps.add(sampled(f"program {self._start.name} {what}"))
         return number
 
     def seed(self) -> int:
@@ -379,8 +379,11 @@ class Change(Scheduler):
         if is_exact and now != latest:
             kind = "program" if self._start.server is None else "server"
             self._start.remarks.fixed.add(
-                f"clock reads of {kind} {self._start.name} returned the earliest or the latest "
-                "possible time; times in between were not tried"
+                assumption(
+                    f"clock reads of {kind} {self._start.name} returned the earliest or the latest "
+                    "possible time; times in between were not tried",
+                    "earliest or latest clock readings",
+                )
             )
             return self._pick_time(now, latest)
         return now

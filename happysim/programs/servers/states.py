@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from happysim.model.unexplored import Sampled
+from happysim.model.note import NoteKind, kind_of
 from happysim.programs import packets
 from happysim.programs.config import Start, whole_milliseconds
 from happysim.programs.engine import Event
@@ -101,7 +101,7 @@ class ServerStates(States):
         move = self.last = self.machine.step(local.state, given, clock, scheduler.sample)
         for note in move.effect.notes:
             remarks = self.start.remarks
-            (remarks.gaps if isinstance(note, Sampled) else remarks.fixed).add(note)
+            (remarks.gaps if kind_of(note) is NoteKind.SAMPLED else remarks.fixed).add(note)
         if self.taken is not None:
             self.moves.append(move)
         return self._step(local, move.after, replies_of(move), given.event)

@@ -14,6 +14,7 @@ import warnings
 from collections.abc import Callable
 from typing import Any
 
+from happysim.model.note import assumption
 from happysim.programs.frames import is_aside, logged_stack
 from happysim.programs.heap.reachable import is_followed
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
@@ -55,7 +56,9 @@ def _own(around: Around, owner: Any, *names: str) -> None:
 def _listen(around: Around, handler: logging.Handler) -> None:
     if handler not in around.listeners:
         around.listeners.append(handler)
-        around.loop.note("all captured log records have the same timestamp")
+        around.loop.note(
+            assumption("all captured log records have the same timestamp", "one timestamp in logs")
+        )
 
 
 def _is_called_by_author() -> bool:

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
+from happysim.model.note import assumption
 from happysim.programs.frames import is_aside
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
 from happysim.programs.threads.strand import Gone
@@ -27,7 +28,11 @@ class _Callback:
 def _register(around: Around, real: Any, function: Any, /, *args: Any, **how: Any) -> Any:
     if is_aside():
         return real(function, *args, **how)
-    around.loop.note(f"the atexit functions of program {around.loop.start.name} were not run")
+    around.loop.note(
+        assumption(
+            f"the atexit functions of program {around.loop.start.name} were not run", "no atexit"
+        )
+    )
     return function
 
 

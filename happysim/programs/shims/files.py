@@ -20,6 +20,7 @@ from itertools import count
 from typing import Any
 from zlib import crc32
 
+from happysim.model.note import assumption
 from happysim.programs.frames import callers, is_aside, package_of
 from happysim.programs.loop import Loop
 from happysim.programs.shims.database_file import BESIDE, committed
@@ -177,7 +178,12 @@ class Folder:
                     'name its folder, as in program(..., folder="data") or `try --folder data`',
                 )
             if start.names[1:]:
-                self.loop.note(f"other programs did not see the files that {start.name} wrote")
+                self.loop.note(
+                    assumption(
+                        f"other programs did not see the files that {start.name} wrote",
+                        "private files",
+                    )
+                )
         self._scanned = None
         if is_entry:
             real = overlay.own_tree(path)
@@ -189,7 +195,12 @@ class Folder:
         """Return the entries of a folder, in an order that is a choice."""
         found = self.overlay.names(path)
         if len(found) > 1 and not self.order and self.is_data(path) and _may_notice_order():
-            self.loop.note("folders were only listed in ascending and descending order")
+            self.loop.note(
+                assumption(
+                    "folders were only listed in ascending and descending order",
+                    "two orders of folder listings",
+                )
+            )
             self.order = self.loop.scheduler.choose((ASCENDING, DESCENDING))
         return found[::-1] if self.order == DESCENDING else found
 

@@ -11,6 +11,7 @@ from functools import partial, reduce
 from pathlib import Path
 from typing import Any
 
+from happysim.model.note import assumption
 from happysim.programs.frames import is_aside
 from happysim.programs.heap import patches
 from happysim.programs.loop import OWN_LOOP
@@ -61,7 +62,12 @@ def _forget_database(reference: Callable[[], Any]) -> None:
 
 def _no_jitter(around: Around, real: Any, *args: Any) -> Any:
     """A random lifetime for each connection would be a sampled draw, which rules out `Holds`."""
-    around.loop.note("psycopg_pool's lifetimes and retry delays had no random jitter")
+    around.loop.note(
+        assumption(
+            "psycopg_pool's lifetimes and retry delays had no random jitter",
+            "no jitter in psycopg_pool",
+        )
+    )
     return args[-3]
 
 

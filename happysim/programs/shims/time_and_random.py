@@ -10,7 +10,7 @@ from typing import Any, NoReturn
 from weakref import WeakSet
 
 from happysim.errors import DeterminismError
-from happysim.model.unexplored import Sampled
+from happysim.model.note import assumption, sampled
 from happysim.programs.frames import callers, is_aside, own_caller, package_of, place
 from happysim.programs.heap.patches import Patches
 from happysim.programs.heap.reachable import is_followed
@@ -137,7 +137,7 @@ class ProgramSurroundings(VirtualSystem, Surroundings):
         start = self.loop.start
         if not (self.loop.is_over or self.is_replayed):
             at = place(own_caller(start.ownership))
-            start.remarks.gaps.add(Sampled(f"program {start.name} {what} ({at})"))
+            start.remarks.gaps.add(sampled(f"program {start.name} {what} ({at})"))
 
     def serial(self) -> int:
         """See `VirtualSystem`."""
@@ -145,7 +145,12 @@ class ProgramSurroundings(VirtualSystem, Surroundings):
 
     def entropy(self, length: int) -> bytes:
         """Bytes that no program has drawn before: keys and tokens, whose value does not matter."""
-        self.loop.note("UUIDs and tokens were unique, and only one value was tried for each")
+        self.loop.note(
+            assumption(
+                "UUIDs and tokens were unique, and only one value was tried for each",
+                "unique UUIDs",
+            )
+        )
         self.uniques += 1
         drawn = f"{self.loop.start.name} {self.loop.scheduler.boots()} {self.uniques}"
         # Clients of a server often take a token each. Which was first should not separate states.

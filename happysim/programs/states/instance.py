@@ -15,6 +15,7 @@ from itertools import filterfalse, islice
 from typing import Any, TypeVar
 from weakref import WeakValueDictionary
 
+from happysim.model.note import Note, NoteKind, assumption
 from happysim.programs.clock import CLOCK_WORDS
 from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.frames import name_of, own_frame, place, place_of_error, with_traceback
@@ -52,19 +53,6 @@ _SPIN_US = 50_000
 _CLOSINGS_MAX = 64
 # By the name of the exception that pytest raises: the function of pytest that raises it.
 _PYTEST_OUTCOMES = {"Skipped": "skip", "XFailed": "xfail"}
-
-
-class PytestOutcome(str):
-    """The note of a verdict that some run called `pytest.skip` or `pytest.xfail`."""
-
-    function: str
-    reason: str
-
-    @classmethod
-    def of(cls, function: str, reason: str) -> PytestOutcome:
-        made = cls(f"a run was ended by pytest.{function}: {reason}")
-        made.function, made.reason = function, reason
-        return made
 
 
 class Running:
@@ -338,7 +326,12 @@ class Running:
         # A blocked job may be released when the remaining tasks are cancelled, which is not done.
         if jobs and all(each.done() for each in loop.tasks):
             return True
-        loop.note(f"program {self.start.name} ended while one of its threads was still waiting")
+        loop.note(
+            assumption(
+                f"program {self.start.name} ended while one of its threads was still waiting",
+                "a thread may outlive its program",
+            )
+        )
         return False
 
     def error(self) -> Exception | None:
@@ -359,7 +352,8 @@ class Running:
         elif main.done() and not self.has_exited:
             raised = main.exception()
             if hasattr(raised, "pytrace") and (how := _PYTEST_OUTCOMES.get(type(raised).__name__)):
-                loop.note(PytestOutcome.of(how, str(raised)))
+                text = f"a run was ended by pytest.{how}: {raised}"
+                loop.note(Note(NoteKind.PYTEST_OUTCOME, text, detail=(how, str(raised))))
             else:
                 error = error or raised
         return None if error is None else self._placed(error, names.get(id(error), ""))

@@ -10,6 +10,7 @@ from itertools import groupby
 from typing import Any, NamedTuple
 from weakref import ref
 
+from happysim.model.note import assumption
 from happysim.model.raised import Details
 from happysim.programs.errors import StartAgain, Stuck
 from happysim.programs.frames import logged_kinds, own_frame, place
@@ -311,7 +312,9 @@ class Content:
         local.is_done, local.disk = running.is_done, self.disk
         local.details = details_of(loop)
         if loop.hashed > 1 or (self.accidents and self.accidents[0]):
-            loop.note("only one iteration order was tried for sets")
+            loop.note(
+                assumption("only one iteration order was tried for sets", "one order of sets")
+            )
         local.calls = tuple(sorted(running.surroundings.calls))
         local.tasks = tuple(globals_text(self.changes)) if self.changes else ()
         if local.is_done:

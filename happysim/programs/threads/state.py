@@ -6,6 +6,7 @@ import threading
 from functools import partial
 from typing import Any
 
+from happysim.model.note import assumption
 from happysim.programs.heap.fingerprint import Opaque, Walk
 from happysim.programs.threads.locks import Locks, real_items
 from happysim.programs.threads.switching import Threads
@@ -30,8 +31,11 @@ def stack_values(threads: Threads) -> list[Any]:
             # What the builtin holds cannot change until this thread runs again.
             found.append(each.last_step)
             threads.loop.note(
-                f"a thread that paused inside a builtin ({hidden}) was compared by its execution "
-                "history"
+                assumption(
+                    f"a thread that paused inside a builtin ({hidden}) was compared by its "
+                    "execution history",
+                    "some threads compared by history",
+                )
             )
     return found
 

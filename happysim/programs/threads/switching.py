@@ -22,6 +22,7 @@ from itertools import count
 from types import CodeType, FrameType
 from typing import Any, NoReturn
 
+from happysim.model.note import assumption
 from happysim.programs.config import seconds
 from happysim.programs.errors import ProgramError, StartAgain, is_assertion
 from happysim.programs.frames import callers, is_aside, nearest_own, own_caller, package_of, place
@@ -413,9 +414,14 @@ class Threads:
             else "but not between other lines (set preemptions=1 to check that)"
         )
         self.loop.note(
-            f"threads of program {start.name} switched at locks, queues, sleeps, sockets, "
-            f"file operations, SQL statements and calls into the event loop, "
-            f"{lines}"
+            assumption(
+                f"threads of program {start.name} switched at locks, queues, sleeps, sockets, "
+                f"file operations, SQL statements and calls into the event loop, "
+                f"{lines}",
+                f"up to {start.preemptions} preemptions"
+                if start.preemptions
+                else "no preemption between lines",
+            )
         )
 
 

@@ -19,6 +19,7 @@ from happysim.cluster.runs import results_on
 from happysim.cluster.workers import results
 from happysim.errors import NotReproduced
 from happysim.kernel.contract import Exploration
+from happysim.model.note import info
 from happysim.search.guided.checker import Novelty
 from happysim.search.guided.episode import (
     Episode,
@@ -225,7 +226,8 @@ class GuidedSearch:
             if follow(world, hit.schedule, prop).wrong is None:
                 raise NotReproduced.of(prop.name)
         verdict = search.verdict(prop, Finding(0, hit.reason), hit.schedule, start)
-        return replace(verdict, notes=(f"found in guided run {self._finished.runs + hit.run:,}",))
+        how = info(f"found in guided run {self._finished.runs + hit.run:,}")
+        return replace(verdict, notes=(how,))
 
 
 def explored_by(tally: Tally, limits: Limits) -> Exploration:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from happysim.model.note import vacuous
 from happysim.search.exhaustive import NEEDS_END
 from happysim.search.liveness.explorer import PlainExplorer, explorer_of
 from happysim.search.liveness.graph import ASKED, HOT, Path
@@ -201,11 +202,10 @@ class GraphSearch:
         if self.search.found or self.exploration.stopped or not prop.is_of_liveness:
             return []
         if not space.anew:
-            return (
-                []
-                if graph.count(ASKED)
-                else [f"{prop.name} is vacuous: it never had anything to wait for"]
-            )
+            lack = "it never had anything to wait for"
+            note = vacuous(f"{prop.name} is vacuous: {lack}", lack, prop.name)
+            return [] if graph.count(ASKED) else [note]
         if all(space.lacks(state) is None for _, state in self.search.firsts):
-            return [f"{prop.name} is true from the start; use leads_to to check that it recurs"]
+            lack = "true from the start; use leads_to to check that it recurs"
+            return [vacuous(f"{prop.name} is {lack}", lack, prop.name)]
         return []

@@ -13,8 +13,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 
+from happysim.model.note import NoteKind, info, kind_of
 from happysim.model.program_control import Variety
-from happysim.model.unexplored import Sampled
 from happysim.sandbox.watchdog import ended_by_the_watch
 from happysim.search.judge import is_decided
 from happysim.search.judged_search import JudgedSearch, Progress
@@ -201,7 +201,7 @@ class ProgramRounds:
                 key = no_handler_raises(self.scenario)
                 own = replace(own, of=key)
             if isinstance(own, Broken) and runs:
-                own = replace(own, shortest=False, notes=(_NO_SHORTER.format(runs),))
+                own = replace(own, shortest=False, notes=(info(_NO_SHORTER.format(runs)),))
             if not getattr(self.found.get(key), "shortest", False):
                 self.found[key] = own
         return report
@@ -228,7 +228,7 @@ class ProgramRounds:
 
     def _sample(self, steps: int) -> None:
         """Try other values of large draws now, because the search may never end."""
-        if not isinstance(self.tables.gap, Sampled) or self.bounds.samples == 0:
+        if kind_of(self.tables.gap) is not NoteKind.SAMPLED or self.bounds.samples == 0:
             return
         samples = self._samples
         while samples.steps < steps and not self._is_decided and self.left().seconds != _NO_TIME:

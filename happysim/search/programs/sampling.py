@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from happysim.kernel.contract import Exploration
-from happysim.model.unexplored import Sampled
+from happysim.model.note import NoteKind, info, kind_of, sampled
 from happysim.search.judged_search import Progress
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.uniform import uniform
@@ -67,7 +67,7 @@ class Samples:
             if getattr(verdict, "schedule", None) is not None and prop not in self.found:
                 if isinstance(verdict, Broken):
                     verdict = replace(verdict, shortest=False)  # noqa: PLW2901
-                self.found[prop] = replace(verdict, notes=("found by sampling random draws",))
+                self.found[prop] = replace(verdict, notes=(info("found by sampling random draws"),))
         return report.stopped
 
 
@@ -81,7 +81,7 @@ def with_samples(report: Report, bounds: Bounds, progress: Progress | None) -> R
         for prop, verdict in report.verdicts.items()
         if isinstance(verdict, Unknown) and (verdict.is_sampled or is_random)
     ]
-    if not undecided or not isinstance(_gap_of(report), Sampled):
+    if not undecided or kind_of(_gap_of(report)) is not NoteKind.SAMPLED:
         return report
     began = time.perf_counter() - report.seconds
     samples = Samples(report.scenario, undecided, bounds)
@@ -94,7 +94,7 @@ def with_samples(report: Report, bounds: Bounds, progress: Progress | None) -> R
     if stopped == "interrupt" and time.perf_counter() - began >= (bounds.seconds or math.inf):
         stopped = "seconds"
     count = f"{samples.count:,} random sample{'s' * (samples.count != 1)}"
-    reason = Sampled(
+    reason = sampled(
         f"draws were sampled: {samples.tables.gap}; nothing was found with the least, middle and "
         f"greatest values, or in {count}"
     )

@@ -13,6 +13,7 @@ from typing import Any
 
 from happysim.errors import HappysimError
 from happysim.kernel.contract import Exploration
+from happysim.model.note import info
 from happysim.search.judge import Finding
 from happysim.search.judged_search import JudgedSearch
 from happysim.search.runs.random_runs import RandomRuns, Schedules
@@ -157,7 +158,7 @@ class MixedRuns:
 
     def _note(self, prop: Property, verdict: Verdict, way: str) -> None:
         how = f"found in random run {self.runs + 1:,} of the portfolio, by {way}"
-        self.found[prop] = replace(verdict, notes=(how,))
+        self.found[prop] = replace(verdict, notes=(info(how),))
 
 
 def _length(number: int) -> int:

@@ -7,6 +7,7 @@ import time
 from dataclasses import replace
 
 from happysim.errors import ScenarioError
+from happysim.model.note import Note, NoteKind
 from happysim.spec.verdict import Broken
 
 
@@ -39,4 +40,4 @@ class Deadline:
             f"{what} stopped at the time limit of {self._seconds:g} s; "
             "this is the shortest counterexample found so far"
         )
-        return replace(broken, notes=(*broken.notes, note))
+        return replace(broken, notes=(*broken.notes, Note(NoteKind.STOPPED, note)))

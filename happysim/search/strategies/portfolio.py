@@ -19,6 +19,7 @@ from typing import Any
 
 from happysim.errors import ScenarioError
 from happysim.kernel.contract import Exploration, Plan, Search
+from happysim.model.note import info
 from happysim.search.checkpoint import Checkpoint
 from happysim.search.delegated import also_of_runs
 from happysim.search.exhaustive import BROKEN_OFF, Exhaustive
@@ -299,7 +300,7 @@ def _with_what_was_covered(
         drawn = " and ".join(each.summary for each in active)
         covered += f", {'nor do' if is_sought else 'nor in'} {drawn}"
         covered += "".join(f"; {each.outlook}" for each in active if each.outlook)
-    notes = (*verdict.notes, *(note for each in samplers for note in each.notes))
+    notes = (*verdict.notes, *(info(note) for each in samplers for note in each.notes))
     stop = stop_in(verdict.reason)
     if stop is None:
         return replace(verdict, reason=f"{verdict.reason}; {covered}", notes=notes)

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from happysim.model.note import Note, info
 from happysim.search.judge import bound
 from happysim.search.schedule import Run
 from happysim.smt.errors import NotCoveredError, TooLargeError
@@ -83,7 +84,7 @@ class SmtProver:
 
     def _verdict(self, prop: Property, limits: Limits) -> Verdict:
         unknown = ""
-        notes: list[str] = []
+        notes: list[Note] = []
         inside = 0
         for name, start in self.scenario.worlds.items():
             if self.within is not None and self.within(start) is not None:
@@ -91,7 +92,7 @@ class SmtProver:
             inside += 1
             answer = self._answer(name, start, prop, limits)
             self.evaluations += answer.evaluations
-            notes.append(f"{name or 'start'}: {answer.note}")
+            notes.append(info(f"{name or 'start'}: {answer.note}"))
             if answer.run is not None:
                 return self._verdict_on_run(prop, name, answer, answer.run)
             unknown = unknown or answer.unknown
@@ -223,7 +224,7 @@ class SmtProver:
     # -- verdicts --------------------------------------------------------------------------------
 
     def _verdict_on_run(self, prop: Property, name: str, answer: Answer, run: Run) -> Verdict:
-        notes = ("; ".join(filter(None, (answer.note, answer.faults))),)
+        notes = (info("; ".join(filter(None, (answer.note, answer.faults)))),)
         start = name if answer.start is None else answer.start
         if prop.sort is Sort.REACHABLE:
             return Holds(prop, schedule=run.schedule, start=start, notes=notes)
@@ -237,7 +238,7 @@ class SmtProver:
             notes=notes,
         )
 
-    def _verdict_on_proof(self, prop: Property, notes: tuple[str, ...]) -> Verdict:
+    def _verdict_on_proof(self, prop: Property, notes: tuple[Note, ...]) -> Verdict:
         texts = []
         if self.bounds.max_depth is not None:
             texts.append(f"depth {self.bounds.max_depth}")

@@ -7,7 +7,6 @@ import time
 import pytest
 
 from happysim import Faults, World, always, check, explore, program, quiescent
-from happysim.model.unexplored import Unexplored
 
 
 def overtakes(naps):
@@ -65,11 +64,11 @@ def notes_with(faults, *programs):
 @pytest.mark.parametrize(("longest", "shown"), [(None, 3600), (3, 3)])
 def test_the_note_gives_the_longest_pause(longest, shown):
     (note,) = notes_with(Faults(pauses=1, pause_max=longest), naps, naps)
-    assert (note, type(note)) == (f"pauses lasted up to {shown} s", str)
+    assert (note, note.kind.value) == (f"pauses lasted up to {shown} s", "assumption")
 
 
 @pytest.mark.parametrize("pauses", [1, pytest.param(2, marks=pytest.mark.slow)])
 def test_a_pause_is_cut_short_if_another_thread_polls_for_its_end(pauses):
     notes = notes_with(Faults(pauses=pauses), polls)
-    assert ["pause_max" in each for each in notes if isinstance(each, Unexplored)] == [True]
+    assert ["pause_max" in each for each in notes if each.kind.is_gap] == [True]
     assert notes_with(Faults(pauses=1, pause_max=3), polls) == ["pauses lasted up to 3 s"]

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from itertools import groupby
 
-from happysim.model.unexplored import Sampled
+from happysim.model.note import sampled
 from happysim.programs.engine import Event, ServerError
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.packets import End
@@ -41,7 +41,7 @@ _INTERRUPTS_MAX = 4
 _JOINT_BEGIN = "nothing came between a BEGIN that psycopg sent by itself and the next statement"
 _NOTES = {
     bootstrap.UNIQUE: "PostgreSQL's UUIDs were unique, and only one value was tried for each",
-    bootstrap.RANDOM: Sampled("PostgreSQL's random() was called, and only one seed was tried"),
+    bootstrap.RANDOM: sampled("PostgreSQL's random() was called, and only one seed was tried"),
 }
 
 

@@ -13,7 +13,7 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from happysim.model.unexplored import Unexplored
+from happysim.model.note import unexplored
 from happysim.programs.engine import Effect, Event, Handshake, ServerError, Survey
 from happysim.programs.packets import End
 from happysim.programs.servers.process import PrivateServer
@@ -233,7 +233,7 @@ class Redis(RedisProtocol):
                 return
         if source:
             self._output.notes.append(
-                Unexplored(f"not all outcomes of Redis's {source} were tried")
+                unexplored(f"not all outcomes of Redis's {source} were tried")
             )
 
     def _answer(self, end: End, command: Command, script: bytes, reply: Frame) -> None:

@@ -1,0 +1,111 @@
+"""Note: an assumption, a warning or a reason that qualifies a verdict."""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Iterable
+from functools import partial
+from typing import Any
+
+
+class NoteKind(enum.Enum):
+    """What a `Note` says. The value is its name in JSON output."""
+
+    INFO = "info"
+    """How the result was obtained, such as the run that found a counterexample."""
+    ASSUMPTION = "assumption"
+    """Something was held fixed, as the scenario asks. Strict mode accepts it."""
+    APPROXIMATION = "approximation"
+    """A run used emulated behavior that is not known to be exact."""
+    UNEXPLORED = "unexplored"
+    """The search left out behavior that the code can have."""
+    UNHANDLED = "unhandled"
+    """An exception ended a task or a callback, and was only logged."""
+    SAMPLED = "sampled"
+    """A random draw had too many outcomes to try them all."""
+    VACUOUS = "vacuous"
+    """A pass checked less than it seems to: say, a declared fault was never injected."""
+    WARNING = "warning"
+    """Any other reason to distrust a pass."""
+    STOPPED = "stopped"
+    """The search ended early."""
+    NEVER_ENDS = "never_ends"
+    """A program can reach a state from which it never terminates."""
+    PYTEST_OUTCOME = "pytest_outcome"
+    """A run called `pytest.skip` or `pytest.xfail`."""
+
+    @property
+    def is_gap(self) -> bool:
+        """True if the code can do something that the search did not check."""
+        return self in (NoteKind.APPROXIMATION, NoteKind.UNEXPLORED, NoteKind.UNHANDLED)
+
+    @property
+    def fails_strict(self) -> bool:
+        """True if strict mode does not accept a pass with such a note."""
+        return self.is_gap or self in (NoteKind.VACUOUS, NoteKind.WARNING)
+
+
+class Note(str):
+    """An element of `Verdict.notes`: a sentence, with its meaning in fields.
+
+    A note is a `str`, and compares as its sentence. Branch on its fields, because any release may
+    reword the sentence.
+
+    Attributes:
+        kind: What the note says.
+        subject: The name of the only property that it concerns. Empty if it concerns the whole
+            scenario.
+        brief: A few words that stand for the sentence in a list.
+        detail: Data that depends on `kind`, such as the cause of a stop, or None.
+    """
+
+    kind: NoteKind
+    subject: str
+    brief: str
+    detail: Any
+
+    def __new__(
+        cls, kind: NoteKind, text: str, brief: str = "", subject: str = "", detail: Any = None
+    ) -> Note:
+        note = super().__new__(cls, text)
+        note.kind, note.subject, note.detail = kind, subject, detail
+        note.brief = brief or note.text
+        return note
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Note, (self.kind, self.text, self.brief, self.subject, self.detail)
+
+    @property
+    def text(self) -> str:
+        """The sentence, as a plain `str`."""
+        return str.__str__(self)
+
+    def concerns(self, name: str) -> bool:
+        """Return whether this note qualifies the verdict on the property `name`."""
+        return self.subject in ("", name)
+
+
+info = partial(Note, NoteKind.INFO)
+assumption = partial(Note, NoteKind.ASSUMPTION)
+approximation = partial(Note, NoteKind.APPROXIMATION)
+unexplored = partial(Note, NoteKind.UNEXPLORED)
+sampled = partial(Note, NoteKind.SAMPLED)
+vacuous = partial(Note, NoteKind.VACUOUS)
+
+
+def kind_of(text: str) -> NoteKind | None:
+    """Return the kind of `text` if it is a note."""
+    return text.kind if isinstance(text, Note) else None
+
+
+def as_notes(texts: Iterable[str], kind: NoteKind) -> tuple[Note, ...]:
+    """Return `texts` as notes. A plain `str`, as a user's policy may give, is of this `kind`."""
+    return tuple(each if isinstance(each, Note) else Note(kind, each) for each in texts)
+
+
+def joined(gaps: Iterable[str]) -> str:
+    """Join the nonempty `gaps`. The result is a `SAMPLED` note if all of them are."""
+    found = sorted(filter(None, gaps))
+    text = "; ".join(found)
+    is_sampled = found and all(kind_of(each) is NoteKind.SAMPLED for each in found)
+    return sampled(text) if is_sampled else text
