@@ -134,6 +134,11 @@ class Engine(ABC):
         """Return `request` as one line, for traces."""
 
     @classmethod
+    def commands(cls, request: bytes) -> list[str]:
+        """Return each command in `request`, for diagrams. Only long values may be shortened."""
+        return [cls.describe(request)]
+
+    @classmethod
     @abstractmethod
     def describe_reply(cls, reply: bytes) -> str:
         """Return `reply` as one line, for traces."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import datetime as dt
 import re
 import struct
+import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from uuid import UUID  # noqa: TID251 - it only parses
@@ -77,11 +78,11 @@ def _values(row: wire.Row, types: Sequence[int], formats: Sequence[int]) -> Iter
         yield _value(each, types[at] if at < len(types) else 0, at < len(formats) and formats[at])
 
 
-def _sql(data: bytes) -> str:
-    return _cut(" ".join(data.decode(errors="replace").split()), _SQL_MAX).rstrip("; ")
+def _sql(data: bytes, most: int = _SQL_MAX) -> str:
+    return _cut(" ".join(data.decode(errors="replace").split()), most).rstrip("; ")
 
 
-def _statement(sql: bytes) -> str:
+def _statement(sql: bytes, most: int) -> str:
     """Return `sql` without its comments, which on one line would hide the statement."""
     kept, start, at = [], 0, 0
     while token := _TOKEN.search(sql, at):
@@ -95,18 +96,23 @@ def _statement(sql: bytes) -> str:
         if token[0].startswith((b"--", b"/*")):
             kept.append(sql[start : token.start()])
             start = at
-    return _sql(b" ".join([*kept, sql[start:]])) or _sql(sql)
+    return _sql(b" ".join([*kept, sql[start:]]), most) or _sql(sql, most)
 
 
 def of_request(request: bytes) -> str:
     """Return the SQL of `request`, with its parameters."""
+    return "; ".join(statements_of(request, _SQL_MAX))
+
+
+def statements_of(request: bytes, most: int = sys.maxsize) -> list[str]:
+    """Return each statement of `request` with its parameters, both cut to `most` characters."""
     if wire.is_first(request):
-        return "cancel the statement" if request[4:8] == wire.CANCEL_CODE else "connect"
+        return ["cancel the statement" if request[4:8] == wire.CANCEL_CODE else "connect"]
     found = list(wire.messages(request))
     texts, parsed = [], dict[bytes, Parse]()
     for kind, body in found:
         if kind in (wire.QUERY, wire.DEFERRED):
-            texts.append(_statement(body[:-1]) or "ping (an empty query)")
+            texts.append(_statement(body[:-1], most) or "ping (an empty query)")
         elif kind in (wire.PARSE, wire.REMINDER):
             statement = Parse.of(body)
             parsed[statement.name] = statement
@@ -114,13 +120,13 @@ def of_request(request: bytes) -> str:
             name, row, formats = Bind.of(body)
             statement = parsed.get(name, Parse(name, b"EXECUTE " + name))
             values = enumerate(_values(row, statement.types, formats), 1)
-            shown = _cut(", ".join(f"${at} = {each}" for at, each in values), _SQL_MAX)
-            texts.append(_statement(statement.sql) + (shown and f" [{shown}]"))
-    texts = texts or [f"prepare {_statement(each.sql)}" for each in parsed.values()]
+            shown = _cut(", ".join(f"${at} = {each}" for at, each in values), most)
+            texts.append(_statement(statement.sql, most) + (shown and f" [{shown}]"))
+    texts = texts or [f"prepare {_statement(each.sql, most)}" for each in parsed.values()]
     if any(kind == wire.COPY_DONE for kind, _ in found):
         texts.append(f"COPY data, {_copied(found)} bytes")
     others = (_WITHOUT_SQL[kind] for kind, _ in found if kind in _WITHOUT_SQL)
-    return "; ".join(texts) or next(others, "sync")
+    return texts or [next(others, "sync")]
 
 
 def _copied(found: list[wire.Message]) -> int:

@@ -113,6 +113,10 @@ class Postgres(Engine):
         return captions.of_request(request)
 
     @classmethod
+    def commands(cls, request: bytes) -> list[str]:
+        return captions.statements_of(request)
+
+    @classmethod
     def describe_reply(cls, reply: bytes) -> str:
         return captions.of_reply(reply)
 

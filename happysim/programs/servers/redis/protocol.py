@@ -56,6 +56,10 @@ class RedisProtocol(Engine):
         return resp.commands_text(resp.commands_of(request))
 
     @classmethod
+    def commands(cls, request: bytes) -> list[str]:
+        return [" ".join(map(resp.word_text, each)) for each in resp.commands_of(request)]
+
+    @classmethod
     @lru_cache(maxsize=1 << 10)
     def describe_reply(cls, reply: bytes) -> str:
         return resp.reply_text(reply)
