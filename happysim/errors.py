@@ -18,6 +18,10 @@ class FreezeError(ProtocolError):
     """A field or a message holds a value that cannot be copied and compared. See `Node`."""
 
 
+class NothingToChoose(ProtocolError):
+    """`Host.choose` got no options. That disables an action, and is an error in other handlers."""
+
+
 class DeterminismError(ProtocolError):
     """A handler is not deterministic.
 

@@ -13,7 +13,7 @@ from typing import Any, TypeVar, overload
 from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, freeze, freeze_plain
 from happysim.content.stable_set import in_order
-from happysim.errors import DiskFull, NoClock, ProtocolError
+from happysim.errors import DiskFull, NoClock, NothingToChoose, ProtocolError
 from happysim.model.disk import DAMAGED, TORN, BadRecord
 from happysim.model.latency import NS_PER_S
 from happysim.model.message import freeze_message
@@ -350,8 +350,11 @@ class Host:
         A search explores each distinct option as a branch, and a simulation picks one at random.
         This and `random` are the only sources of randomness that a handler may use.
 
+        In an `action`, empty `options` mean that the step cannot be taken, like `\\E x \\in {}` in
+        TLA+. A simulation cannot take back a message, a timer or a sync, so choose before those.
+
         Raises:
-            ProtocolError: If `options` is empty.
+            ProtocolError: If `options` is empty in any other handler.
         """
         kept, frozen = self._distinct(options, self._use("choose"))
         if len(kept) == 1:
@@ -374,9 +377,9 @@ class Host:
         for option in listed(options):
             distinct.setdefault(freeze(option, about), option)
         if not distinct:
-            raise ProtocolError(
-                f"{where}: nothing to choose from; give at least one option, or guard the action "
-                "with @action(when=...) so that it runs only if there is one"
+            raise NothingToChoose(
+                f"{where}: nothing to choose from; give at least one option, because only an "
+                "@action can be disabled"
             )
         return list(distinct.values()), list(distinct)
 

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import dataclasses
 import inspect
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar, TypeVar, dataclass_transform, get_origin, overload
 
 from happysim.content.freeze import freeze, refuse_kind, thaw
 from happysim.errors import ProtocolError
+from happysim.model.actions import Action, declare
 from happysim.model.external_control import ExternalControl
 from happysim.model.foreign import Foreign, unwrapping
 from happysim.model.host_ping import HostPing, HostPong
@@ -178,25 +179,43 @@ on = _On()
 def action(method: _Action, *, when: Guard | None = None) -> _Action: ...
 @overload
 def action(method: None = None, *, when: Guard | None = None) -> Callable[[_Action], _Action]: ...
-def action(method: Any = None, *, when: Guard | None = None) -> Any:
+@overload
+def action(
+    *,
+    over: Iterable[Any] | Callable[[Any], Iterable[Any]],
+    when: Callable[..., object] | None = None,
+) -> Callable[[_F], _F]: ...
+def action(method: Any = None, *, when: Any = None, over: Any = None) -> Any:
     """Mark a method of a node as a guarded action, which can run whenever it is enabled.
 
     An action is a step that a node takes on its own, such as a client's next request. A single node
     with only actions is a plain transition system, like a TLA+ specification::
 
-        class Puzzle(Node):
-            left: int = 3
+        class Pool(Node):
+            jobs: set[int] = {1, 2}
+            busy: dict[str, int | None] = {"a": None, "b": None}
 
-            @action(when=lambda self: self.left > 0)
-            def move(self, host: Host) -> None:
-                self.left -= host.choose([1, 2])
+            @action(over=["a", "b"], when=lambda self, worker: self.busy[worker] is None)
+            def take(self, host: Host, worker: str) -> None:
+                self.busy[worker] = job = host.choose(self.jobs)
+                self.jobs.remove(job)
+
+    An action is disabled if it has nothing to choose from, in `over` or in `Host.choose`. Fairness
+    applies to each value of `over` by itself, and never to the options of `Host.choose`.
 
     Args:
-        method: The method, called as `method(self, host)`. A bare `@action` is always enabled.
+        method: The method, called as `method(self, host)`, followed by the values of `over`.
         when: The guard. It receives the node, and the action is enabled if it returns a true value.
-            It may only read the node's fields.
+            It may only read the node's fields. With `over`, it may also take the values.
+        over: The values of the action's parameter: a collection, or a function that takes the node
+            and returns one. Each is a step of its own, such as `act pool take('a')`, and the method
+            gets a copy of it. If the method has several parameters, each value is a tuple of them.
     """
-    mark: Callable[[Any], Any] = _marker("action", (when,))
+
+    def mark(function: _F) -> _F:
+        declared = declare(getattr(function, "__name__", ""), function, when, over)
+        return _marker("action", (declared,))(function)
+
     return mark if method is None else mark(method)
 
 
@@ -215,7 +234,7 @@ class Handlers:
 
     messages: dict[type, str]
     timers: dict[str, str]
-    actions: dict[str, Callable[[Any], bool] | None]
+    actions: dict[str, Action]
     # A program takes messages as a node does, and calls as a script does.
     is_program: ClassVar[bool] = False
     # An external node accepts messages and sets timers that are not declared here.
@@ -371,6 +390,9 @@ class Node:
         host.send(sender, HostPong(ping.sequence, ping.origin))
 
 
+Node.happysim_family = Node
+
+
 def _own_defaults(cls: type) -> None:
     """Turn a mutable default into one copy a node, as the author means it."""
     inherited = {name for base in cls.__mro__[1:] for name in _declared(base)}
@@ -408,7 +430,7 @@ def _handlers_of(cls: type) -> Handlers:
 
 def _register(found: Handlers, cls: type, name: str, kind: str, what: tuple[Any, ...]) -> None:
     if kind == "action":
-        found.actions[name] = what[0]
+        found.actions[name] = what[0].named(name)
         return
     table: dict[Any, str] = found.messages if kind == "message" else found.timers
     for key in what:

@@ -14,8 +14,9 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from happysim.content.freeze import thaw
-from happysim.errors import DiskFull, HandlerRaised, HappysimError
+from happysim.content.freeze import freeze_attributes, thaw, thaw_attributes
+from happysim.errors import DiskFull, HandlerRaised, HappysimError, NothingToChoose
+from happysim.model.actions import action_name, arguments_of, chose_too_late
 from happysim.model.commands import outcome_observer
 from happysim.model.script import Operation
 from happysim.model.site import Site
@@ -59,6 +60,7 @@ class RealNode:
             raise
         self._timers: dict[str, asyncio.TimerHandle] = {}
         self._actions: dict[str, asyncio.TimerHandle] = {}
+        self._syncs = 0
         self._links: dict[str, Link] = {}
         self._loop = asyncio.get_running_loop()
         self.listener = Listener(setting.wiring, self.name, self._deliver)
@@ -116,9 +118,24 @@ class RealNode:
         data = (thaw(timer.data),) if type(timer) is DataTimer else ()
         self._step(self._site.timers[name_of(timer)], *data)
 
-    def _act(self, name: str) -> None:
-        del self._actions[name]
-        self._step(name)
+    def _act(self, step: str) -> None:
+        del self._actions[step]
+        self._step(action_name(step), *arguments_of(step))
+
+    def _call(self, handler: str, host: RealHost, arguments: tuple[Any, ...]) -> Any:
+        """Call `handler`. If it is an action with nothing to choose from, undo it."""
+        method, names = getattr(self.node, handler), self._kind.happysim_fields
+        if handler not in self._kind.happysim_handlers.actions:
+            return method(host, *arguments)
+        fields, syncs = freeze_attributes(vars(self.node), names), self._syncs
+        try:
+            return method(host, *arguments)
+        except NothingToChoose:
+            if fields is None or syncs != self._syncs:
+                raise chose_too_late(host._where) from None
+        thaw_attributes(vars(self.node), names, fields)
+        host._sends, host._events, host._delays, host._timers = [], (), {}, set(self._timers)
+        return None
 
     def _step(self, handler: str, *arguments: Any, **about: Any) -> None:
         where = self._kind.happysim_where(handler, self.name)
@@ -126,7 +143,7 @@ class RealNode:
         host._on_sync = partial(self._sync, where)
         token = outcome_observer.set(self._replays.note)
         try:
-            result = getattr(self.node, handler)(host, *arguments)
+            result = self._call(handler, host, arguments)
             host._closed = True
             if result is not None:
                 refuse_result(result, where)
@@ -144,6 +161,7 @@ class RealNode:
             outcome_observer.reset(token)
 
     def _sync(self, where: str) -> None:
+        self._syncs += 1
         self._changes.sync(where)
         self._write()
 
@@ -179,10 +197,11 @@ class RealNode:
                 now + CHANCE.uniform(*seconds), self._fire, timer
             )
         self._site.delays.clear()  # it would keep the data of every timer
-        for name, guard in self._kind.happysim_handlers.actions.items():
-            holds = guard is None or guard(self.node)
-            if holds and name not in self._actions:
+        actions = self._kind.happysim_handlers.actions.values()
+        enabled = {step: None for action in actions for step in action.enabled(self.node)}
+        for step in self._actions.keys() - enabled.keys():
+            self._actions.pop(step).cancel()
+        for step in enabled:
+            if step not in self._actions:
                 delay = CHANCE.uniform(0, self._setting.action_seconds)
-                self._actions[name] = self._loop.call_later(delay, self._act, name)
-            elif not holds and name in self._actions:
-                self._actions.pop(name).cancel()
+                self._actions[step] = self._loop.call_later(delay, self._act, step)

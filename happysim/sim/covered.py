@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from types import CodeType, FrameType
 
+from happysim.model.actions import action_name
 from happysim.model.choice import Choice, Kind
 from happysim.model.timer import is_named
 from happysim.sandbox.ownership import Ownership
@@ -71,7 +72,8 @@ def _entries(process: NodeProcess) -> Iterator[CodeType]:
     """Yield the code of the functions of a node that a simulation calls."""
     declared = process.kind.happysim_handlers
     names = ("on_start", *declared.messages.values(), *declared.timers.values(), *declared.actions)
-    for function in (*(getattr(process.kind, name) for name in names), *declared.actions.values()):
+    guards = (each for action in declared.actions.values() for each in (action.when, action.over))
+    for function in (*(getattr(process.kind, name) for name in names), *guards):
         for each in (function, inspect.unwrap(function)) if function else ():
             if isinstance(code := getattr(each, "__code__", None), CodeType):
                 yield code
@@ -90,5 +92,6 @@ def _declared(process: NodeProcess, happened: dict[tuple[str, Kind], set[str]]) 
     for timer, name in declared.timers.items():
         has_fired = any(is_named(text, [timer]) for text in texts(Kind.FIRE))
         yield from goal("timers", name, f"the timer {timer}", {"never fires": has_fired})
+    taken = {*map(action_name, texts(Kind.ACT))}
     for name in declared.actions:
-        yield from goal("actions", name, "the action", {"is never taken": name in texts(Kind.ACT)})
+        yield from goal("actions", name, "the action", {"is never taken": name in taken})

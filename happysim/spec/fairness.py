@@ -94,13 +94,15 @@ def weakly_fair(*steps: str | type) -> Fairness:
 
     This is the default for deliveries, timers, actions, starts and client requests. Use
     `weakly_fair("restart", "heal")` to assume that faults end too, as long as their budgets last.
-    `Host.choose` is never assumed to be fair.
+    An action with `over=` is fair for each value, but `Host.choose` is never assumed to be fair. An
+    outcome of an action that changes nothing does not count as taking it, as in TLA+.
 
     Args:
         steps: The steps that the rule applies to. Each is a timer, an action, a message class, a
             kind of choice (`"deliver"`, `"restart"`, `"heal"`), one of these at a node
-            (`"n1 retry"`), or a node. A script's timeout is the timer `"timeout"`. An unknown name
-            is an error. The default is all steps except faults, restarts and heals.
+            (`"n1 retry"`), or a node. `"enter(0)"` is one value of a constant `over=`. A script's
+            timeout is the timer `"timeout"`. An unknown name is an error. The default is all steps
+            except faults, restarts and heals.
     """
     return Fairness("weakly_fair", _names(steps))
 

@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 from happysim.errors import ProtocolError
+from happysim.model.actions import Action
 
 
 class GuardError(ProtocolError):
-    """The guard of `action` has raised."""
+    """The guard of `action`, or its function for `over`, has raised."""
 
     action: str
 
     @classmethod
-    def of(cls, where: str, action: str, error: BaseException) -> GuardError:
+    def of(cls, where: str, declared: Action, error: BaseException) -> GuardError:
         """The error for what the guard let out."""
         said = f"{type(error).__name__}: {error}"
-        made = cls(f"{where}: its guard raised {said}; a guard should only read fields")
-        made.action = action
+        if declared.over is None:
+            made = cls(f"{where}: its guard raised {said}; a guard should only read fields")
+        else:
+            made = cls(f"{where}: its over= or its guard raised {said}")
+        made.action = declared.name
         return made

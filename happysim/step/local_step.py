@@ -31,7 +31,7 @@ AT_RESTART = tuple(name for name, base in DISK_BUDGETS.items() if base == "resta
 class Event(NamedTuple):
     """What happens to one process: deliver, fire, act, start, crash, restart, fill, free or invoke.
 
-    `what` is a frozen message, the name of a timer or an action, what befalls the disk, or the
+    `what` is a frozen message, a timer, an action or `BoundAction`, a disk fault, or the
     class to restart as. `readings` is what its handler finds on its clock, each time it looks, in
     nanoseconds, and "full" where it syncs a full disk. `stamp` is that of a causal network.
     """

@@ -7,7 +7,7 @@ computes every outcome (one for each way to answer `host.choose`). Nothing here 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Hashable, Iterable
+from collections.abc import Coroutine, Hashable, Iterable
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, NoReturn
@@ -19,7 +19,14 @@ from happysim.content.freeze import (
     thaw_attributes,
 )
 from happysim.content.snapshots.snapshot import differences
-from happysim.errors import DeterminismError, DiskFull, HappysimError, ProtocolError
+from happysim.errors import (
+    DeterminismError,
+    DiskFull,
+    HappysimError,
+    NothingToChoose,
+    ProtocolError,
+)
+from happysim.model.actions import Action, BoundAction, action_name, arguments_of
 from happysim.model.adopted import assumed_of
 from happysim.model.choice import Faults
 from happysim.model.disk import DiskFault
@@ -55,6 +62,8 @@ from happysim.step.script_process import ScriptProcess
 _CHECKED_FIRST, _CHECKED_EVERY = 8, 61
 # A named tuple from all of its parts, in half the time that its class takes.
 _new = tuple.__new__
+# A run of an action that had nothing to choose from. It is not a step.
+_DISABLED = Outcome(None)
 
 
 @dataclass
@@ -71,6 +80,7 @@ class NodeProcess:
         watch()
         rebind_from(self.kind)
         self._calls: dict[Hashable, int] = {}
+        self._taken: set[str] = set()
         self._refusals: dict[str, Refusal] = {}
         handlers = self.kind.happysim_handlers
         self.site.timers = handlers.timers
@@ -124,24 +134,36 @@ class NodeProcess:
         if state.status != UP or not (state.timers or actions):
             return []
         fire = [Event("fire", timer) for timer in state.timers]
-        enabled = [name for name, guard in actions.items() if self._holds(name, guard, state)]
-        return [*fire, *(Event("act", name) for name in enabled)]
+        enabled = [step for each in actions.values() for step in self._enabled(each, state)]
+        return [*fire, *(Event("act", step) for step in enabled)]
 
-    def _holds(self, name: str, guard: Callable[[Any], bool] | None, state: NodeState) -> bool:
-        if guard is None:
-            return True
+    def _enabled(self, action: Action, state: NodeState) -> tuple[str, ...]:
+        """Return the steps of `action` whose guard holds in `state`."""
+        if not action.reads_state:
+            return action.enabled(None)
+        name = action.name
         try:
             ask = self._refusal(name).run
-            holds = again = bool(ask(guard, self._thaw(state.fields)))
-            if self._is_checked(guard):
-                again = run_shifted(lambda: bool(ask(guard, self._thaw(state.fields))))
+            steps = again = ask(action.enabled, self._thaw(state.fields))
+            if self._is_checked(action.when or action.over):
+                again = run_shifted(lambda: ask(action.enabled, self._thaw(state.fields)))
         except DeterminismError:
             raise
         except (Exception, SystemExit) as error:
-            raise GuardError.of(self._where(name), name, error) from error
-        if again != holds:
-            raise DeterminismError(f"{self._where(name)}: its guard is not deterministic; {ADVICE}")
-        return holds
+            raise GuardError.of(self._where(name), action, error) from error
+        if again != steps:
+            part = "guard" if action.over is None else "over= or its guard"
+            raise DeterminismError(
+                f"{self._where(name)}: its {part} is not deterministic; {ADVICE}"
+            )
+        return steps
+
+    def _arguments(self, step: str, state: NodeState) -> list[Any]:
+        """Return the values of an enabled action. A schedule gives `step` as a plain text."""
+        if type(step) is not BoundAction and step.endswith(")"):
+            steps = self._enabled(self.kind.happysim_handlers.actions[action_name(step)], state)
+            step = steps[steps.index(step)]
+        return arguments_of(step)
 
     def _is_checked(self, call: Hashable) -> bool:
         """True where a run of a handler, or of a guard, is to be repeated and compared."""
@@ -150,8 +172,9 @@ class NodeProcess:
         return count < _CHECKED_FIRST or count % _CHECKED_EVERY == 0
 
     def has_run(self, handler: str) -> bool:
-        """True where the handler of that name was ever called."""
-        return handler in self._calls
+        """Return whether `handler` ever ran. An action that was disabled has not."""
+        is_action = handler in self.kind.happysim_handlers.actions
+        return handler in (self._taken if is_action else self._calls)
 
     def _where(self, name: str) -> str:
         """A handler of this node, as errors name it."""
@@ -255,7 +278,7 @@ class NodeProcess:
                 return [Outcome(state._replace(status=UP))]
         outcome, options, used = self._attempt(state, event, name, ())
         if not options:
-            return [outcome]
+            return [] if outcome is _DISABLED else [outcome]
         outcomes = [(used, outcome)]
         pending = _other_picks(0, options, used)
         while pending:
@@ -263,7 +286,8 @@ class NodeProcess:
             outcome, options, used = self._attempt(state, event, name, picks)
             outcomes.append((used, outcome))
             pending += _other_picks(len(picks), options, used)
-        return [outcome for _, outcome in sorted(outcomes, key=lambda entry: entry[0])]
+        outcomes.sort(key=lambda entry: entry[0])
+        return [outcome for _, outcome in outcomes if outcome is not _DISABLED]
 
     def _after_fault(self, state: NodeState, event: Event) -> Outcome:
         """What a crash makes of the node, or that its disk is full, or has room again."""
@@ -285,7 +309,7 @@ class NodeProcess:
             return None if self.kind.on_start is Node.on_start else "on_start"
         name = str(event.what)
         if event.kind != "fire":
-            return name
+            return action_name(name)
         timers = self.kind.happysim_handlers.timers
         return timers[name] if name in timers else timers[_with_data(name, state.timers).name]
 
@@ -302,6 +326,8 @@ class NodeProcess:
             again = run_shifted(partial(self._run_once, state, event, name, picks))
             if again[0] != made[0]:
                 raise DeterminismError(self._difference(name, made[0], again[0]))
+        if event.kind == "act" and made[0] is not _DISABLED:
+            self._taken.add(name)
         return made
 
     def _run_once(
@@ -317,7 +343,7 @@ class NodeProcess:
         refusal = self._refusals.get(name) or self._refusal(name)
         where = refusal.where
         host = Host(self.site, where, timers, picks, source or None, operation)
-        carried = self._take_timer(host, what, timers) if kind == "fire" else ()
+        carried = self._carried(host, kind, what, state) if kind != "deliver" else ()
         host._readings, host._bad_records, host._disk_is_full = readings, bad_records, is_full
         node = self._thaw(before)
         syncs: list[Sync] = []
@@ -331,8 +357,8 @@ class NodeProcess:
                 result = refusal.run(getattr(node, name), host, *carried)
         except DiskFull:
             fails, result = True, None
-        except HappysimError:
-            raise
+        except HappysimError as error:
+            return _disabled(host, kind, error)
         except (Exception, SystemExit) as error:
             raised = raised_by(where, error, getattr(self.kind, name))
             result = None
@@ -366,10 +392,12 @@ class NodeProcess:
         content = after, sends, host._events, chosen, None, delays, host._forged, progress
         return _new(Outcome, content), host._options, used
 
-    def _take_timer(self, host: Host, timer: Any, timers: tuple[str, ...]) -> tuple[Any, ...]:
-        """The timer that fires is set no more; returns its data, if it carries any."""
-        host._timers.discard(str(timer))
-        return () if timer in self.site.timers else (thaw(_with_data(timer, timers).data),)
+    def _carried(self, host: Host, kind: str, what: Any, state: NodeState) -> Iterable[Any]:
+        """Return a handler's arguments after `host`, and unset the timer that fires."""
+        if kind != "fire":
+            return self._arguments(what, state) if kind == "act" else ()
+        host._timers.discard(str(what))
+        return () if what in self.site.timers else (thaw(_with_data(what, state.timers).data),)
 
     def _thaw(self, fields: tuple[Frozen, ...]) -> Node:
         node = object.__new__(self.kind)
@@ -380,6 +408,8 @@ class NodeProcess:
 
     def _difference(self, name: str, first: Outcome, second: Outcome) -> str:
         where = f"{self._where(name)} is not deterministic"
+        if first is _DISABLED or second is _DISABLED:
+            return f"{where}: it was enabled in only one of two identical runs; {ADVICE}"
         if first.raised or second.raised:
             raised = first.raised or second.raised
             return f"{where}: {raised} in only one of two identical runs; {ADVICE}"
@@ -395,6 +425,15 @@ class NodeProcess:
         if first._replace(progress=None) == second._replace(progress=None):
             part = "the data it synced"
         return f"{where}: {part} differed in two identical runs; {ADVICE}"
+
+
+def _disabled(
+    host: Host, kind: str, error: HappysimError
+) -> tuple[Outcome, list[list[Frozen]], tuple[int, ...]]:
+    """Return the run of an action that had nothing to choose from, or raise `error`."""
+    if kind != "act" or not isinstance(error, NothingToChoose):
+        raise error
+    return _DISABLED, host._options, tuple(host._picks)
 
 
 def _sync(host: Host, node: Node, name: str, before: tuple[Frozen, ...]) -> Sync:

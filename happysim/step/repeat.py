@@ -6,16 +6,17 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 
 from happysim.errors import ProtocolError
+from happysim.model.actions import action_name
 from happysim.model.disk import DiskFault
 from happysim.step.local_step import Event, NodeState, Version
 from happysim.step.process import NodeProcess, _other_picks
 
 
 def repeat_guard(process: NodeProcess, state: NodeState, action: str) -> None:
-    """Call the guard of `action` once, if it has one. Raises what the guard raises."""
+    """Call the guard of `action`, once for each of its values. Raises what the guard raises."""
     process = process.at(state)
-    if (guard := process.kind.happysim_handlers.actions[action]) is not None:
-        process._refusal(action).run(guard, process._thaw(state.fields))
+    declared = process.kind.happysim_handlers.actions[action_name(action)]
+    process._refusal(declared.name).run(declared.enabled, process._thaw(state.fields))
 
 
 def repeat_handler(
@@ -54,7 +55,7 @@ def _picks(
             outcome, options, used = process._run_once(state, event, name, picks)
         except ProtocolError:  # It ends the step, whatever the handler has chosen.
             return picks
-        if outcome.choosing == choosing:
+        if outcome.choosing == choosing and (outcome.state or outcome.raised):
             return used
         pending += _other_picks(len(picks), options, used)
     return None

@@ -10,7 +10,7 @@ from pathlib import Path
 from happysim.errors import NoClock, ProtocolError
 from happysim.model.choice import Choice
 from happysim.model.external_control import children_stopped
-from happysim.search.liveness.lassos import follow_lasso
+from happysim.search.liveness.lassos import follow_lasso, stuttering_step
 from happysim.search.liveness.piles import can_pile_up
 from happysim.search.schedule import Run, follow
 from happysim.spec.property import Property, PropertyError, Sort
@@ -39,6 +39,8 @@ class Replayed:
 
     `searched` says what was tried beyond the schedule. If that found a violation, `run` is that
     violation and `prop` its property, which is `no_handler_raises` if a handler raised first.
+
+    `stuttering` is a step of the saved cycle that changes nothing, if that makes the cycle unfair.
     """
 
     trace: Trace
@@ -48,6 +50,7 @@ class Replayed:
     missing: tuple[str, ...] = ()
     stale: str = ""
     searched: Searched = field(default_factory=Searched)
+    stuttering: Choice | None = None
 
     @property
     def broken(self) -> bool:
@@ -143,7 +146,10 @@ def _replay(trace: Trace, prop: Property) -> Replayed:
             drift = drift or _drift_of_end(trace, step, run)
     drift = _advised(drift or _drift_of_cycle(trace, run), missing)
     stale = _stale(trace, world, set(taken)) if drift else ""
-    return Replayed(trace, prop, run, drift, tuple(missing), stale)
+    stuttering = None
+    if trace.cycle and run.wrong is None:
+        stuttering = stuttering_step(world, trace.schedule, prop, trace.cycle)
+    return Replayed(trace, prop, run, drift, tuple(missing), stale, stuttering=stuttering)
 
 
 def _stale(trace: Trace, world: World, taken: Collection[str]) -> str:

@@ -43,7 +43,6 @@ WAY = """
 @pytest.mark.parametrize(
     ("handler", "said"),
     [
-        ("host.choose([])", "host.choose: nothing to choose from; give at least one option"),
         ("host.respond(1)", "host.respond: no client operation is being handled"),
         ("host.set_timer('t', seconds=1)", "host.set_timer: no handler for the timer 't'"),
         ("self.m = 1", "a.m is not a declared field of Counter"),
@@ -190,7 +189,6 @@ NEVER = RAISES.replace("<", ">")
 @pytest.mark.parametrize(
     ("handler", "judged", "said"),
     [
-        ("host.choose([])", TRUE, "host.choose: nothing to choose from"),
         ("host.choose([1, 2]); host.respond(1)", TRUE, "no client operation is being handled"),
         ("host.send('nobody', request)", TRUE, "nobody"),
         ("host.respond(host.now)", TRUE, "no client operation is being handled"),

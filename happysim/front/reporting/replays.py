@@ -20,6 +20,11 @@ def summary_of(replayed: Replayed) -> str:
         return f"{name} is {did} in {count_of(len(replayed.run.schedule), 'step')}, {how}"
     if searched.is_impossible:
         return f"{name} is no longer {did} in virtual time; only an untimed run can do this now"
+    if replayed.stuttering is not None:
+        return (
+            f"{name} is no longer {did}: the saved cycle is not fair, because "
+            f"`{replayed.stuttering}` changes nothing and so does not count as taking the action"
+        )
     why = ", though every state is as recorded" if replayed.exact else ""
     return f"{name} is no longer {did} on this schedule{why}"
 

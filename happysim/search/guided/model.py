@@ -6,6 +6,7 @@ The loop caches every answer, so nothing is cached here.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import Any, NamedTuple
 
 from happysim.content.freeze import Frozen
@@ -142,7 +143,12 @@ class Model:
         """Return numbers for the timers, actions and calls that are enabled in a local state."""
         if self._fills_rows:
             self.tables.own_effects(slot, state)
-        return [self._events[each] for each in self.tables.events(slot, state)]
+        events = self.tables.events(slot, state)
+        if self.setup.checks_ends:
+            # An action with nothing to choose from must not hide that a run has ended.
+            effects = partial(self.tables.event_effects, slot, state)
+            events = tuple(each for each in events if each.kind != "act" or effects(each))
+        return [self._events[each] for each in events]
 
     def outcomes(self, slot: int, state: int, what: int, which: int) -> list[Outcome]:
         """Return the outcomes of the `DELIVERY` or `EVENT` numbered `which`, or of each `FAULT`."""

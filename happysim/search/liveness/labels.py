@@ -1,8 +1,12 @@
 """Labels: which steps of different worlds are the same to fairness, and what is owed to each.
 
 A label is a choice without what its handler draws: one message on one link, one timer or action of
-one node. So nothing is assumed of `host.choose`. Under a view, where contents differ from round to
-round, it is a class of messages on one link, and a timer whatever data it carries.
+one node, with its values of `over`. So nothing is assumed of `host.choose`. Under a view, where
+contents differ from round to round, it is a class of messages on one link, and a timer whatever
+data it carries.
+
+An outcome of an action that changes nothing is a stuttering step. As with `WF_vars` in TLA+, it
+neither makes the action enabled nor counts as taking it, so it gets an optional label.
 
 A step that sets a timer anew pays what is owed to that timer: heartbeats can put an election off
 for ever. Only a `strongly_fair` that names the timer says that it fires all the same.
@@ -14,6 +18,7 @@ import re
 from difflib import get_close_matches
 from typing import NamedTuple
 
+from happysim.model.actions import action_name
 from happysim.model.choice import OF_MESSAGES, Choice, Kind
 from happysim.model.timer import ANY_TIMER, is_named
 from happysim.search.liveness.graph import FAULT, OWED, PATIENT, STRONG, Graph
@@ -43,6 +48,8 @@ class Label(NamedTuple):
         if not self.kind.is_fault and (not rule.steps or self.node in rule.steps):
             return True
         words = [self.kind.value] if self.kind.is_fault else [self.kind.value, self.name]
+        if self.kind is Kind.ACT:
+            words.append(self.content)
         return any(word in rule.steps or f"{self.node} {word}" in rule.steps for word in words)
 
 
@@ -83,10 +90,24 @@ class Labels:
         known = self._of_choices.get(key)
         if known is None:
             name = _FAILED if fails else self._name(choice)
-            content = choice.what if self.by_content and not choice.is_fault else ""
+            has_content = (self.by_content or choice.kind is Kind.ACT) and not choice.is_fault
+            content = choice.what if has_content else ""
             label = Label(choice.kind, choice.node, choice.source, name, content, is_optional)
             known = self._of_choices[key] = self._number(label)
         return known
+
+    def stutters(self, slot: int, cell: int, move: Move | int) -> bool:
+        """Return whether `move` is an outcome of an action that has no effect at all."""
+        if not isinstance(move, Move) or move.cell != cell or move.choice.kind is not Kind.ACT:
+            return False
+        if move.sends or move.record or move.cost:
+            return False
+        if self.tables.network.kind == "duplicating":
+            # The cell does not show a message that the node sends to itself again.
+            own, _ = self.tables.own_effects(slot, self.tables.state(slot, cell))
+            if any(each.own for each in own if each.choice == move.choice):
+                return False
+        return not self._renewals.of(slot, cell, move)
 
     def put_off(self, slot: int, cell: int, move: Move) -> tuple[Choice, ...]:
         """The timers that need not fire for now, because a move from a cell sets them anew."""
@@ -112,7 +133,10 @@ class Labels:
         """For the native library: the labels of `Tables.moves`, free ones first."""
         free, others = self.tables.moves(slot, cell)
         return [
-            self.variant(self.of(move.choice, move), self.put_off(slot, cell, move))
+            self.variant(
+                self.of(move.choice, move, self.stutters(slot, cell, move)),
+                self.put_off(slot, cell, move),
+            )
             for move in (*free, *others)
         ]
 
@@ -142,7 +166,7 @@ class Labels:
         if choice.kind is Kind.FIRE:
             timers = reversed(self._timers[self.tables.slot_of[choice.node]])
             return next((each for each in timers if is_named(choice.what, [each])), choice.what)
-        return choice.what if choice.kind is Kind.ACT else ""
+        return action_name(choice.what) if choice.kind is Kind.ACT else ""
 
     def _number(self, label: Label) -> int:
         if label in self._numbers:
@@ -175,9 +199,10 @@ def _declared(tables: Tables, slot: int) -> tuple[set[str], set[str], set[str]]:
     if not isinstance(process, NodeProcess):
         return {"timeout", "sleep"}, set(), {"answer"}
     versions = [each.kind.happysim_handlers for each in (process, *process.upgrades)]
+    actions = [action for each in versions for action in each.actions.values()]
     return (
         {name for each in versions for name in each.timers},
-        {name for each in versions for name in each.actions},
+        {each.name for each in actions} | {step for each in actions for step, _ in each.constant},
         {kind.__name__ for each in versions for kind in each.receives},
     )
 

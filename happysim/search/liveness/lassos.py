@@ -56,6 +56,18 @@ def follow_lasso(
     return _in_space(prop, world, None, again)
 
 
+def stuttering_step(
+    world: World, schedule: Sequence[Choice | str], prop: Property, cycle: int
+) -> Choice | None:
+    """Return a step of the cycle that would make a lasso fair, but for changing nothing."""
+
+    def look(space: Space) -> Choice | None:
+        walk = Walk(space, space.first(world))
+        return walk.stuttering_step(cycle) if all(map(walk.choose, schedule)) else None
+
+    return _in_space(prop, world, None, look)
+
+
 def lasso_of(run: Run, prop: Property) -> Run | None:
     """A run as a lasso that breaks a property, if it ends in one."""
     world = run.worlds[0]

@@ -120,7 +120,8 @@ class Space:
                 and self._message(choice) not in state.fresh
             )
             put_off = labels.put_off(slot, cells[slot], move) if isinstance(move, Move) else ()
-            offers.append(Offer(choice, slot, move, labels.of(choice, move, is_copy), put_off))
+            label = labels.of(choice, move, is_copy or labels.stutters(slot, cells[slot], move))
+            offers.append(Offer(choice, slot, move, label, put_off))
         for at, offer in enumerate(offers):
             if labels.flags[offer.label] & PATIENT:
                 waits = any(labels.waits_for(offer.label, other.label) for other in offers)

@@ -87,19 +87,35 @@ class Walk:
     def lasso(self, cycle: int) -> Lasso | None:
         """The run, if its last `cycle` steps can repeat for ever, fairly, while it waits."""
         begin = len(self.taken) - cycle
-        if self.since is None or begin < self.since or self._keys[begin] != self._keys[-1]:
+        if not self._closes(begin):
             return None
-        debts = Debts(self.space.labels.flags)
-        debts.taken.update(offer.label for offer in self.taken[begin:])
-        for offers in self.offers[begin:]:
-            debts.visit([(HELD * offer.is_held, offer.label) for offer in offers])
-        starved, put_off = debts.starved(), self._put_off(begin)
+        starved, put_off = self._starved(begin), self._put_off(begin)
         if starved - put_off.keys() or (cycle and not self._can_repeat(begin)):
             return None
         excuses = [self._excuse(timer, step) for timer, step in put_off.items() if timer in starved]
         return Lasso(
             self.schedule, "; ".join([self._reason(cycle), *dict.fromkeys(excuses)]), cycle
         )
+
+    def stuttering_step(self, cycle: int) -> Choice | None:
+        """Return one of the last `cycle` steps that changes nothing, if its action starves."""
+        begin = len(self.taken) - cycle
+        starved = self._starved(begin) if self._closes(begin) else ()
+        actions = (offer.choice for offer in self.taken[begin:] if offer.choice.kind is Kind.ACT)
+        return next((each for each in actions if self.space.labels.of(each) in starved), None)
+
+    def _closes(self, begin: int) -> bool:
+        """Return whether the steps from `begin` on are a cycle in which the run waits."""
+        if self.since is None or begin < self.since:
+            return False
+        return self._keys[begin] == self._keys[-1]
+
+    def _starved(self, begin: int) -> set[int]:
+        debts = Debts(self.space.labels.flags)
+        debts.taken.update(offer.label for offer in self.taken[begin:])
+        for offers in self.offers[begin:]:
+            debts.visit([(HELD * offer.is_held, offer.label) for offer in offers])
+        return debts.starved()
 
     def closed(self) -> Lasso | None:
         """A lasso that ends here: without a cycle, or with one of the shortest or the longest."""
@@ -199,7 +215,8 @@ class Walk:
     def _owed(self, offer: Offer) -> tuple[int, str] | None:
         """A step that is owed now, with the content that its label leaves out."""
         labels, choice = self.space.labels, offer.choice
-        label = offer.label if self.space.tracks_fresh else labels.of(choice, offer.move)
+        is_exact = self.space.tracks_fresh or choice.kind is Kind.ACT
+        label = offer.label if is_exact else labels.of(choice, offer.move)
         is_owed = labels.flags[label] & OWED and not (offer.is_held or choice.is_fault)
         return (label, choice.what) if is_owed else None
 

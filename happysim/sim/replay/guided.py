@@ -111,17 +111,11 @@ class GuidedNode(LiveNode):
 
     __slots__ = ()
 
-    def _plan_actions(self) -> None:
+    def _time_of(self, step: str) -> int:
         now, timers = self.agenda.now, self.timers
         assert isinstance(timers, GuidedTimers)
-        for name in self.guards:
-            if name in self.actions or not self._holds(name):
-                continue
-            then = timers.guide.next_ring(self.name, name, now + 1)
-            if then is None or then > now + NS:
-                then = now + 1 + int(timers.draw() * NS)
-            self.actions.add(name)
-            self.agenda.at(then, self.act, name, self.life)
+        then = timers.guide.next_ring(self.name, step, now + 1)
+        return super()._time_of(step) if then is None or then > now + NS else then
 
 
 class GuidedClient(LiveClient):

@@ -97,7 +97,10 @@ class ScriptedCluster(Cluster):
         return is_idle and all(each.is_up for each in self.nodes)
 
     def _is_idle(self, choice: Choice) -> bool:
-        """True for a delivery that would change nothing, where that is no step."""
+        """True if `choice` is not a step: a delivery without effect, or a disabled action."""
+        if choice.kind is Kind.ACT:
+            node = self.processes[choice.node]
+            return isinstance(node, ScriptedNode) and not node.has_outcome(choice.what)
         if choice.kind is not Kind.DELIVER or self.delivery == "ordered":
             return False
         live, route = self.processes[choice.node], self.route(choice.source, choice.node)

@@ -22,9 +22,11 @@ def _fires(simulation: Simulation, live: ScriptedNode, what: str) -> None:
 
 def _acts(simulation: Simulation, live: ScriptedNode, what: str) -> None:
     check_free(live)
-    if what not in live.enabled():
+    step = next((each for each in live.enabled() if each == what), None)
+    if step is None:
         raise Impossible(f"it has no action {what!r} whose guard holds")
-    live.run(Kind.ACT, what, getattr(live.node, what))
+    if not live.run_action(step):
+        raise Impossible(f"its action {what!r} has nothing to choose from")
 
 
 def _starts(simulation: Simulation, live: ScriptedNode, what: str) -> None:

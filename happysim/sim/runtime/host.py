@@ -33,6 +33,7 @@ class LiveHost(Host):
         "_agenda",
         "_checks",
         "_draw",
+        "_effects",
         "_known",
         "_last_plans",
         "_met",
@@ -88,6 +89,8 @@ class LiveHost(Host):
         self.readings: list[int | str] = []
         # Whether a handler has left something in `picks`, `readings` or `spent`.
         self.was_used = False
+        # Counts the effects that neither a route nor a deadline shows.
+        self._effects = 0
         # What to do with a message of a class; None where it may be shared as it is. What is known
         # is not looked up while a node is audited: then every message is looked at in full.
         self._known: dict[type, Check | None] = {}
@@ -114,6 +117,11 @@ class LiveHost(Host):
     def forget(self) -> None:
         """Forget what the last handler drew, read and waited for."""
         self.picks, self.readings, self.spent, self.was_used = [], [], 0, False
+
+    def effects_so_far(self) -> object:
+        """Return a value that changes when a handler sends, records, syncs or sets a timer."""
+        sent = sum([route.sent for route in self._met.values()])
+        return self._effects, sent, dict(self.timers.deadlines)
 
     def audit(self, wanted: bool) -> None:
         """Look at every message of the next handler as a search does, or stop doing so."""
@@ -187,12 +195,14 @@ class LiveHost(Host):
 
     def _post(self, to: str, route: Route, message: Any) -> None:
         at = self._agenda.now + self.spent + self.lag
+        self._effects += 1
         if self.held is None:
             route.send(message, None, at)
         else:
             self.held.send(to, route.send, message, None, at)
 
     def _effect(self, sort: int, call: Callable[..., object], *arguments: Any) -> None:
+        self._effects += 1
         if self.held is None:
             call(*arguments)
         else:
@@ -365,6 +375,7 @@ class LiveHost(Host):
             self._use("sync")
         disk = self.disk
         if disk is not None:
+            self._effects += 1
             if disk.full:
                 self.readings.append(FULL)
                 self.was_used = True

@@ -11,9 +11,16 @@ from collections.abc import Callable
 from functools import wraps
 from typing import Any
 
-from happysim.content.freeze import Frozen, thaw, thaw_attributes
+from happysim.content.freeze import Frozen, freeze_attributes, thaw, thaw_attributes
 from happysim.content.prng import Random
-from happysim.errors import DeterminismError, DiskFull, HappysimError, ProtocolError
+from happysim.errors import (
+    DeterminismError,
+    DiskFull,
+    HappysimError,
+    NothingToChoose,
+    ProtocolError,
+)
+from happysim.model.actions import Action, action_name, arguments_of, chose_too_late
 from happysim.model.choice import Kind
 from happysim.model.script import Operation
 from happysim.model.timer import DataTimer
@@ -24,7 +31,7 @@ from happysim.sim.runtime.host import LiveHost
 from happysim.sim.runtime.route import Route
 from happysim.sim.runtime.stable_fields import FieldsWithSets
 from happysim.step.guard_error import GuardError
-from happysim.step.local_step import DOWN, FAILING, NEW, UP, NodeState, raised_by
+from happysim.step.local_step import DOWN, FAILING, NEW, UP, Event, NodeState, raised_by
 from happysim.step.node_fields import check_fields, freeze_fields
 from happysim.step.process import NodeProcess, unknown_message
 
@@ -45,6 +52,7 @@ class LiveNode:
 
     __slots__ = (
         "_audit_at",
+        "_disabled",
         "_fields_with_sets",
         "_stable_fields",
         "_standstill",
@@ -110,6 +118,8 @@ class LiveNode:
         self._standstill = Standstill()
         # Actions on the agenda.
         self.actions: set[str] = set()
+        # A value of `calls`, and the actions that had nothing to choose from in that state.
+        self._disabled: tuple[int, set[str]] = -1, set()
         # What waits at the gate of a node that stands still or is busy: calls, in order.
         self.waiting: deque[tuple[Callable[[Any, Any, Any], None], Any, Any, Any]] = deque()
         self.is_held = self.is_busy = False
@@ -287,41 +297,73 @@ class LiveNode:
             self.observe(kind, self, source, what, operation)
 
     def enabled(self) -> list[str]:
-        """The actions whose guards hold."""
-        return [name for name in self.guards if self._holds(name)]
+        """Return the steps of actions whose guards hold, except those found to have no outcome."""
+        steps = [step for action in self.guards.values() for step in self._steps(action)]
+        calls, disabled = self._disabled
+        return [step for step in steps if step not in disabled] if calls == self.calls else steps
 
-    def _holds(self, action: str) -> bool:
-        guard = self.guards[action]
+    def _steps(self, action: Action) -> tuple[str, ...]:
         try:
-            return guard is None or bool(guard(self.node))
+            return action.enabled(self.node)
         except DeterminismError:
             raise
         except (Exception, SystemExit) as error:
-            self.cut_short = Kind.ACT, "", action, None
-            where = self.kind.happysim_where(action, self.name)
+            self.cut_short = Kind.ACT, "", action.name, None
+            where = self.kind.happysim_where(action.name, self.name)
             raise GuardError.of(where, action, error) from error
 
     def _plan_actions(self) -> None:
-        """Put each action whose guard holds on the agenda, at some moment of the next second."""
-        for name in self.guards:
-            if name not in self.actions and self._holds(name):
-                self.actions.add(name)
-                delay = 1 + int(self.timers.draw() * NS)
-                self.agenda.at(self.agenda.now + delay, self.act, name, self.life)
+        """Put each enabled action on the agenda, at some moment of the next second."""
+        for step in self.enabled():
+            if step not in self.actions:
+                self.actions.add(step)
+                self.agenda.at(self._time_of(step), self.act, step, self.life)
 
-    def act(self, name: str, life: int, _: None) -> None:
-        """An action comes up; it is taken if its guard still holds."""
-        if life != self.life or name not in self.actions:
+    def _time_of(self, step: str) -> int:
+        return self.agenda.now + 1 + int(self.timers.draw() * NS)
+
+    def act(self, step: str, life: int, _: None) -> None:
+        """An action comes up; it is taken if it is still enabled."""
+        if life != self.life or step not in self.actions:
             return
+        self.actions.discard(step)
         if self.gate is not None:
-            # Paused or busy: it is tried again when the node goes on.
-            self.actions.discard(name)
-            return
-        self.actions.discard(name)
-        if self._holds(name):
-            self.run(Kind.ACT, name, getattr(self.node, name))
-        else:
+            return  # Paused or busy: it is planned again when the node goes on.
+        if not (step in self._steps(self.guards[action_name(step)]) and self.run_action(step)):
             self._plan_actions()
+
+    def run_action(self, step: str) -> bool:
+        """Run a `step` that `enabled` has returned. Undo it if it has nothing to choose from."""
+        method, arguments = getattr(self.node, action_name(step)), arguments_of(step)
+        fields = freeze_attributes(self.values, self.kind.happysim_fields)
+        effects = self.host.effects_so_far()
+
+        def call(host: LiveHost) -> Any:
+            return method(host, *arguments)
+
+        call.__name__ = action_name(step)
+        try:
+            self.run(Kind.ACT, step, call)
+        except NothingToChoose:
+            self.host.is_open = False
+            if fields is None or effects != self.host.effects_so_far():
+                raise chose_too_late(self.kind.happysim_where(call.__name__, self.name)) from None
+            self.cut_short = None
+            if fields != freeze_attributes(self.values, self.kind.happysim_fields):
+                self.set_fields(fields)
+            if not (self.host.picks and self.has_outcome(step)):
+                calls, disabled = self._disabled
+                self._disabled = self.calls, {step, *(disabled if calls == self.calls else ())}
+            return False
+        return True
+
+    def has_outcome(self, step: str) -> bool:
+        """Return False if the action `step` ends with nothing to choose from, whatever it picks."""
+        state = NodeState(UP, self.fields(), tuple(sorted(self.timers.deadlines)))
+        try:
+            return bool(self.process.run(self.process.disk.tracked(state), Event("act", step)))
+        except HappysimError:
+            return True  # It needs a clock, say. Taking the step reports any real error.
 
     def _raise(self, error: BaseException, name: str) -> None:
         if isinstance(error, DiskFull) and self.host.disk is not None and not self.borrows_disk:

@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterable, Iterator
 
 from happysim.content.codec import field_names
+from happysim.model.actions import action_name
 from happysim.model.choice import OF_MESSAGES, Choice, Kind
 from happysim.model.host_ping import HostPing
 from happysim.model.node import Handlers
@@ -38,8 +39,9 @@ def stale_name(text: str, world: World) -> str:
         Kind.ACT: ("action", [name for each in handlers for name in each.actions]),
     }
     what, there = names.get(choice.kind, ("", [choice.what]))
-    if not (is_named(choice.what, there) if choice.kind is Kind.FIRE else choice.what in there):
-        return f"{target} no longer has the {what} {choice.what}; it has {_listed(there)}"
+    name = action_name(choice.what) if choice.kind is Kind.ACT else choice.what
+    if not (is_named(name, there) if choice.kind is Kind.FIRE else name in there):
+        return f"{target} no longer has the {what} {name}; it has {_listed(there)}"
     return ""
 
 

@@ -386,7 +386,7 @@ def test_a_trace_that_cannot_be_read_fails_with_file_and_line(
 def test_an_error_is_shown_with_the_run_that_leads_to_it(project: Project, run: Runner) -> None:
     project.count("properties/p.py", HOLDS)
     project.edit(
-        "properties/p.py", ("self.n += 1", "self.n += 1 if self.n < 1 else host.choose([])")
+        "properties/p.py", ("self.n += 1", "self.n += 1 if self.n < 1 else host.respond(1)")
     )
     result = run()
     result.assert_outcomes(failed=1)
@@ -396,7 +396,7 @@ def test_an_error_is_shown_with_the_run_that_leads_to_it(project: Project, run: 
             "*act go*n: 0 * 1",
             "* 2 *act go*",
             "saved: .happysim/p/no_handler_raises--*.trace",
-            "Counter.go on a, host.choose: nothing to choose from; *",
+            "Counter.go on a, host.respond: no client operation *",
             "  at properties/p.py:8, in go",
         ]
     )

@@ -126,15 +126,21 @@ def test_what_is_possible_now_and_then_needs_strong_fairness(fair: Any, holds: b
     assert (verdict.holds, verdict.broken) == (holds, not holds)
 
 
-def test_a_step_that_changes_nothing_is_a_cycle_and_no_draw_is_owed() -> None:
+@pytest.mark.parametrize("counts", [False, True])
+def test_no_draw_is_owed_but_an_outcome_without_effect_does_not_take_the_action(
+    counts: bool,
+) -> None:
     class Tosser(Node):
         is_done: bool = False
+        is_odd: bool = False
 
         @action()
         def toss(self, host: Host) -> None:
             self.is_done = host.choose([False, True])
+            self.is_odd ^= counts
 
-    assert "step 1 can repeat for ever" in str(check(done(Tosser("n"), fair="strong")))
+    verdict = check(done(Tosser("n"), fair="strong"))
+    assert (verdict.broken, verdict.holds) == (counts, not counts)
 
 
 @pytest.mark.parametrize("network", [unordered(), ordered(), duplicating()])
