@@ -79,7 +79,8 @@ ORDERS = {
     ],
     "programs": [
         "config errors frames packets pending",
-        "blame engine heap scheduler tasks",
+        "scheduler",
+        "blame engine heap tasks",
         "clock misplaced",
         "threads timers",
         "other_loop",

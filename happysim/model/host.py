@@ -516,6 +516,12 @@ class Chance:
         )
 
 
+# An option that the text of a choice leaves out. So a step can gain other outcomes, and the one
+# that saved traces have keeps its text.
+UNNAMED = "\0unnamed"
+
+
 def picks_text(options: Sequence[Sequence[Frozen]], picks: Sequence[int]) -> str:
     """What was chosen, as text: empty where nothing was."""
-    return ", ".join(describe(each[pick]) for each, pick in zip(options, picks, strict=True))
+    picked = (each[pick] for each, pick in zip(options, picks, strict=True))
+    return ", ".join(describe(each) for each in picked if each != UNNAMED)

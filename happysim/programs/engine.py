@@ -14,7 +14,8 @@ from collections.abc import Hashable
 from typing import Any, ClassVar, NamedTuple
 
 from happysim.programs.errors import ProgramError
-from happysim.programs.packets import End
+from happysim.programs.packets import End, Peers
+from happysim.programs.scheduler import Variant
 
 # The requests with which a client has set its connection up.
 Handshake = tuple[bytes, ...]
@@ -36,6 +37,7 @@ class Effect(NamedTuple):
         notes: What the verdict has to say, such as a source of randomness that was fixed.
         ticks: Whether it may have shown or stored the time to the microsecond. The next reading of
             any clock is then later. It implies `reads_clock`.
+        variants: Its other outcomes. It is repeated with each as `Request.variant`.
     """
 
     replies: tuple[tuple[End, bytes], ...] = ()
@@ -43,6 +45,24 @@ class Effect(NamedTuple):
     draws: int = 1
     notes: tuple[str, ...] = ()
     ticks: bool = False
+    variants: tuple[Variant, ...] = ()
+
+
+class Request(NamedTuple):
+    """The bytes `data` on the connection `end`, which is opened with `handshake` if it is new.
+
+    Attributes:
+        pick: A number below `Effect.draws`.
+        variant: The text of one of `Effect.variants`, or "".
+        peers: The open connections of all programs, if `Engine.lists_peers` asks for them.
+    """
+
+    end: End
+    handshake: Handshake
+    data: bytes
+    pick: int = 0
+    variant: str = ""
+    peers: Peers = ()
 
 
 class Event(NamedTuple):
@@ -119,6 +139,11 @@ class Engine(ABC):
         return False
 
     @classmethod
+    def lists_peers(cls, request: bytes) -> bool:
+        """Return whether the reply to `request` may depend on which connections are open."""
+        return False
+
+    @classmethod
     def farewell(cls, error: str) -> bytes:
         """Return what tells a client of `error` before its connection is closed, if anything."""
         return b""
@@ -153,8 +178,8 @@ class Engine(ABC):
         """
 
     @abstractmethod
-    def send(self, now: int, end: End, handshake: Handshake, request: bytes, pick: int) -> Effect:
-        """Run `request` on the connection `end`, which is opened with `handshake` if it is new."""
+    def send(self, now: int, request: Request) -> Effect:
+        """Run `request`."""
 
     @abstractmethod
     def close(self, now: int, end: End) -> Effect:

@@ -36,6 +36,10 @@ class End(NamedTuple):
         return self.server if self.serves else self.client
 
 
+# Connections to a real server: its end of each, and the requests that set the connection up.
+Peers = tuple[tuple[End, tuple[bytes, ...]], ...]
+
+
 class Packet(NamedTuple):
     """What is on its way to an end. Those of one end arrive in order, but for datagrams.
 

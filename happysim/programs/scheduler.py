@@ -11,14 +11,26 @@ from __future__ import annotations
 
 from abc import abstractmethod
 from collections.abc import Sequence
-from typing import Protocol, TypeVar
+from typing import NamedTuple, Protocol, TypeVar
 
-from happysim.programs.packets import End, Port
+from happysim.programs.packets import End, Peers, Port
 
 _T = TypeVar("_T")
 # Whether what an event sets off is left alone. So a run in which nothing overlaps is the shorter.
 TO_ITS_END, STEPWISE = "to its end", "turn by turn"
 PACES = TO_ITS_END, STEPWISE
+
+
+class Variant(NamedTuple):
+    """Another way in which a server may handle a request.
+
+    Attributes:
+        text: Its name in traces. The usual way has none.
+        needs_rival: True if only another request at the same instant can notice the difference.
+    """
+
+    text: str
+    needs_rival: bool = False
 
 
 class Scheduler(Protocol):
@@ -63,6 +75,16 @@ class Scheduler(Protocol):
     @abstractmethod
     def is_window_full(self, end: End, room: int) -> bool:
         """Return whether more than `room` bytes are in flight to `end` or unread there."""
+
+    # Only servers ask the rest.
+
+    def vary(self, variants: Sequence[Variant]) -> str:
+        """Return the text of one of `variants`, or "" for the usual outcome of a request."""
+        return ""
+
+    def peers(self, server: str) -> Peers:
+        """Return the connections that programs have open to `server`."""
+        return ()
 
 
 class Unscheduled(Scheduler):

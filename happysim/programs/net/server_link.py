@@ -22,7 +22,7 @@ from happysim.programs.frames import callers, frames_of, nearest_own, place
 from happysim.programs.heap.patches import change_variable
 from happysim.programs.net import tls
 from happysim.programs.net.endpoint import Endpoint
-from happysim.programs.packets import End, Packet
+from happysim.programs.packets import End, Packet, Peers
 from happysim.sandbox.cpython import locals_of
 from happysim.sandbox.intercept import surrounded
 
@@ -138,6 +138,12 @@ class ServerEndpoint(Endpoint):
             self.is_spared = not any(each.f_code.co_name in names for each in callers())
         line = _line(self.network.loop)
         self.network.send(Packet(packets.DATA, self.far, packed(self.handshake, request), line))
+
+
+def peers_of(network: Any) -> Peers:
+    """Return the connections that the program with `network` has open to servers."""
+    links = (each for each in network.ends.values() if isinstance(each, ServerEndpoint))
+    return tuple(sorted((each.far, each.handshake) for each in links))
 
 
 def _line(loop: Any) -> str:

@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 
 from happysim.content.describe import describe
 from happysim.content.freeze import freeze
+from happysim.model.host import UNNAMED
 
 _T = TypeVar("_T")
 
@@ -38,11 +39,12 @@ class Branch:
             self._picks.append(0)
         self._counts.append(len(options))
         picked = options[self._picks[at]]
-        self.texts.append(text_of(picked))
+        self._record_choice(picked)
         return picked
 
     def _record_choice(self, option: object) -> None:
-        self.texts.append(text_of(option))
+        if option != UNNAMED:
+            self.texts.append(text_of(option))
 
 
 def branches() -> Iterator[Branch]:

@@ -9,14 +9,16 @@ is therefore also an event of its own if it leads to a reading.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
+from happysim.model.host import UNNAMED
 from happysim.model.note import assumption, unexplored
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, Start, without_ticks
 from happysim.programs.engine import ServerError
-from happysim.programs.packets import End, Packet
+from happysim.programs.packets import End, Packet, Peers
+from happysim.programs.scheduler import Variant
 from happysim.programs.schedulers.pauses import PausingChange
 from happysim.programs.schedulers.transition import Change
 from happysim.programs.servers.states import ServerStates
@@ -134,6 +136,28 @@ class ServedChange(PausingChange):
             is_due = not self._is_busy and reply in flying and not self._may_drop(reply)
             if is_due and self.is_alone(reply):
                 self.happen(flying.index(reply))
+
+    def vary(self, variants: Sequence[Variant]) -> str:
+        texts = [each.text for each in variants if not each.needs_rival or self._has_rival()]
+        picked = self.picks.choose([UNNAMED, *texts]) if texts else UNNAMED
+        return "" if picked == UNNAMED else picked
+
+    def _has_rival(self) -> bool:
+        """Return whether an event or a fault may lead to another request at this very instant."""
+        starts = (each.start for each in self.states.values())
+        if "crashes" in self.spent or self.held or self._has("crashes"):
+            return True
+        if self.unstarted or any(each.cancels for each in starts):
+            return True
+        return any(self.timeline.bound(0, at) >= 0 for at in self.timeline.enabled(""))
+
+    def peers(self, server: str) -> Peers:
+        return tuple(
+            (end, handshake)
+            for each in self.programs.values()
+            for end, handshake in each.waits.peers
+            if end.server == server and end.other in each.ends
+        )
 
     def serve_handshakes(self) -> None:
         """Serve the queries by which a framework gets to know a server, if they take no time."""

@@ -9,7 +9,9 @@ from typing import Any
 from happysim.programs import packets
 from happysim.programs.config import Start
 from happysim.programs.engine import Event
-from happysim.programs.packets import End, Packet
+from happysim.programs.net.server_link import peers_of
+from happysim.programs.packets import End, Packet, Peers
+from happysim.programs.scheduler import Variant
 from happysim.programs.schedulers.random_run import RandomRun
 from happysim.programs.servers.machine import Input, Move, State
 from happysim.programs.servers.states import delay_of, input_of, replies_of, wall_start_us
@@ -58,6 +60,14 @@ class ServedRun(RandomRun):
         self._ticks += 1
         return now
 
+    def vary(self, variants: Sequence[Variant]) -> str:
+        """A setup, and the function of a property, get the usual outcome."""
+        return "" if self._is_frozen else self.choose(["", *(each.text for each in variants)])
+
+    def peers(self, server: str) -> Peers:
+        found = (each for run in self.runs.values() for each in peers_of(run.loop.network))
+        return tuple(each for each in found if each[0].server == server)
+
     def _outlives_sender(self, what: Any) -> bool:
         """Return whether `what` in the agenda happens to a server even if its client crashes."""
         return type(what) is Packet and what.end.owner in self.servers and what.kind != packets.DATA
@@ -90,8 +100,10 @@ class ServedRun(RandomRun):
 
     def _serve(self, name: str, given: Input, line: str = "") -> Move:
         start = self.servers[name]
+        if given.request and start.server.kind.lists_peers(given.request):
+            given = given._replace(peers=self.peers(name))
         move: Move = start.server.step(
-            self.states[name], given, lambda ticks: self._time(name), self.sample
+            self.states[name], given, lambda ticks: self._time(name), self.sample, self.vary
         )
         self.states[name] = move.after
         self._ticks += move.effect.ticks

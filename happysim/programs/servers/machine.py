@@ -15,8 +15,9 @@ from dataclasses import dataclass, field
 from hashlib import blake2b
 from typing import Any, NamedTuple
 
-from happysim.programs.engine import Effect, Engine, Event, Handshake, ServerError, Survey
-from happysim.programs.packets import End
+from happysim.programs.engine import Effect, Engine, Event, Handshake, Request, ServerError, Survey
+from happysim.programs.packets import End, Peers
+from happysim.programs.scheduler import UNSCHEDULED, Variant
 from happysim.sandbox.intercept import surrounded
 
 
@@ -27,6 +28,9 @@ class Input(NamedTuple):
     request: bytes = b""
     handshake: Handshake = ()
     event: Event | None = None
+    # See `Request`.
+    variant: str = ""
+    peers: Peers = ()
 
 
 class Move(NamedTuple):
@@ -177,9 +181,14 @@ class Machine:
             return live.greetings[handshake, request]
 
     def step(
-        self, state: State, given: Input, clock: Callable[[bool], int], draw: Callable[[int], int]
+        self,
+        state: State,
+        given: Input,
+        clock: Callable[[bool], int],
+        draw: Callable[[int], int],
+        vary: Callable[[Sequence[Variant]], str] = UNSCHEDULED.vary,
     ) -> Move:
-        """Return the transition for an input. `clock` and `draw` are called only if needed.
+        """Return the transition for an input. `clock`, `draw` and `vary` are called only if needed.
 
         The argument of `clock` is the `Effect.ticks` of the input.
         """
@@ -194,6 +203,8 @@ class Machine:
                 move = self._move(state, given, max(state.now, clock(move.effect.ticks)), 0)
         if move.effect.draws > 1:
             move = self._move(state, given, move.now, draw(move.effect.draws))
+        if move.effect.variants and (variant := vary(move.effect.variants)):
+            move = self._move(state, given._replace(variant=variant), move.now, move.pick)
         return move
 
     def is_at(self, state: State) -> bool:
@@ -308,5 +319,6 @@ def _apply(engine: Engine, given: Input, now: int, pick: int) -> Effect:
     if given.end is None:
         return Effect()
     if given.request:
-        return engine.send(now, given.end, given.handshake, given.request, pick)
+        how = pick, given.variant, given.peers
+        return engine.send(now, Request(given.end, given.handshake, given.request, *how))
     return engine.close(now, given.end)

@@ -98,7 +98,10 @@ class ServerStates(States):
         def clock(ticks: bool) -> int:
             return self.origin + (scheduler.stamp() if ticks else scheduler.clock(True))
 
-        move = self.last = self.machine.step(local.state, given, clock, scheduler.sample)
+        if given.request and self.machine.kind.lists_peers(given.request):
+            given = given._replace(peers=scheduler.peers(self.start.name))
+        move = self.machine.step(local.state, given, clock, scheduler.sample, scheduler.vary)
+        self.last = move
         for note in move.effect.notes:
             remarks = self.start.remarks
             (remarks.gaps if kind_of(note) is NoteKind.SAMPLED else remarks.fixed).add(note)

@@ -7,8 +7,8 @@ from typing import Any, NamedTuple
 
 from happysim.programs.clock import CLOCK_WORDS, EXACTLY
 from happysim.programs.frames import frames_of, package_of
-from happysim.programs.net.server_link import ServerEndpoint
-from happysim.programs.packets import End
+from happysim.programs.net.server_link import ServerEndpoint, peers_of
+from happysim.programs.packets import End, Peers
 from happysim.programs.threads.thread import ProgramThread
 
 
@@ -29,6 +29,8 @@ class Waits(NamedTuple):
     spared: frozenset[End] = frozenset()
     # The server's ends of the connections whose next request is served before all else.
     prompt: frozenset[End] = frozenset()
+    # Its connections to servers, which may include unreachable ones.
+    peers: Peers = ()
 
 
 def waits_of(loop: Any, keys: list[int]) -> Waits:
@@ -49,6 +51,7 @@ def waits_of(loop: Any, keys: list[int]) -> Waits:
         loop.clock.looks == EXACTLY or not CLOCK_WORDS.isdisjoint(loop.words),
         frozenset(each.far.other for each in links if each.is_spared or each.is_prompt),
         frozenset(each.far for each in links if each.is_prompt),
+        peers_of(loop.network),
     )
 
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import Any
 
-from happysim.programs.engine import Effect, Engine, Event, Handshake, ServerError, Survey
+from happysim.programs.engine import Effect, Engine, Event, Handshake, Request, ServerError, Survey
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.packets import End
 from happysim.programs.servers.postgres import bootstrap, captions
@@ -134,8 +134,9 @@ class Postgres(Engine):
             self._greetings[startup] = self._cluster.greeting(wire.startup_parameters(startup))
         return self._greetings[startup]
 
-    def send(self, now: int, end: End, handshake: Handshake, request: bytes, pick: int) -> Effect:
-        return self._effect(Input(now, end, handshake[-1] if handshake else b"", request))
+    def send(self, now: int, request: Request) -> Effect:
+        startup = request.handshake[-1] if request.handshake else b""
+        return self._effect(Input(now, request.end, startup, request.data))
 
     def close(self, now: int, end: End) -> Effect:
         return self._effect(Input(now, end))

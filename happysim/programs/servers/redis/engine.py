@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from happysim.model.note import unexplored
-from happysim.programs.engine import Effect, Event, Handshake, ServerError, Survey
+from happysim.programs.engine import Effect, Event, Handshake, Request, ServerError, Survey
 from happysim.programs.packets import End
 from happysim.programs.servers.process import PrivateServer
 from happysim.programs.servers.redis import commands, keyspace, resp
@@ -95,7 +95,7 @@ class Redis(RedisProtocol):
                 raise self._server.real_clock_error()
         self._ask(("SET", "key", 1, "EX", 3599))
         self._keys = None
-        early = self.send(now, end, (), resp.encoded("BLPOP", "list", 3599), 0)
+        early = self.send(now, Request(end, (), resp.encoded("BLPOP", "list", 3599)))
         if early.replies or not self.fire(now + hour, Event("")).replies or self._read_keys():
             raise self._server.real_clock_error()
 
@@ -118,14 +118,15 @@ class Redis(RedisProtocol):
         with session.sock:
             return session.greet(command).encoded()
 
-    def send(self, now: int, end: End, handshake: Handshake, request: bytes, pick: int) -> Effect:
+    def send(self, now: int, request: Request) -> Effect:
         self._begin(now)
+        end, handshake = request.end, request.handshake
         if end not in self._sessions:
             idle = self._idle[handshake]
             session = idle.pop() if idle else Session(self._server.connect(_SOCKET), handshake)
             self._sessions[end] = session
-        self._sessions[end].backlog += resp.commands_of(request)
-        return self._finish(pick)
+        self._sessions[end].backlog += resp.commands_of(request.data)
+        return self._finish(request.pick)
 
     def close(self, now: int, end: End) -> Effect:
         self._begin(now)
@@ -364,7 +365,7 @@ class Redis(RedisProtocol):
         db = next((each.db for each in self._read_keys()), 0) if db is None else db
         end = End("", "", 0, 0, True)
         handshake = (resp.encoded("SELECT", db),)
-        sent = dict(self.send(now, end, handshake, resp.encoded(*words), 0).replies)
+        sent = dict(self.send(now, Request(end, handshake, resp.encoded(*words))).replies)
         found = resp.parse(sent.get(end, b""))
         if found is None or found[0].is_error:
             why = "it blocks" if found is None else resp.reply_text(sent[end])

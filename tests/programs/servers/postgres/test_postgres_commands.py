@@ -167,12 +167,14 @@ def test_every_order_shares_a_private_server_with_fixtures(decoy, tmp_path):
 
 KILLED = """
 import os, signal
+from happysim.programs.engine import Request
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.packets import End
 from happysim.programs.servers.postgres.engine import Postgres
 
 engine, startup = Postgres(), wire.message(b"", wire.VERSION + b"user\\0postgres\\0\\0")
-engine.send(0, End("ann", "db", 5432, 0, True), (startup,), wire.query(b"select pg_sleep(9)"), 0)
+sleep = wire.query(b"select pg_sleep(9)")
+engine.send(0, Request(End("ann", "db", 5432, 0, True), (startup,), sleep))
 print(engine._cluster.server.folder, *engine._cluster.pids, flush=True)
 os.kill(os.getpid(), signal.SIGKILL)
 """
