@@ -36,13 +36,12 @@ ROOT = Path(__file__).resolve().parents[1]
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
 LINES_MAX = 300
 
-# Where a search takes long, its counterexamples come before the table. Not here: how long it takes
-# depends on the machine.
+# What a long search prints while it runs depends on the speed of the machine.
 PATIENT_PYTEST = """
 import math, sys, pytest
 from happysim.front import pytest_plugin
-from happysim.front.plugin import shared_searches
-shared_searches._PATIENCE = pytest_plugin._LONG = math.inf
+from happysim.front.reporting import progress, search_listener
+search_listener.PATIENCE = progress._FIRST_SECONDS = pytest_plugin._LONG = math.inf
 sys.exit(pytest.main())
 """
 

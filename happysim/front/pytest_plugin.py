@@ -42,6 +42,8 @@ MARK = "every_order"
 DECLARED = "happysim_declared"
 # On an item of ours: the counterexample or the exception with which it has failed, or None.
 FAILURE = pytest.StashKey[Any]()
+# On an item of ours: its `Row` as JSON, which its report carries to the summary.
+ROW = pytest.StashKey[str]()
 _SERVERS = frozenset({"redis", "postgres"})
 # Where counterexamples of failing tests are kept, below the root of the tests.
 _KEPT = ".happysim"
@@ -74,8 +76,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--happysim-strict",
         action="store_true",
-        help="fail a property if a declared fault was never injected or some behaviour was not "
-        "explored; fail an every_order test if it was only sampled or is unsupported",
+        help="fail a pass with a warning: it is vacuous, some behavior was not explored, or its "
+        "emulation is approximate; fail an every_order test if it was only sampled or is "
+        "unsupported",
     )
     group.addoption(
         "--every-order",
@@ -325,12 +328,25 @@ def pytest_runtest_call(item: pytest.Item) -> None:
         import_module("happysim.sandbox.debugger").patch_pytest()
 
 
-@pytest.hookimpl(tryfirst=True)
-def pytest_runtest_makereport(call: pytest.CallInfo[Any]) -> None:
-    """End the session if the user has quit the debugger in a handler, property or program."""
+@pytest.hookimpl(optionalhook=True)
+def pytest_configure_node(node: Any) -> None:
+    """Tell a worker of xdist how wide the terminal is."""
+    terminal = node.config.pluginmanager.get_plugin("terminalreporter")
+    node.workerinput["happysim_width"] = getattr(terminal, "_screen_width", None)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(
+    item: pytest.Item, call: pytest.CallInfo[Any]
+) -> Generator[None, Any, Any]:
+    """Attach the item's verdict. End the session if the user has quit the debugger in a run."""
     debugger = sys.modules.get("happysim.sandbox.debugger")
     if debugger and call.excinfo and call.excinfo.errisinstance(debugger.DebuggerQuit):
         pytest.exit("Quitting debugger")
+    report = yield
+    if call.when == "call" and ROW in item.stash:
+        report.happysim_row = item.stash[ROW]
+    return report
 
 
 @pytest.hookimpl(wrapper=True)
@@ -383,30 +399,24 @@ def _has_properties(config: pytest.Config) -> bool:
 
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
-    """Print what was not checked, policies that settings changed, and with -v each verdict."""
-    lines, checked, seconds, notes = [], [], 0.0, set[str]()
-    witnesses = []
-    for reports in terminalreporter.stats.values():
-        for report in reports:
-            said = dict(getattr(report, "user_properties", ()))
-            notes.update(said.get(name, "") for name in ("policy", "unexplored"))
-            if MARK in said and getattr(report, "when", "") == "call":
-                checked.append(report)
-            if "verdict" in said and getattr(report, "when", "") == "call":
-                lines.append(f"{report.nodeid}: {said['verdict']}; {said['worlds']:,} states")
-                seconds += report.duration
-                witnesses += [said["witness"]] if "witness" in said else []
-    if witnesses:
+    """Print witnesses, remarks, the verdicts with a warning (all with -v), and the totals."""
+    stats = terminalreporter.stats.values()
+    calls = [each for reports in stats for each in reports if getattr(each, "when", "") == "call"]
+    calls.sort(key=lambda report: report.start)
+    said = [dict(report.user_properties) for report in calls]
+    if witnesses := [each["witness"] for each in said if "witness" in each]:
         terminalreporter.section("witnesses")
         terminalreporter.line("\n\n".join(witnesses))
-    for note in [*sorted(filter(None, notes)), *_left_to_tests(config), *_orders(checked, config)]:
+    checked = [report for report, each in zip(calls, said, strict=True) if MARK in each]
+    notes = sorted({each["policy"] for each in said if "policy" in each})
+    notes += [*_left_to_tests(config), *_orders(checked, config)]
+    with_rows = [report for report in calls if hasattr(report, "happysim_row")]
+    if sum(report.duration for report in with_rows) >= _LONG:
+        notes += filter(None, [_loaded("commands.doctor").slower_kernel()])
+    for note in notes:
         terminalreporter.line(f"happysim: {note}")
-    if lines and seconds >= _LONG and (slower := _loaded("commands.doctor").slower_kernel()):
-        terminalreporter.line(f"happysim: {slower}")
-    if lines and config.getoption("verbose") >= 1:
-        terminalreporter.section("verdicts")
-        for line in lines:
-            terminalreporter.line(line)
+    if with_rows:
+        _loaded("plugin.terminal").summarize(terminalreporter, with_rows)
 
 
 def _orders(reports: list[Any], config: pytest.Config) -> list[str]:

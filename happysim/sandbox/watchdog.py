@@ -206,6 +206,21 @@ def without_thread() -> Iterator[None]:
         watch._timer = _ThreadTimer(watch)
 
 
+@contextmanager
+def suspended_watch() -> Iterator[None]:
+    """Turn off the watch of this thread, for work with its own budget in the middle of a search."""
+    watch: Watch | None = getattr(_HERE, "watch", None)
+    if watch is None or watch._timer is None:
+        yield
+        return
+    watch._timer.stop()
+    _HERE.watch, kind = None, type(watch._timer)
+    try:
+        yield
+    finally:
+        _HERE.watch, watch._timer, watch._over_since = watch, kind(watch), math.inf
+
+
 def forget_watch() -> None:
     """For a process that was forked: the timers of its parent are not its own."""
     if getattr(_HERE, "watch", None) is not None:

@@ -11,7 +11,9 @@ from dataclasses import replace
 from fractions import Fraction
 
 from happysim.model.choice import Choice
+from happysim.model.note import NoteKind
 from happysim.search.schedule import first_world, follow
+from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.shrink import shrink
 from happysim.sim.replay.guide import BEFALLS, Guide
 from happysim.sim.runtime.event_queue import NS
@@ -48,9 +50,10 @@ def shrink_and_prove(
     if verdict.schedule is None:
         return verdict
     if is_timed(verdict):
+        deadline = Deadline(seconds)
         best = shrink_in_time(verdict, progress=progress, seconds=seconds)
-        # The shrinker adds a note if it runs out of time.
-        return best if len(best.notes) > len(verdict.notes) else shortened(best, seconds)
+        is_late = any(note.kind is NoteKind.STOPPED for note in best.notes)
+        return best if is_late else shortened(best, deadline.seconds_left)
     if first_world(verdict.of.scenario, verdict.start).tables.has_programs:
         return shrink(verdict, progress=progress, prove_worlds=_WORLDS_OF_PROGRAMS, seconds=seconds)
     return shrink(verdict, progress=progress, prove_by=_SHORTEST_BY, seconds=seconds)
@@ -72,8 +75,11 @@ def shortened(broken: Broken, seconds: float | None = None) -> Broken:
     reads_clocks = any(choice.reading for choice in schedule)
     if len(schedule) <= _LONG or reads_clocks or prop.sort not in _SAFETY:
         return broken
+    deadline = Deadline(seconds)
     small = shrink(broken, prove_worlds=0, effort_max=_EFFORT_MAX, seconds=seconds).schedule or ()
     has_faults = any(choice.kind in BEFALLS or choice.crashing for choice in small)
+    if deadline.has_passed():
+        return deadline.noted(broken)
     if has_faults and not (broken.course and broken.course.is_free):
         # The scenario fixes the times of its faults.
         return broken
@@ -89,7 +95,8 @@ def shortened(broken: Broken, seconds: float | None = None) -> Broken:
         return broken
     course = Course(broken.course.until, plans=broken.course.plans) if broken.course else end
     return shrink_in_time(
-        replace(broken, schedule=made.schedule, reason=made.wrong, course=course), seconds=seconds
+        replace(broken, schedule=made.schedule, reason=made.wrong, course=course),
+        seconds=deadline.seconds_left,
     )
 
 

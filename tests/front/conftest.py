@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from happysim.front import turns
-from happysim.front.commands import check as check_command
-from happysim.front.plugin import shared_searches
+from happysim.front.commands import check_results
+from happysim.front.reporting import progress, search_listener
 from tests.support.project import LOCK, Project
 
 
@@ -29,9 +29,9 @@ def _other_imports(monkeypatch: pytest.MonkeyPatch) -> None:
 def _no_hurry(monkeypatch: pytest.MonkeyPatch) -> None:
     """Print in the same order on a machine that is slow: no search is set aside."""
     monkeypatch.setattr(turns, "FIRST_SECONDS", 600.0)
-    for module in check_command, shared_searches:
-        monkeypatch.setattr(module, "_PATIENCE", 600.0)
-    monkeypatch.setattr(check_command, "_LONG", 600.0)
+    monkeypatch.setattr(search_listener, "PATIENCE", 600.0)
+    monkeypatch.setattr(progress, "_FIRST_SECONDS", 600.0)
+    monkeypatch.setattr(check_results, "_LONG", 600.0)
 
 
 @pytest.fixture(autouse=True)

@@ -29,9 +29,7 @@ BREAKS = "\n@always(counting)\ndef tiny(world):\n    return world['a'].n < 2 or 
 
 def masked(text: str) -> str:
     """What a command printed, without what differs from run to run."""
-    text = re.sub(r"(?m) +$", "", text)  # a table fills its last line with blanks
-    text = re.sub(r"(?m)(^  .* )\d+\.\d$", r"\1S.S", text)
-    return re.sub(r"\(\w+ kernel\)", "(KERNEL kernel)", text)
+    return re.sub(r"(?m)(^  .* states?), \d+\.\d s$", r"\1", text)
 
 
 def agrees_with_golden(name: str, text: str) -> None:
@@ -82,7 +80,7 @@ def test_a_replay_of_what_is_mended_says_what_has_changed(lock: Project) -> None
     said = lock.run("replay", str(trace))
     assert said.code == 0
     assert "unfenced is no longer violated on this schedule\n" in said.out
-    assert "replay diverged after `deliver c1 -> store Write(token=1)`: store." in said.out
+    assert "replay diverged after `deliver c1 -> store Write(token=1)`: store." in said.flat
 
 
 # -- exit codes ----------------------------------------------------------------------------------
@@ -124,12 +122,12 @@ def test_replay_tells_broken_from_mended_and_a_witness_from_a_counterexample(
     assert project.run("replay", str(trace)).code == 1
     project.count("p.py", BREAKS.replace("< 2", "< 9"))
     mended = project.run("replay", str(trace))
-    assert (mended.code, mended.out) == (
+    assert (mended.code, mended.flat) == (
         0,
-        f"{trace}: tiny is no longer violated on this schedule, "
-        "though every state is as recorded\n"
+        f"{trace} tiny no longer violated tiny is no longer violated on this schedule, "
+        "though every state is as recorded "
         "the schedule was followed exactly; searched 4 states near it, "
-        "then 4 states of the scenario: exhaustive\n",
+        "then 4 states of the scenario: exhaustive 1 passed, 0 failed, 0 inconclusive",
     )
 
 
@@ -152,7 +150,7 @@ def test_a_timed_trace_replays_in_time(project: Project) -> None:
     (trace,) = [each for each in Path("kept").glob("*/*.trace") if " s\n" in each.read_text()]
     said = project.run("replay", "--in-time", str(trace))
     assert said.code == 1
-    assert f"{trace}: rings_once is violated in 2 steps, at 2 s\n" in said.out
+    assert "rings_once is violated in 2 steps, at 2 s\n" in said.out
     assert "broken: it rang twice" in said.out
     late = project.run("replay", "--in-time", str(trace), "--timer", "ring=3")
     assert late.code == 2
@@ -163,7 +161,8 @@ def test_a_timed_trace_replays_in_time(project: Project) -> None:
     project.write("ring.py", RING.replace("< 2", "< 9"))
     mended = project.run("replay", "--in-time", str(trace))
     assert mended.code == 0
-    assert "105 simulated runs near it, then 1 run of the scenario: not exhaustive" in mended.out
+    assert "105 simulated runs near it, then 1 run of the scenario: not exhaustive" in mended.flat
+    assert mended.flat.endswith("0 inconclusive; 1 sampled, no violation")
 
 
 RING = """
@@ -356,7 +355,7 @@ def test_one_scenario_that_raises_does_not_hide_the_others(project: Project) -> 
     project.count("b.py", HOLDS)
     said = project.run("check", "a.py", "b.py")
     assert re.search(r"small +Holds \(exhaustive\)", said.out)
-    assert "1 passed, 0 failed, 0 inconclusive; 1 not checked, see below" in said.out
+    assert "1 passed, 0 failed, 0 inconclusive; 1 not checked, see the errors" in said.out
     assert "happysim: a.py, s(): ZeroDivisionError" in said.err
 
 
@@ -402,7 +401,7 @@ def test_a_handler_that_raises_is_drawn_where_another_mistake_should_be_caught(
     )
     said = project.run("check", "p.py")
     assert said.code == 1
-    assert "should be broken, but a handler raises: Bad.go on a raised KeyError: 0" in said.out
+    assert re.search(r"another failure comes first .*Bad.go on a raised KeyError: 0", said.flat)
     assert "no_handler_raises: Broken (in 1 step, shortest)" in said.out
 
 
@@ -411,12 +410,12 @@ def test_what_is_unknown_and_may_be_is_not_told_to_hold(project: Project) -> Non
     project.count("p.py", f"from happysim import bounded\n{HOLDS}{loose}part = small.over(s)\n")
     said = project.run("check", "p.py")
     assert said.code == 0
-    assert "\n1 passed, 0 failed, 1 inconclusive (1 allowed) (" in said.out
+    assert "\n1 passed, 0 failed, 1 inconclusive (1 allowed)\n" in said.out
 
 
 def test_a_random_find_is_shrunk_and_says_from_what(lock: Project) -> None:
     said = lock.run("check", "properties/lock.py::unfenced", "--by", "uniform", "--seed", "3")
-    found = re.search(r"\nunfenced: found in (\d+) steps, shrunk to 7\n", said.out)
+    found = re.search(r"unfenced: violated in (\d+) steps; shrinking.*: Broken \(in 7 ", said.flat)
     assert found is not None
     assert int(found[1]) > 7
 
@@ -432,7 +431,7 @@ def test_a_handler_that_raises_is_drawn_once_for_all_its_properties(project: Pro
     project.count("p.py", f"{raises}def bad():\n    return World.of(Bad('a'))\n"
                   + stated.format("p") + stated.format("q"))  # fmt: skip
     said = project.run("check", "p.py", "--save", "traces")
-    assert len(re.findall(r"(?m)^  [pq] +Broken .*Bad\.go on a raised KeyError: 0", said.out)) == 2
+    assert len(re.findall(r"(?m)^  [pq] +Broken .*\n.*Bad\.go on a raised KeyError", said.out)) == 2
     assert said.out.count("broken: Bad.go on a raised KeyError: 0 (p.py, line ") == 1
     assert said.out.count("saved: traces/p/no_handler_raises--") == 1
 
@@ -443,19 +442,19 @@ def test_a_vacuous_run_says_so_and_is_unknown_where_strict(project: Project) -> 
     for code, options in ((0, []), (3, ["--strict"])):
         said = project.run("check", "p.py", *options)
         assert said.code == code
-        assert "Holds (exhaustive), but the faults declare drops, but none ever" in said.out
+        assert re.search(r"Holds \(exhaustive\).* warning: .*drops", said.flat)
 
 
 def test_a_name_with_brackets_is_printed_as_it_is(project: Project) -> None:
     project.count("p.py", BREAKS.replace("it is 2", "[red]it[/red] is [2]"))
-    assert "[red]it[/red] is [2]" in project.run("check", "p.py").out.splitlines()[2]
+    assert "[red]it[/red] is [2]" in project.run("check", "p.py").out.splitlines()[-3]
 
 
 def test_of_a_long_reason_the_table_has_the_first_line_and_the_picture_all(
     project: Project,
 ) -> None:
     project.count("p.py", BREAKS.replace("it is 2", "it is 2\\nand more"))
-    table, _, picture = project.run("check", "p.py").out.partition("inconclusive")
+    picture, _, table = project.run("check", "p.py").out.partition("replay: ")
     assert "it is 2" in table
     assert "and more" not in table
     assert "and more" in picture
@@ -542,7 +541,7 @@ def test_ctrl_c_ends_a_check_with_what_is_known(
     project.count("p.py", MANY)
     said = project.run("check", "p.py")
     assert said.code == 1  # something is broken, whatever else is unknown
-    assert re.search(r"later +Unknown \(interrupted after [\d,]+ states; if the", said.out)
+    assert re.search(r"later Unknown .* interrupted after [\d,]+ states; if the", said.flat)
     assert re.search(r"soon +Broken \(in 1 step, shortest\)", said.out)
     assert "never_judged" not in said.out
     assert "interrupted, the rest was not checked" in said.out
@@ -557,7 +556,7 @@ def test_ctrl_c_ends_a_check_in_time_and_not_one_scenario_of_it(
     properties = ("p.py::later", "p.py::never_judged")
     said = project.run("check", *properties, "--by", "swarm", "--until", "1", "--workers", "1")
     assert said.code == 3
-    assert "Unknown (no violation in 1 simulated run; interrupted)" in said.out
+    assert re.search(r"later +Unknown .*\n +no violation in 1 simulated run; interrupted", said.out)
     assert "never_judged" not in said.out
     assert "interrupted, the rest was not checked" in said.out
 

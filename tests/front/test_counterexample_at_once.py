@@ -9,7 +9,8 @@ import pytest
 
 from happysim import Report, explore
 from happysim.front import turns
-from happysim.front.commands import check as check_command
+from happysim.front.commands import check_results
+from happysim.front.reporting import search_listener
 from tests.support.project import Project
 
 ENDLESS = """
@@ -46,8 +47,8 @@ def explore_by_worlds(*judged: Any, seconds: float, **options: Any) -> Report:
 def _in_a_hurry(monkeypatch: pytest.MonkeyPatch, _no_hurry: None) -> None:
     monkeypatch.setattr(turns, "explore", explore_by_worlds)
     monkeypatch.setattr(turns, "FIRST_SECONDS", 0.05)
-    monkeypatch.setattr(check_command, "_PATIENCE", 0.0)
-    monkeypatch.setattr(check_command, "_GROWTH_AFTER", 0.0)
+    monkeypatch.setattr(search_listener, "PATIENCE", 0.0)
+    monkeypatch.setattr(search_listener, "GROWTH_AFTER", 0.0)
 
 
 @pytest.mark.parametrize("more", [AFTER, BESIDE])
@@ -58,7 +59,7 @@ def test_neither_an_undecided_property_nor_an_endless_scenario_holds_it_back(
     said = project.run("check", "p.py", "--seconds", "1")
     assert said.code == 1
     assert said.out.count("broken: Broken (in 1 step, shortest)\n") == 1
-    assert said.out.index("broken: Broken (in 1 ") < said.out.index("property ")
+    assert said.out.index("broken: Broken (in 1 ") < said.out.index("Unknown")
     assert said.err.count("p.py, endless(): Clock.ticks has grown to ") == 1
     assert "@bounded(within=lambda world: all(each.ticks <= 5 " in said.err
 
@@ -66,7 +67,7 @@ def test_neither_an_undecided_property_nor_an_endless_scenario_holds_it_back(
 def test_verdicts_are_told_as_they_are_known_where_all_takes_long(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(check_command, "_LONG", 0.0)
+    monkeypatch.setattr(check_results, "_LONG", 0.0)
     project.write("p.py", ENDLESS + AFTER)
     said = project.run("check", "p.py", "--seconds", "0.3").err
-    assert said.index("p.py::broken: Broken (in 1 step") < said.index("p.py::fine: Unknown (")
+    assert said.index("p.py::broken: Broken (in 1 step") < said.index("p.py::fine: Unknown")

@@ -57,7 +57,7 @@ def test_what_a_handler_does_wrong_is_a_counterexample(
     checked = project.run("check", "p.py", "--by", by, "--save", "traces")
     assert checked.code == 2
     assert WAY.format(last="╳   act go") in checked.out
-    assert "0 passed, 0 failed, 0 inconclusive; 1 not checked, see below" in checked.out
+    assert "0 passed, 0 failed, 0 inconclusive; 1 not checked, see the errors" in checked.out
     assert "happysim: p.py, counting(wrong=True): Counter.go on a" in checked.err
     assert said in checked.err
     (path,) = project.root.glob("traces/p/no_handler_raises--*.trace")
@@ -138,8 +138,8 @@ def test_what_a_handler_raises_is_shown_beside_what_is_broken(project: Project) 
     project.write("p.py", WRONG.format(handler="raise KeyError(7)") + tiny)
     checked = project.run("check", "p.py")
     assert checked.code == 1
-    assert "1 failed, 0 inconclusive (" in checked.out
-    assert "\ntiny: Broken (in 3 steps, shortest)\n" in checked.out
+    assert "1 failed, 0 inconclusive\n" in checked.out
+    assert "tiny: Broken (in 3 steps, shortest)\n" in checked.out
     assert WAY.format(last="╳   act go") in checked.out
     assert "× broken: Counter.go on a raised KeyError: 7" in checked.out
     # A mistake that is caught is what was wanted, whatever else it does.

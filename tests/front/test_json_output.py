@@ -204,7 +204,7 @@ def test_try_has_a_result_for_each_trial(project: Project) -> None:
 
 def test_a_deadlock_is_called_a_deadlock(project: Project) -> None:
     project.write("blocked.py", BLOCKED)
-    table, diagram = project.run("check", "blocked.py").out.split("1 failed")
+    diagram, table = project.run("check", "blocked.py").out.split("replay: ")
     assert "deadlock: program ann" in " ".join(table.split())
     assert "deadlock: program ann" in diagram
     assert run_json(project, "check", "blocked.py")[1]["fine"]["verdict"]["deadlock"]
@@ -232,8 +232,14 @@ def test_a_summary_comes_last_and_hides_only_plain_passes(lock: Project) -> None
     assert said.code == 1
     assert {"unfenced", "undecided", "left_out"} <= listed
     assert not {"fine", "allowed", "caught", "both_clients_write"} & listed
-    assert lines[-4].startswith("properties/lock.py 3 1 0 0 0 ")
-    assert lines[-3].startswith("properties/mixed.py 2 (1 bounded) 0 1 1 1 ")
+    assert [line.split()[0] for line in lines[-6:-2:2]] == [
+        "properties/lock.py",
+        "properties/mixed.py",
+    ]
+    assert lines[-5:-2:2] == [
+        "3 passed, 1 failed, 0 inconclusive",
+        "2 passed, 0 failed, 1 inconclusive, 1 skipped; 1 sampled, no violation; 1 within a bound",
+    ]
     assert lines[-1].startswith("5 passed, 1 failed, 1 inconclusive, 1 skipped; 1 sampled, no vio")
 
 

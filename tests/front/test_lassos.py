@@ -64,7 +64,7 @@ def test_a_saved_lasso_replays_and_shrinks_to_itself(
     path = saved(project, name)
     assert f"\n{header}\n" in Path(path).read_text(encoding="utf-8")
     said = project.run("replay", path)
-    assert (said.code, said.out.splitlines()[0][-11:]) == (1, "as recorded")
+    assert (said.code, said.out.splitlines()[2][-11:]) == (1, "as recorded")
     assert f"saved: {path}" in project.run("shrink", path).out
 
 

@@ -144,6 +144,6 @@ def far(world):
 """
     project.count("p.py", text)
     out = project.run("check", "p.py", "--by", "uniform", "--seed", "3").out
-    assert "shrunk to" in out
+    assert "shrinking the counterexample" in out
     in_table, in_diagram = re.findall(r"Broken \((in \d+ steps, with a cycle of \d+)", out)
     assert in_table == in_diagram

@@ -60,7 +60,7 @@ def test_a_trace_fails_after_each_refactoring_and_passes_after_the_fix(
     # A trace that was renamed is checked for damage, and must pass all the same.
     fixed = project.run("replay", str(Path(path).rename("kept.trace")))
     assert fixed.code == 0, fixed
-    assert EVIDENCE.search(fixed.out), fixed.out
+    assert EVIDENCE.search(fixed.flat), fixed.out
 
 
 # -- the search near the schedule ------------------------------------------------------------------
@@ -96,7 +96,7 @@ def test_a_pass_in_a_large_scenario_gives_the_same_counts_each_time(
     assert first == again
     assert first.code == 0
     pattern = r"followed exactly; searched [\d,]+ states near it, then 500 states of the scenario: "
-    assert re.search(pattern + "not exhaustive", first.out), first.out
+    assert re.search(pattern + "not exhaustive", first.flat), first.out
 
 
 @pytest.mark.parametrize("name", ["double booking", "failed assertion", "beside a node"])
@@ -114,7 +114,7 @@ def test_a_message_that_gained_a_field_still_matches(project: Project) -> None:
     project.edit("system.py", ("# more fields", "serial: int = 7"), ("= False", "= True"))
     said = project.run("replay", path)
     assert said.code == 0
-    assert "(3 of 4 steps differ; the closest run matches 4)" in said.out
+    assert "(3 of 4 steps differ; the closest run matches 4)" in said.flat
 
 
 PAID, GONE = ["paid twice", "paid twice, timed"], ["Request", "amount", "wake", "server"]

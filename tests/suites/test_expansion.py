@@ -72,13 +72,13 @@ def test_the_command_checks_each_member_and_its_traces_replay(project, capsys):
 def test_the_command_folds_a_suite_by_invariant_and_scenario(project, capsys):
     (project / "dial_suites.py").write_text(MODEL)
     main(["check", "dial_suites.py::good", "--summary"])
-    assert "exhaustive 1 scenario 4 states sampled 1" in " ".join(capsys.readouterr().out.split())
+    assert "exhaustive 1 scenario, 4 states sampled 1" in " ".join(capsys.readouterr().out.split())
     assert main(["check", "dial_suites.py"]) == 1
-    screen = capsys.readouterr().out.partition("dial_suites.py::good")[2]
+    screen = capsys.readouterr().out.partition("\ndial_suites.py::good\n")[2]
     assert re.sub(r"[\d,]+ steps", "N steps", " ".join(screen.split())).startswith(
         "grows Holds in 1 scenario; sampled, no violation in 1 "
         "is_small Holds in 1 scenario; sampled, no violation in 1 "
-        "1_dial exhaustive 4 states sampled sampled 5 runs, N steps "
+        "1_dial exhaustive, 4 states sampled sampled, 5 runs, N steps "
         "dial_suites.py::wraps grows Broken in 2 scenarios "
     )
     assert "2 passed, 2 failed, 0 inconclusive; 2 sampled, no violation" in screen

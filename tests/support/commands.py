@@ -18,7 +18,8 @@ from pathlib import Path
 from tempfile import NamedTemporaryFile
 
 from happysim.front import cli
-from happysim.front.commands import check as check_command
+from happysim.front.commands import check_results
+from happysim.front.reporting import progress, search_listener
 
 # From the folder and the arguments to the exit code and all that was printed.
 Command = Callable[[Path, list[str]], tuple[int, str]]
@@ -40,9 +41,8 @@ def commands(environment: dict[str, str], seconds_max: int) -> Iterator[Command]
 
 
 def _serve() -> None:
-    # Where a search takes long, its counterexamples come before the table. Not here: how long it
-    # takes depends on the machine.
-    check_command._PATIENCE = check_command._LONG = math.inf
+    # What a long search prints while it runs depends on the speed of the machine.
+    search_listener.PATIENCE = check_results._LONG = progress._FIRST_SECONDS = math.inf
     gc.freeze()
     for line in sys.stdin:
         folder, arguments, output, seconds_max = json.loads(line)

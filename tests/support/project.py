@@ -145,6 +145,11 @@ class Said(NamedTuple):
     out: str
     err: str
 
+    @property
+    def flat(self) -> str:
+        """The output in one line, with single spaces, wherever it was wrapped."""
+        return " ".join(self.out.split())
+
 
 class Project:
     """A folder with files of properties, and `happysim` run in it."""

@@ -7,8 +7,8 @@ from typing import Literal
 
 from happysim.front.discovery.marks import Expectation
 from happysim.front.reporting.json_output import Document, Fields, run_of_verdict, verdict_fields
+from happysim.front.reporting.reporter import Shown
 from happysim.front.reporting.results import PropertyResult, ResultStatus, error_behind
-from happysim.front.reporting.terminal import Printed
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 
@@ -21,7 +21,7 @@ def add_result(
     report: Report,
     file: Path,
     mark: Expectation | None,
-    printed: Printed | None,
+    printed: Shown | None,
 ) -> None:
     """Add the result of one property. `printed` is its run, if that was drawn."""
     verdict = result.verdict
@@ -34,7 +34,9 @@ def add_result(
         "error" if is_error else result.status,
         result.text,
         file=file,
-        verdict=None if is_error else verdict_fields(verdict, [*report.notes, *unsaved]),
+        verdict=None
+        if is_error
+        else verdict_fields(verdict, [*report.notes_on(result.prop), *unsaved]),
         counts={**counts, **depth, "seconds": round(report.seconds, 3)},
         run=run_of_verdict(verdict),
         trace=printed.trace if printed else None,

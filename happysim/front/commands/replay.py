@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import ast
+import sys
 from dataclasses import dataclass
 from importlib import import_module
 from pathlib import Path
@@ -22,15 +23,18 @@ from happysim.front.reporting.json_output import (
     verdict_fields,
     verdict_record,
 )
+from happysim.front.reporting.places import place_of
 from happysim.front.reporting.replays import (
-    count_of,
     details_of,
     evidence_of,
     summary_of,
     verdict_of,
 )
+from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.results import ResultStatus
-from happysim.front.reporting.terminal import diagram_options, print_picture
+from happysim.front.reporting.rows import Row, count_of, headline_of
+from happysim.front.reporting.screen import Screen
+from happysim.front.reporting.totals import Outcome
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run, follow
 from happysim.spec.policy import capabilities
@@ -137,6 +141,21 @@ class _Result:
             return ResultStatus.UNDECIDED if self.verdict is None else ResultStatus.PASSED
         return ResultStatus.PASSED if self.verdict is None else ResultStatus.FAILED
 
+    @property
+    def outcome(self) -> Outcome:
+        if self.status is not ResultStatus.PASSED:
+            return Outcome.FAILED if self.status is ResultStatus.FAILED else Outcome.INCONCLUSIVE
+        is_complete = self.replayed is not None and self.replayed.searched.scenario.is_complete
+        return Outcome.PASSED if is_complete or self.verdict is not None else Outcome.SAMPLED
+
+    @property
+    def headline(self) -> str:
+        if self.verdict is not None:
+            return headline_of(self.verdict)
+        if self.outcome is Outcome.SAMPLED:
+            return Outcome.SAMPLED.value
+        return "no longer violated" if self.outcome is Outcome.PASSED else "no longer reached"
+
 
 def _replay(options: argparse.Namespace, console: Console) -> int:
     if options.timer and not options.in_time:
@@ -144,13 +163,16 @@ def _replay(options: argparse.Namespace, console: Console) -> int:
     if options.pdb is not None and len(options.traces) > 1:
         raise UsageError(f"--pdb takes one trace, but {len(options.traces)} were given")
     shared: SharedResults = {}
-    codes = {_replay_one(path, options, console, shared).value for path in options.traces}
+    reporter = Reporter(Screen.of(console))
+    results = [_replay_one(path, options, reporter, shared) for path in options.traces]
+    reporter.totals(each.outcome for each in results)
+    codes = {each.status.value for each in results}
     return ResultStatus.FAILED.value if ResultStatus.FAILED.value in codes else max(codes)
 
 
 def _replay_one(
-    path: Path, options: argparse.Namespace, console: Console, shared: SharedResults
-) -> ResultStatus:
+    path: Path, options: argparse.Namespace, reporter: Reporter, shared: SharedResults
+) -> _Result:
     trace = read(path)
     with OutputTap() as tap:
         resolve(trace, Path.cwd())  # The user's module may configure logging.
@@ -159,7 +181,11 @@ def _replay_one(
             result = _in_time(trace, dict(options.timer), shared)
         else:
             result = _untimed(trace, shared)
-        console.out(f"{path}: {result.summary}", *result.lines, sep="\n", highlight=False)
+        details = [result.summary, *result.lines]
+        if result.status is not ResultStatus.PASSED and (place := _place(trace, result.prop)):
+            details.append(f"property: {place}")
+        name, outcome = result.prop.name, result.outcome
+        reporter.verdicts([Row(str(path), name, outcome, result.headline, details=(*details,))])
         steps = len(result.run.schedule)
         if options.pdb is not None and options.pdb > steps:
             raise UsageError(
@@ -167,18 +193,24 @@ def _replay_one(
                 f"choose a step from 0 to {steps}"
             )
         notes = notes_on(result.run, result.prop, tap, options.watch, stops=options.pdb is None)
-        look = {"below": notes.lines(), **diagram_options(console)}
+        look = {"below": notes.lines(), **reporter.screen.look}
         if result.verdict is not None:
-            print_picture(console, show(result.verdict, **look))
+            reporter.write([show(result.verdict, **look)])
         elif look["below"] or options.pdb is not None:
-            print_picture(console, diagram(result.run, **look))
+            reporter.write([diagram(result.run, **look)])
         if options.json:
             _add_to_document(options, path, result, notes)
         if options.pdb is not None:
-            console.out()
+            reporter.screen.write("")
             tracing = import_module("happysim.front.debugging.tracing")  # pdb is slow to load.
             tracing.debug_step(result.run, result.prop, tap, options.pdb)
-    return result.status
+    return result
+
+
+def _place(trace: Trace, prop: Property) -> str:
+    """Return where `prop` is stated. An exception of a handler names its own place."""
+    file = getattr(sys.modules.get(trace.prop.partition(":")[0]), "__file__", None)
+    return "" if prop.sort is Sort.NO_RAISE else place_of(prop, Path(file) if file else None)
 
 
 def _untimed(trace: Trace, shared: SharedResults) -> _Result:

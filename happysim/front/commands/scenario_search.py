@@ -7,7 +7,8 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from happysim.front.policies import loses_faults, policy_text
-from happysim.front.reporting.progress import Progress
+from happysim.front.reporting.progress import ProgressLog
+from happysim.front.reporting.search_listener import SearchListener
 from happysim.front.turns import explore_for
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property
@@ -22,8 +23,17 @@ class Observer(Protocol):
     `noting` is the copy of the scenario that the turn searches. It records the errors of handlers.
     """
 
-    def progress_of(self, search: ScenarioSearch, noting: Scenario) -> Progress:
+    @property
+    def is_interrupted(self) -> bool:
+        """True if the user has pressed Ctrl-C while something was shown."""
+
+    def progress_of(self, search: ScenarioSearch) -> ProgressLog:
         """Return the progress display for a turn."""
+
+    def listener_of(
+        self, search: ScenarioSearch, noting: Scenario, progress: ProgressLog
+    ) -> SearchListener:
+        """Return the listener for a turn."""
 
     def note_report(self, search: ScenarioSearch, report: Report, noting: Scenario) -> None:
         """Take note of the report of a turn."""
@@ -75,17 +85,20 @@ class ScenarioSearch:
 
     def advance(self, seconds: float | None) -> Report | None:
         """See `Pausable`."""
+        if self.observer.is_interrupted:
+            return None
         noting = replace(self.scenario, errors={})
         try:
-            with self.observer.progress_of(self, noting) as progress:
-                report = self._explore(seconds, progress, noting)
+            with self.observer.progress_of(self) as progress:
+                listener = self.observer.listener_of(self, noting, progress)
+                report = self._explore(seconds, listener, noting)
+            self.observer.note_report(self, report, noting)
         except Exception as error:  # The other scenarios are still checked.
             self.observer.note_error(self, error)
             return None
-        self.observer.note_report(self, report, noting)
         return report
 
-    def _explore(self, turn: float | None, progress: Progress, noting: Scenario) -> Report:
+    def _explore(self, turn: float | None, progress: SearchListener, noting: Scenario) -> Report:
         """Search by the chosen policy, and then by the declared one if that has more faults."""
         declared = self.scenario.bounds
         options = {**self.budgets, "progress": progress}

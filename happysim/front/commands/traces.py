@@ -12,14 +12,11 @@ from rich.console import Console
 from happysim.front.commands.replay import add_replay
 from happysim.front.debugging.output_tap import muted
 from happysim.front.options import BAD_INPUT
+from happysim.front.reporting.counterexamples import show
 from happysim.front.reporting.errors_as_text import short_path
 from happysim.front.reporting.replays import summary_of, verdict_of
-from happysim.front.reporting.terminal import (
-    diagram_options,
-    print_picture,
-    print_run,
-    shrink_on_terminal,
-)
+from happysim.front.reporting.reporter import Reporter
+from happysim.front.reporting.screen import Screen
 from happysim.front.web.html_page import save_page
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken
@@ -84,8 +81,9 @@ def _shrink(options: argparse.Namespace, console: Console) -> int:
     if not replayed.broken or not isinstance(verdict, Broken):
         console.out(f"{path}: {summary_of(replayed)}; there is nothing to shrink", highlight=False)
         return BAD_INPUT
-    best = shrink_on_terminal(replace(verdict, shortest=False, minimal=False), console)
-    print_run(console, best, None)
+    reporter = Reporter(Screen.of(console))
+    best = reporter.shrunk(replace(verdict, shortest=False, minimal=False))
+    reporter.write([reporter.shown(best, fold=False).text])
     saved = save(trace_of(best), options.save or _folder_of(path, trace))
     before, after = len(trace.steps), len(best.schedule or ())
     why = ", with fewer faults" if after > before else ""
@@ -104,6 +102,7 @@ def _folder_of(path: Path, trace: Trace) -> Path:
 def _show(options: argparse.Namespace, console: Console) -> int:
     path = options.trace
     replayed = replay(read(path), Path.cwd())
+    screen = Screen.of(console)
     if replayed.drift:
         console.out(replayed.drift, highlight=False)
     ending = "reached" if replayed.prop.sort is Sort.REACHABLE else "broken"
@@ -119,8 +118,7 @@ def _show(options: argparse.Namespace, console: Console) -> int:
     elif options.table:
         console.out(table(replayed.run), highlight=False)
     elif replayed.broken:
-        print_run(console, verdict_of(replayed), None)
+        screen.write(show(verdict_of(replayed), fold=False, **screen.look))
     else:
-        drawn = diagram(replayed.run, title=summary_of(replayed), **diagram_options(console))
-        print_picture(console, drawn)
+        screen.write(diagram(replayed.run, title=summary_of(replayed), **screen.look))
     return 0

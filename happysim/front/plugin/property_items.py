@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Container, Iterable, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from types import ModuleType
 from typing import Any
@@ -15,20 +16,21 @@ from happysim.errors import HappysimError
 from happysim.front.discovery.property_cases import argument_names, with_arguments
 from happysim.front.discovery.property_files import import_file, properties_in
 from happysim.front.plugin.shared_searches import SharedSearches, searches_of
-from happysim.front.pytest_plugin import FAILURE
-from happysim.front.reporting.counterexamples import save_trace, show
+from happysim.front.plugin.terminal import reporter_of
+from happysim.front.pytest_plugin import FAILURE, ROW
 from happysim.front.reporting.errors_as_text import error_as_text
+from happysim.front.reporting.places import line_of, place_of
+from happysim.front.reporting.reporter import Reporter, Shown
 from happysim.front.reporting.results import (
-    PropertyResult,
     ResultStatus,
-    error_behind,
     raised_in,
     result_of,
 )
+from happysim.front.reporting.rows import Row, row_of
+from happysim.front.reporting.verdict_lines import note_lines
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Holds
-from happysim.trace.minimize import shrink_and_prove
 
 MARK = "happysim"
 
@@ -186,39 +188,37 @@ class PropertyItem(pytest.Function):
         ]
         if note := self._searches.policy_note(self.prop.scenario):
             self.user_properties.append(("policy", note))
-        if gaps := [note for note in report.notes if note.kind.is_gap]:
-            self.user_properties.append(("unexplored", f"{report.scenario}: {'; '.join(gaps)}"))
-        for warning in report.warnings:
-            self.add_report_section("call", "vacuous", warning)
-        if result.status is not ResultStatus.PASSED:
-            raise PropertyFailure(self._failure(result, report))
-        verdict = result.verdict
+        passes, verdict = result.status is ResultStatus.PASSED, result.verdict
+        text = ""
+        if isinstance(verdict, Broken) and verdict.schedule is not None and not passes:
+            shown = self._searches.shown(verdict, self)
+            text, result = (
+                self._failure(shown, verdict, report),
+                replace(result, verdict=shown.verdict),
+            )
+        place = "" if passes else place_of(self.prop, self.path)
+        row = replace(row_of(self.nodeid.partition("::")[0], result, report, place), name=self.name)
+        self.stash[ROW] = row.dumps()
+        reporter = reporter_of(self.config)
+        if not passes:
+            raise PropertyFailure(text or _described(row, report, reporter))
         is_witness = isinstance(verdict, Holds) and verdict.schedule is not None
         if is_witness and self.config.getoption("happysim_witnesses"):
             assert isinstance(verdict, Holds)
-            saved = save_trace(verdict, self._searches.folder)
-            self.user_properties.append(("witness", f"{show(verdict)}\n{saved}"))
+            self.user_properties.append(("witness", reporter.shown(verdict).text))
 
     @property
     def _searches(self) -> SharedSearches:
         return searches_of(self.session)
 
-    def _failure(self, result: PropertyResult, report: Report) -> str:
-        if not isinstance(result.verdict, Broken):
-            return f"{self.prop.name}: {result.text}\nscenario: {report.scenario}"
-        said = [self._picture(result.verdict)]
+    def _failure(self, shown: Shown, found: Broken, report: Report) -> str:
+        """Return the text of a counterexample, and once that of a handler's exception beside it."""
+        self.stash[FAILURE] = shown.verdict
+        said = [shown.text]
         raised = raised_in(report)
-        if raised not in (None, result.verdict) and self._searches.is_new(raised):
-            said.append(self._picture(raised))
+        if raised is not None and raised is not found and self._searches.is_new(raised):
+            said.append(self._searches.shown(raised, self).text)
         return "\n\n".join(said)
-
-    def _picture(self, found: Broken) -> str:
-        """A counterexample, where it is kept, and the error of ours that it leads to, if any."""
-        verdict, error = shrink_and_prove(found), error_behind(found)
-        if self.stash[FAILURE] is None:
-            self.stash[FAILURE] = verdict
-        said = [show(verdict), save_trace(verdict, self._searches.folder)]
-        return "\n".join(said if error is None else [*said, error_as_text(error)])
 
     def repr_failure(  # type: ignore[override]  # as in `pytest.Function`
         self, excinfo: pytest.ExceptionInfo[BaseException]
@@ -232,7 +232,15 @@ class PropertyItem(pytest.Function):
 
     def reportinfo(self) -> tuple[Path, int | None, str]:
         """Where the property is written."""
-        code = getattr(self.prop.function, "__code__", None)
         # pytest needs a line to report a skip, also if the function is written in another file.
-        line = code.co_firstlineno - 1 if code and code.co_filename == str(self.path) else 0
-        return self.path, line, self.name
+        return self.path, (line_of(self.prop, self.path) or 1) - 1, self.name
+
+
+def _described(row: Row, report: Report, reporter: Reporter) -> str:
+    """Return the text of a failure that has no counterexample."""
+    screen = reporter.screen
+    details = (*row.details, f"scenario: {report.scenario}")
+    lines = [screen.styled(f"{row.name}: {row.headline}")]
+    lines += [line for detail in details for line in screen.wrapped(detail, 2)]
+    lines += note_lines((*row.own, *row.shared), screen, reporter.is_verbose, indent=2)
+    return "\n".join(lines)

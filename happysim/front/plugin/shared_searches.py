@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import nullcontext
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Protocol, TypeGuard
@@ -15,17 +14,20 @@ import pytest
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
 from happysim.front.plugin.settings import search_settings
+from happysim.front.plugin.terminal import exit_if_interrupted, has_terminal, reporter_of
 from happysim.front.policies import group_by_policy, policy_text
-from happysim.front.reporting.counterexamples import show
+from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.growth import growth_in
-from happysim.front.reporting.progress import ProgressLog
+from happysim.front.reporting.places import place_of
 from happysim.front.reporting.replays import verdict_of
+from happysim.front.reporting.reporter import Shown
+from happysim.front.reporting.results import error_behind
+from happysim.front.reporting.search_listener import SearchListener
 from happysim.front.turns import explore_for, interleave
-from happysim.kernel.contract import Exploration
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
-from happysim.spec.verdict import Broken, Verdict
+from happysim.spec.verdict import Broken
 from happysim.trace.file.format import Trace
 from happysim.trace.file.record import home_of
 from happysim.trace.file.renamed import renamed
@@ -33,9 +35,6 @@ from happysim.trace.file.storage import read, saved
 from happysim.trace.replay import replay
 from happysim.trace.searches import Effort
 
-# Seconds after which a counterexample is shown before its test has failed, and after which a search
-# has to say why it goes on.
-_PATIENCE, _GROWTH_AFTER = 1.5, 5.0
 _Group = tuple[Scenario, list[Property]]
 
 
@@ -45,44 +44,31 @@ class Judged(Protocol):
     prop: Property
     arguments: dict[str, Any]
     variant: frozenset[str]
+    path: Path
     fixturenames: list[str]
 
     def iter_markers(self, name: str) -> Iterator[pytest.Mark]:
         """See `pytest.Item`."""
 
 
-class _Log(ProgressLog):
-    """Progress of a search, with its counterexamples once it takes long, and why it has no end."""
+@dataclass(frozen=True)
+class _Turn:
+    """The `Audience` of one turn of a search."""
 
-    def __init__(
-        self,
-        searches: SharedSearches,
-        noting: Scenario,
-        properties: list[Property],
-        write: Callable[[str], None],
-    ) -> None:
-        super().__init__(f"{noting}", write)
-        self.searches, self.noting, self.properties = searches, noting, properties
-        self.waiting: list[tuple[Property, Callable[[], Verdict]]] = []
-        self.next_look = _GROWTH_AFTER
+    shared: SharedSearches
+    noting: Scenario
+    properties: list[Property]
 
-    def __call__(self, found: Exploration) -> None:
-        super().__call__(found)
-        seconds = time.perf_counter() - self.began
-        if seconds >= _PATIENCE:
-            while self.waiting:
-                prop, verdict = self.waiting.pop(0)
-                self.searches.tell(prop, verdict())
-        if seconds >= self.next_look and self.title not in self.searches.grown:
-            self.next_look = 2 * seconds
-            if why := growth_in(self.noting, self.properties):
-                self.searches.grown.add(self.title)
-                self.write(f"{self.title}: {plain(why)}")
+    def violated(self, prop: Property, verdict: Broken) -> None:
+        self.shared.announce(self.properties, prop, verdict)
+        if self.shared.fatal:
+            raise KeyboardInterrupt
 
-    def found(self, prop: Property, verdict: Callable[[], Verdict]) -> None:
-        """See `explore`."""
-        if not (prop.must_break or prop.sort is Sort.REACHABLE) and self.searches.has_terminal:
-            self.waiting.append((prop, verdict))
+    def growth(self) -> str:
+        title, grown = str(self.noting), self.shared.grown
+        why = "" if title in grown else growth_in(self.noting, self.properties)
+        grown.update([title] if why else [])
+        return why and plain(f"{title}: {why}")
 
 
 @dataclass(frozen=True)
@@ -101,22 +87,29 @@ class _GroupSearch:
             rest = [prop for prop in properties if prop not in known]
             if not rest:
                 return Report(scenario, known, 0, 0, 0, 0.0, complete=False)
-            report = self._explore(rest, seconds)
+            report = self._explore(rest, seconds, known)
+        except pytest.exit.Exception:
+            raise
         except Exception as error:
             shared.tracebacks[id(error)] = error.__traceback__
             shared.reports.update((id(prop), error) for prop in properties)
             return None
         report = replace(report, verdicts={**known, **report.verdicts})
-        if report.stopped == "interrupt":
+        if report.stopped == "interrupt" and not shared.fatal:
             # The search has caught Ctrl-C, but the user meant to stop pytest.
             said = "; ".join(f"{prop.name}: {report[prop]}" for prop in properties)
             pytest.exit(f"{scenario}, {said}", pytest.ExitCode.INTERRUPTED)
         if report.stopped == "turn":
-            shared.tell_all(report)
-        return report
+            shared.announce_all(properties, report)
+        return replace(report, stopped="interrupt") if shared.fatal else report
 
-    def _explore(self, properties: list[Property], turn: float | None) -> Report:
-        """Search with the scenario's own bounds, and the project's settings for the others."""
+    def _explore(
+        self, properties: list[Property], turn: float | None, known: dict[Property, Broken]
+    ) -> Report:
+        """Search with the scenario's own bounds, and the project's settings for the others.
+
+        The `known` violations are announced if the search takes long, as those that it finds are.
+        """
         shared, declared = self.shared, self.scenario.bounds
         noting = replace(self.scenario, errors={})
         options = {"seconds": declared.seconds} | {
@@ -125,7 +118,10 @@ class _GroupSearch:
             if value is not None and getattr(declared, name) is None
         }
         policy = shared.chosen.for_default(declared.by)
-        log = _Log(shared, noting, properties, shared.write_line)
+        progress = reporter_of(shared.session.config).screen.progress(str(noting))
+        log = SearchListener(progress, _Turn(shared, noting, self.properties))
+        for prop in known:
+            log.found(prop, partial(known.__getitem__, prop))
         report = explore_for(turn, noting, properties, by=policy, progress=log, **options)
         noting.renew()  # The report is kept until pytest ends; the cached steps need not be.
         return report
@@ -141,36 +137,71 @@ class SharedSearches:
         self.chosen, self.budgets = search_settings(session.config)
         self.reports: dict[int, Report | Exception] = {}
         self.tracebacks: dict[int, TracebackType | None] = {}
-        self.shown: list[Broken] = []
-        self.told: set[int] = set()
+        self.raised: list[Broken] = []
+        # By the identity of a counterexample, which the value keeps alive.
+        self.drawn: dict[int, tuple[Broken, Shown]] = {}
+        self.announced: set[Property] = set()
+        # The violations whose tests will end the session, because of -x or --maxfail.
+        self.fatal: dict[Property, Broken] = {}
+        self._pending: dict[Property, Broken] = {}
         # Scenarios of which it was said why they have no end.
         self.grown: set[str] = set()
         self._by_fixtures: dict[frozenset[str], list[_Group]] = {}
 
     def report(self, item: Judged) -> Report:
         """The report that judges an item's property. Raises what the search raised."""
-        if id(item.prop) not in self.reports:
+        self._pending.pop(item.prop, None)
+        if id(item.prop) not in self.reports and not self.fatal:
             groups = [each for each in self._beside(item) if id(each[1][0]) not in self.reports]
             # The one that is waited for is the first. Others get a turn if it takes long.
             groups.sort(key=lambda group: item.prop not in group[1])
-            if not self.has_terminal:
+            if not has_terminal(self.session.config):
                 del groups[1:]  # Nobody would see them, and another worker may have them.
             for search, made in interleave([_GroupSearch(self, *group) for group in groups]):
+                if self.fatal:
+                    break
                 self.reports.update((id(prop), made) for prop in search.properties)
                 if id(item.prop) in self.reports:
                     break
                 # Its own test comes once the search that is waited for has ended.
-                self.tell_all(made)
+                self.announce_all(search.properties, made)
+                if self.fatal:
+                    break
+        if id(item.prop) not in self.reports:
+            return self._report_before_exit(item)
         report = self.reports[id(item.prop)]
         if isinstance(report, Exception):
             # Not the traceback that it has collected since, on its way through other items.
             raise report.with_traceback(self.tracebacks[id(report)])
         return report
 
+    def _report_before_exit(self, item: Judged) -> Report:
+        """Return the violation of `item` that ends the session; skip a test that comes before."""
+        if (verdict := self.fatal.get(item.prop)) is None:
+            first = next(iter(self.fatal)).name
+            reason = f"not checked: the session stops at the counterexample of {first}"
+            raise pytest.skip.Exception(reason, _use_item_location=True)
+        verdicts = {item.prop: verdict}
+        return Report(item.prop.scenario, verdicts, 0, 0, 0, 0.0, complete=False)
+
+    def shown(self, found: Broken, item: Judged) -> Shown:
+        """Shrink, draw and save a counterexample of `item`'s scenario, once."""
+        if id(found) not in self.drawn:
+            reporter, has_raised = reporter_of(self.session.config), found.of.sort is Sort.NO_RAISE
+            best = reporter.shrunk(
+                found, item.prop.scenario.bounds.seconds or self.budgets["seconds"]
+            )
+            shown = reporter.shown(best, "" if has_raised else place_of(item.prop, item.path))
+            if (error := error_behind(found)) is not None:
+                shown = shown._replace(text=f"{shown.text}\n{error_as_text(error)}")
+            exit_if_interrupted(self.session.config, shown.text)
+            self.drawn[id(found)] = found, shown
+        return self.drawn[id(found)][1]
+
     def is_new(self, raised: Broken) -> bool:
         """True once for what a handler let out, which would else be shown for each property."""
-        is_new = not any(each is raised for each in self.shown)
-        self.shown.append(raised)
+        is_new = not any(each is raised for each in self.raised)
+        self.raised.append(raised)
         return is_new
 
     def _beside(self, item: Judged) -> list[_Group]:
@@ -199,34 +230,36 @@ class SharedSearches:
         policy = self.chosen.for_default(own)
         return "" if policy is None or policy is own else f"{scenario}: by={policy_text(policy)}"
 
-    @property
-    def has_terminal(self) -> bool:
-        """False in a worker of xdist: it has a reporter, too, whose lines nobody sees."""
-        config = self.session.config
-        is_worker = hasattr(config, "workerinput")
-        return not is_worker and config.pluginmanager.has_plugin("terminalreporter")
-
-    def tell_all(self, report: Report) -> None:
-        """Show what breaks the properties of a report."""
+    def announce_all(self, properties: Sequence[Property], report: Report) -> None:
+        """Announce the violations in a `report` on `properties`."""
         for prop, verdict in report.verdicts.items():
-            self.tell(prop, verdict)
+            if isinstance(verdict, Broken) and verdict.schedule is not None:
+                self.announce(properties, prop, verdict)
 
-    def tell(self, prop: Property, verdict: Verdict) -> None:
-        """Show what breaks a property while others are searched; its test will fail with it."""
-        if not isinstance(verdict, Broken) or prop.must_break or id(prop) in self.told:
+    def announce(self, properties: Sequence[Property], prop: Property, verdict: Broken) -> None:
+        """Show a violation whose test waits for a search. Only the session's first is drawn.
+
+        A handler's exception fails all `properties` of its scenario.
+        """
+        concerned = properties if prop.sort is Sort.NO_RAISE else [prop]
+        failing = [
+            item
+            for item in self.session.items
+            if _is_judged(item) and item.prop in concerned and not _may_fail(item)
+        ]
+        config, is_first = self.session.config, not self.announced
+        if not failing or self.announced.issuperset(item.prop for item in failing):
             return
-        self.told.add(id(prop))
-        if self.has_terminal:
-            self.write_line(f"\n{show(verdict)}\n")
-
-    def write_line(self, text: str) -> None:
-        """Write a line while a test runs, where there is a terminal: not in a worker of xdist."""
-        plugins = self.session.config.pluginmanager
-        reporter, capture = map(plugins.get_plugin, ("terminalreporter", "capturemanager"))
-        if reporter is not None:
-            with capture.global_and_fixture_disabled() if capture else nullcontext():
-                reporter.ensure_newline()
-                reporter.write_line(text)
+        self.announced.update(item.prop for item in failing)
+        self._pending.update((item.prop, verdict) for item in failing)
+        if 0 < (config.getvalue("maxfail") or 0) <= self.session.testsfailed + len(self._pending):
+            self.fatal = dict(self._pending)
+        reporter = reporter_of(config)
+        if has_terminal(config):
+            draws = is_first and not self.fatal
+            then = "shrinking the counterexample" if draws else "its test will show the steps"
+            reporter.announce(verdict, then)
+            reporter.write([self.shown(verdict, failing[0]).text] if draws else [])
 
     # -- what was broken the last time ------------------------------------------------------------
 
@@ -279,6 +312,11 @@ def _is_judged(item: object) -> TypeGuard[Judged]:
 def _fixtures(item: Judged) -> frozenset[str]:
     """What surrounds an item when it runs, and so the search that judges it."""
     return frozenset(item.fixturenames) - {*item.arguments} | item.variant
+
+
+def _may_fail(item: Judged) -> bool:
+    """Return whether a violation may be what `item` expects."""
+    return item.prop.must_break or any(True for _ in item.iter_markers("xfail"))
 
 
 def _is_left_out(item: Judged) -> bool:

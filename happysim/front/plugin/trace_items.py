@@ -11,6 +11,7 @@ import pytest
 
 from happysim.front.debugging.notes import notes_on
 from happysim.front.debugging.output_tap import OutputTap
+from happysim.front.plugin.terminal import terminal_width
 from happysim.front.pytest_plugin import FAILURE
 from happysim.front.reporting.counterexamples import replay_command, show
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
@@ -56,6 +57,7 @@ class TraceItem(pytest.Item):
         trace, root = read(Path(short_path(self.path))), self.config.rootpath
         prop = resolve(trace, root)
         is_expected = prop.must_break or prop.sort is Sort.REACHABLE
+        width = terminal_width(self.config)
         with OutputTap() as tap:
             effort = Effort.MATCH if is_expected else Effort.FULL
             shared = None if is_expected else self.config.stash.setdefault(_SHARED, {})
@@ -66,10 +68,12 @@ class TraceItem(pytest.Item):
             if verdict is not None and not is_expected:
                 assert isinstance(verdict, Broken)
                 found = "" if replayed.searched.found is None else f"{summary_of(replayed)}\n"
-                shown = show(replace(verdict, shortest=False, minimal=False), below=below)
+                shown = show(
+                    replace(verdict, shortest=False, minimal=False), below=below, width=width
+                )
                 raise self._failure(found + shown, replayed)
             if below:
-                self.add_report_section("call", "steps", diagram(run, below=below))
+                self.add_report_section("call", "steps", diagram(run, below=below, width=width))
         if is_expected:
             self._must_happen(replayed)
             return

@@ -1,4 +1,4 @@
-"""The progress line of a search: states, steps per second, depth, memory and time."""
+"""The progress of a search or of shrinking: a live line on a terminal, or else a log."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from types import TracebackType
+from typing import Self
 
 from rich.console import Console
 from rich.live import Live
@@ -19,59 +19,71 @@ from happysim.kernel.memory import used_mib
 from happysim.sandbox.debugger import PROMPT
 
 _EVERY_SECONDS = 0.2
-_FIRST_SECONDS = 10.0
+_FIRST_SECONDS = 5.0
 
 
 class ProgressLog:
-    """Writes how far a search is after 10 seconds, 20, 40 and so on: for where each line stays.
-
-    A search without end would else say nothing for ever.
-    """
+    """Writes a line after 5 seconds, 10, 20 and so on, for an output that keeps each line."""
 
     def __init__(self, title: str, write: Callable[[str], None]) -> None:
         self.title, self.write = plain(title), write
         self.began = time.perf_counter()
         self.next = _FIRST_SECONDS
 
-    def __call__(self, found: Exploration) -> None:
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        pass
+
+    def __call__(self, counts: Exploration) -> None:
+        """Show how far a search is."""
+
+        def describe(seconds: float) -> str:
+            return (
+                f"{counts.worlds:,} states, {counts.steps / seconds:,.0f} transitions/s, "
+                f"depth {counts.depth}, {used_mib():,.0f} MiB, {seconds:.0f} s"
+            )
+
+        self.update(describe)
+
+    def update(self, describe: Callable[[float], str]) -> None:
+        """Show what `describe` returns for the seconds so far, if it is time for that."""
         seconds = time.perf_counter() - self.began
         if seconds >= self.next:
             self.next = 2 * seconds
-            self.write(
-                f"{_progress_text(self.title, found, seconds)}; Ctrl-C stops with partial results"
-            )
+            self.write(f"{self.title}: {describe(seconds)}; Ctrl-C stops with partial results")
+
+    @contextmanager
+    def paused(self) -> Iterator[None]:
+        """Make room for other output."""
+        yield
 
 
-class Progress:
-    """A line that shows how far a search is; where the output is no terminal, a log on stderr."""
+class Progress(ProgressLog):
+    """A line that is updated in place. If `console` is not a terminal, a log on stderr."""
 
     def __init__(self, console: Console, title: str) -> None:
-        self.title = title
-        self.began = self.updated_at = time.perf_counter()
+        super().__init__(title, lambda text: print(plain(text), file=sys.stderr, flush=True))
+        self.updated_at = self.began
         self.status = Status(cell(title), console=console) if console.is_terminal else None
-        # The status would keep a thread, and where there is one, no worker can be forked.
+        # The status would keep a thread, and a process with threads cannot fork its workers.
         self.live = Live(self.status, console=console, auto_refresh=False, transient=True)
-        self.log = ProgressLog(title, lambda text: print(text, file=sys.stderr, flush=True))
 
-    def __enter__(self) -> Progress:
+    def __enter__(self) -> Self:
         if self.status is not None:
             self.live.start(refresh=True)
             self._outer, PROMPT.free_terminal = PROMPT.free_terminal, self.paused
         return self
 
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
+    def __exit__(self, *error: object) -> None:
         if self.status is not None:
             PROMPT.free_terminal = self._outer
             self.live.stop()
 
     @contextmanager
     def paused(self) -> Iterator[None]:
-        """While something else is printed."""
+        """See `ProgressLog`."""
         if not self.live.is_started:
             yield
             return
@@ -81,19 +93,13 @@ class Progress:
         finally:
             self.live.start(refresh=True)
 
-    def __call__(self, found: Exploration) -> None:
+    def update(self, describe: Callable[[float], str]) -> None:
+        """See `ProgressLog`."""
         if self.status is None:
-            self.log(found)
+            super().update(describe)
             return
         now = time.perf_counter()
         if now - self.updated_at >= _EVERY_SECONDS:
             self.updated_at = now
-            self.status.update(cell(_progress_text(self.title, found, now - self.began)))
+            self.status.update(cell(f"{self.title}: {describe(now - self.began)}"))
             self.live.refresh()
-
-
-def _progress_text(title: str, found: Exploration, seconds: float) -> str:
-    return (
-        f"{title}: {found.worlds:,} states, {found.steps / seconds:,.0f} transitions/s, "
-        f"depth {found.depth}, {used_mib():,.0f} MiB, {seconds:.0f} s"
-    )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from happysim.front.reporting.rows import count_of
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.replay import Replayed
@@ -79,8 +80,3 @@ def verdict_of(replayed: Replayed) -> Broken | Holds:
         cycle=run.cycle,
         hot=run.hot,
     )
-
-
-def count_of(number: int, noun: str) -> str:
-    """Return `number` with `noun` in its singular or plural."""
-    return f"{number:,} {noun}{'s' * (number != 1)}"

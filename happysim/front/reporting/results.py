@@ -12,6 +12,8 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Unknown, Verdict
 
+_WARNINGS = NoteKind.VACUOUS, NoteKind.WARNING
+
 
 class ResultStatus(enum.Enum):
     """How a property fared. The value is its exit code on the command line."""
@@ -23,12 +25,23 @@ class ResultStatus(enum.Enum):
 
 @dataclass(frozen=True)
 class PropertyResult:
-    """A property, its verdict, and what that means."""
+    """A property, its verdict, and what that means.
+
+    It `is_rejected` if it would pass but for strict mode, and `is_marked` by an `xfail`.
+    """
 
     prop: Property
     verdict: Verdict
     status: ResultStatus
     text: str
+    is_rejected: bool = False
+    is_marked: bool = False
+
+
+def is_clean_sample(result: PropertyResult, report: Report) -> bool:
+    """Return whether `result` passes although random runs cannot decide it."""
+    is_sample = report.runs > 0 or report.stopped == "runs"
+    return result.status is ResultStatus.PASSED and result.verdict.unknown and is_sample
 
 
 def error_behind(verdict: Verdict) -> HappysimError | None:
@@ -47,8 +60,8 @@ def raised_in(report: Report) -> Broken | None:
 def result_of(prop: Property, report: Report, *, strict: bool = False) -> PropertyResult:
     """What a report means for one of its properties.
 
-    A handler that raised fails every property of its scenario. `strict` makes a vacuous run (a
-    declared fault that never happened) undecided, and one that left behaviour unexplored.
+    A handler that raised fails every property of its scenario. `strict` makes a pass undecided if
+    it has a note whose kind `fails_strict`.
     """
     verdict = report[prop]
     raised = raised_in(report)
@@ -72,11 +85,10 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
             logged = (note for note in report.notes if note.kind is NoteKind.UNHANDLED)
             text = "; ".join((str(verdict), *logged))
             return PropertyResult(prop, verdict, ResultStatus.UNDECIDED, text)
-    said = f"{verdict}, {report.assumption}" if report.assumption else str(verdict)
-    said = "; ".join((said, *report.held_fixed))
-    if report.warnings:
-        status = ResultStatus.UNDECIDED if strict else ResultStatus.PASSED
-        return PropertyResult(prop, verdict, status, f"{said}, but {report.warnings[0]}")
-    is_partial = strict and any(note.kind.is_gap for note in report.notes)
-    status = ResultStatus.UNDECIDED if is_partial else ResultStatus.PASSED
-    return PropertyResult(prop, verdict, status, said)
+    notes = (*verdict.notes, *report.notes_on(prop))
+    said = [
+        f"warning: {n}" if n.kind in _WARNINGS else n for n in notes if n.kind is not NoteKind.INFO
+    ]
+    is_rejected = strict and any(note.kind.fails_strict for note in notes)
+    status = ResultStatus.UNDECIDED if is_rejected else ResultStatus.PASSED
+    return PropertyResult(prop, verdict, status, "; ".join([str(verdict), *said]), is_rejected)

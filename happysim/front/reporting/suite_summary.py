@@ -4,28 +4,21 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import NamedTuple
 
-from rich.console import Console
-from rich.table import Table
-
-from happysim.front.reporting.plain_console import cell
-from happysim.front.reporting.results import PropertyResult, ResultStatus
+from happysim.front.reporting.reporter import Reporter
+from happysim.front.reporting.results import PropertyResult, ResultStatus, is_clean_sample
+from happysim.front.reporting.rows import Row
+from happysim.front.reporting.totals import Outcome
+from happysim.front.reporting.verdict_lines import name_width_of, named_lines
 from happysim.spec.report import Report
 from happysim.spec.suite import invariant_of
 from happysim.spec.verdict import Holds
 
-SAMPLED, _STOPPED = "sampled, no violation", "stopped"
+_SAMPLED, _STOPPED = Outcome.SAMPLED.value, "stopped"
 # What a member's result can be, from the worst to the best, with its color.
 _FAILED, _UNDECIDED, _HOLDS = "Broken", "Unknown", "Holds"
-_COLORS = {_FAILED: "red", _UNDECIDED: "yellow", _HOLDS: "green", SAMPLED: "green"}
-
-
-def is_clean_sample(result: PropertyResult, report: Report) -> bool:
-    """Return whether `result` passes although random runs cannot decide it."""
-    is_sample = report.runs > 0 or report.stopped == "runs"
-    return result.status is ResultStatus.PASSED and result.verdict.unknown and is_sample
+_COLORS = {_FAILED: "red", _UNDECIDED: "yellow", _HOLDS: "green", _SAMPLED: "green"}
 
 
 class _Explored(NamedTuple):
@@ -66,41 +59,44 @@ class SuiteSummary:
         self.is_brief = is_brief
         self.suites: dict[str, _Suite] = defaultdict(_Suite)
 
-    def add(self, path: Path, result: PropertyResult, report: Report) -> None:
-        """Add a member of a suite in the file `path`."""
+    def add(self, row: Row, result: PropertyResult, report: Report) -> None:
+        """Add a member of a suite."""
         name = invariant_of(result.prop.name)
         variable, _, invariant = name.rpartition(".")
-        suite = self.suites[f"{path}::{variable}"]
+        suite = self.suites[f"{row.home}::{variable}"]
         suite.outcomes[invariant][_outcome(result, report)] += 1
         scenario = result.prop.name.removeprefix(name).strip("[]") or str(report.scenario)
         if suite.scenarios.get(scenario, _Explored(_STOPPED)).how == _STOPPED:
             suite.scenarios[scenario] = _explored(result, report)
 
-    def show(self, console: Console, is_first: bool) -> None:
-        """Print each suite. `is_first` if nothing stands above them."""
-        for number, (title, suite) in enumerate(self.suites.items()):
-            if number or not is_first:
-                console.print()
-            console.print(cell(title, "bold"))
-            invariants, scenarios = Table.grid(padding=(0, 2)), Table.grid(padding=(0, 2))
+    def show(self, reporter: Reporter) -> None:
+        """Print each suite."""
+        screen = reporter.screen
+        for title, suite in self.suites.items():
+            invariants = []
             for invariant, counts in suite.outcomes.items():
                 parts = [f"{word} in {counts[word]}" for word in _COLORS if counts[word]]
                 parts[0] += " scenario" + "s" * (not parts[0].endswith(" 1"))
                 color = next(color for word, color in _COLORS.items() if counts[word])
-                invariants.add_row(cell(f"  {invariant}"), cell("; ".join(parts), color))
-            rows = [(name, each.how, each) for name, each in suite.scenarios.items()]
-            for first, second, explored in suite.by_kind() if self.is_brief else rows:
-                scenarios.add_row(cell(f"    {first}"), cell(second), cell(explored))
-            for table in (invariants, scenarios):
-                table.columns[0].no_wrap = True
-                console.print(table)
+                invariants.append((invariant, "; ".join(parts), color))
+            each = [(name, explored.how, explored) for name, explored in suite.scenarios.items()]
+            scenarios = [
+                (f"  {first}", ", ".join(filter(None, (second, str(explored)))), "")
+                for first, second, explored in (suite.by_kind() if self.is_brief else each)
+            ]
+            lines = [screen.styled(title, "bold")]
+            for table in invariants, scenarios:
+                width = name_width_of([row[:2] for row in table], screen)
+                for name, text, color in table:
+                    lines += named_lines(name, text, width, screen, color)
+            reporter.write(lines)
 
 
 def _outcome(result: PropertyResult, report: Report) -> str:
     if result.status is ResultStatus.FAILED:
         return _FAILED
     if is_clean_sample(result, report):
-        return SAMPLED
+        return _SAMPLED
     is_decided = result.status is ResultStatus.PASSED and not result.verdict.unknown
     return _HOLDS if is_decided else _UNDECIDED
 

@@ -1,14 +1,36 @@
-"""A wall-clock limit for shrinking."""
+"""A wall-clock limit for shrinking, and the heartbeat that shows its progress."""
 
 from __future__ import annotations
 
 import math
+import threading
 import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 
 from happysim.errors import ScenarioError
 from happysim.model.note import Note, NoteKind
 from happysim.spec.verdict import Broken
+
+# Not a context variable, because those are copied into the tasks of a program and hashed.
+_HERE = threading.local()
+
+
+@contextmanager
+def heartbeat(beat: Callable[[], None]) -> Iterator[None]:
+    """Call `beat` whenever a shrinker looks at its deadline, which it does for each candidate."""
+    outer, _HERE.beat = getattr(_HERE, "beat", None), beat
+    try:
+        yield
+    finally:
+        _HERE.beat = outer
+
+
+def beat(counts: object = None) -> None:
+    """Show that shrinking goes on. As the `progress` of a search, it ignores the `counts`."""
+    if (listener := getattr(_HERE, "beat", None)) is not None:
+        listener()
 
 
 class Deadline:
@@ -28,6 +50,7 @@ class Deadline:
 
     def has_passed(self) -> bool:
         """Return whether to stop. Ask only while there is work left, because `noted` reports it."""
+        beat()
         self._was_missed = self._was_missed or time.perf_counter() >= self._end
         return self._was_missed
 
@@ -37,7 +60,7 @@ class Deadline:
             return broken
         what = "the search for a simpler run" if broken.minimal else "shrinking"
         note = (
-            f"{what} stopped at the time limit of {self._seconds:g} s; "
+            f"{what} stopped at the time limit of {self._seconds:.3g} s; "
             "this is the shortest counterexample found so far"
         )
         return replace(broken, notes=(*broken.notes, Note(NoteKind.STOPPED, note)))

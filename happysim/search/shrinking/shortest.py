@@ -14,10 +14,11 @@ from happysim.model.raised import site_of
 from happysim.search.check import explore
 from happysim.search.runs.sampler import HEAD_START
 from happysim.search.schedule import first_world
-from happysim.search.shrinking.deadline import Deadline
+from happysim.search.shrinking.deadline import Deadline, beat
 from happysim.search.strategies.bfs import Bfs
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken
 from happysim.worlds.renumber import renumber, with_faults
@@ -56,13 +57,21 @@ def _within_its_faults(scenario: Scenario, schedule: tuple[Choice, ...]) -> Scen
     return Scenario(lambda: worlds, errors=scenario.errors)
 
 
+def _search(scenario: Scenario, prop: Property, **options: Any) -> Report:
+    """Call `explore`, and pass on Ctrl-C, which would otherwise end only this one search."""
+    report = explore(scenario, prop, progress=beat, **options)
+    if report.stopped == "interrupt":
+        raise KeyboardInterrupt
+    return report
+
+
 def is_deep(best: Broken, within: Callable[[World], bool] | None, deadline: Deadline) -> bool:
     """Return whether the property is too deep to decide by a short breadth-first search."""
     if deadline.has_passed():
         return False
     bounds: dict[str, Any] = {"within": within, "samples": 0, "seconds": deadline.seconds_left}
     try:
-        report = explore(best.of.scenario, best.of, by=Bfs(), max_worlds=HEAD_START, **bounds)
+        report = _search(best.of.scenario, best.of, by=Bfs(), max_worlds=HEAD_START, **bounds)
     except (ProtocolError, PropertyError):
         # Another bug in the user's code, which is not the one to show.
         return False
@@ -88,7 +97,7 @@ def shortest(
     bounds: dict[str, Any] = {"max_depth": depth, "within": within, "samples": 0}
     try:
         left = deadline.seconds_left
-        report = explore(scenario, best.of, by=Bfs(), max_worlds=worlds, seconds=left, **bounds)
+        report = _search(scenario, best.of, by=Bfs(), max_worlds=worlds, seconds=left, **bounds)
     except NoClock:
         # A handler reads its clock: only a run in time says what it finds there.
         return best
@@ -105,7 +114,7 @@ def shortest(
         # A limit given here replaces the strategy's own, and must not extend it.
         left = deadline.seconds_left
         left = left and min(left, getattr(by, "seconds", None) or left)
-        found = explore(scenario, best.of, by=by, seconds=left, **bounds)[best.of]
+        found = _search(scenario, best.of, by=by, seconds=left, **bounds)[best.of]
         exhausted = found.holds
     if isinstance(found, Broken) and found.schedule is not None:
         if measure(found.schedule) >= measure(schedule):

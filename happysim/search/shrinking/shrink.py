@@ -97,7 +97,8 @@ def shrink(
     The result has the fewest faults that were found, then the fewest steps. Among runs of equal
     length, up to 40 steps, it prefers the one with the fewest delayed messages. A message is
     delayed if, while it is in flight, a timer fires or its receiver gets a message sent later.
-    The result is untimed, even if `broken` comes from a simulation.
+    The result is untimed, even if `broken` comes from a simulation. If `broken` is `shortest`, its
+    steps are only reordered, and only if there are at most 200.
 
     If a breadth-first search of 32,768 states cannot decide the property, and 15 or more steps are
     left, a local search follows. It removes needless elections and similar rounds by deleting,
@@ -199,6 +200,8 @@ class _Shrinker:
         judge = self.judge(0)
         self.best = self.follow(self.world, untimed, judge)
         self.kept = judge.kept if judge is not None else {}
+        # No step can be deleted from a run that a search has proved shortest.
+        self.is_shortest = broken.shortest and len(self.best.schedule) == len(broken.schedule)
         # A schedule that raises must go on raising in the same handler.
         self.site = site_of(broken.reason) or site_of(self.best.wrong)
         if not self.breaks(self.best):
@@ -256,8 +259,12 @@ class _Shrinker:
 
     def run(self) -> None:
         """Apply every pass until none finds anything."""
-        self.shorten()
-        passes = self.delete_faults, self.simplify_crashes, self.delete, self.hasten, self.reorder
+        passes: list[Callable[[], bool]] = [self.simplify_crashes, self.hasten, self.reorder]
+        if not self.is_shortest:
+            self.shorten()
+            passes = [self.delete_faults, self.simplify_crashes, self.delete, *passes[1:]]
+        elif len(self.best.schedule) > _VERY_LONG:
+            passes.pop()  # To reorder takes quadratic time, and only the last steps are drawn.
         while any(each() for each in passes):
             pass
 

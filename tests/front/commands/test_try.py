@@ -45,7 +45,7 @@ def tried(tmp_path, monkeypatch, capsys):
 @pytest.mark.parametrize(
     ("body", "options", "code", "said"),
     [
-        pytest.param(f"{WAIT}; count += 1", [], 0, ["4 hold, 0 broken"], marks=pytest.mark.slow),
+        pytest.param(f"{WAIT}; count += 1", [], 0, ["4 passed, 0 failed"], marks=pytest.mark.slow),
         (
             f"seen = count; {WAIT}; count = seen + 1",
             [],
@@ -60,7 +60,7 @@ def tried(tmp_path, monkeypatch, capsys):
         ),
         ("{}['pear']", [], 1, ["alone:", "KeyError: 'pear' (tried_app.py, line 11, in add)"]),
         (WRITE, ["--folder", "data"], 1, ["the request was acknowledged, but its effect was lost"]),
-        (f"{WRITE}; os.fsync(file)", ["--folder", "data"], 0, ["4 hold"]),
+        (f"{WRITE}; os.fsync(file)", ["--folder", "data"], 0, ["4 passed"]),
         ("os.system('true')", [], 2, ["tried_app.py, line 11", "os.system"]),
         ("pass", ["--request", "add"], 2, ["'add' is not a request"]),
         ("pass", ["--seconds", "1e-9"], 3, ["the time ran out"]),

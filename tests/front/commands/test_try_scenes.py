@@ -266,7 +266,7 @@ def test_a_route_that_only_rejects_does_not_hold(tried) -> None:
     code, text = tried(CLOSED)
     assert code == 3
     assert 'GET /secret, not exercised: it only got 403 {"detail":"not for you"}' in text
-    assert "0 hold, 0 broken, 0 unknown, 1 route not exercised" in text
+    assert "0 passed, 0 failed, 0 inconclusive; 1 route not exercised" in text
 
 
 def test_a_field_beside_a_volatile_one_is_still_compared() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from happysim.front import turns
-from happysim.front.plugin import shared_searches
+from happysim.front.reporting import search_listener
 from tests.front.plugin.conftest import Runner
 from tests.front.test_counterexample_at_once import AFTER, BESIDE, ENDLESS, explore_by_worlds
 from tests.support.project import Project
@@ -18,8 +18,8 @@ def test_a_counterexample_does_not_wait_for_its_turn(
 ) -> None:
     monkeypatch.setattr(turns, "explore", explore_by_worlds)
     monkeypatch.setattr(turns, "FIRST_SECONDS", 0.05)
-    monkeypatch.setattr(shared_searches, "_PATIENCE", 0.0)
-    monkeypatch.setattr(shared_searches, "_GROWTH_AFTER", 0.0)
+    monkeypatch.setattr(search_listener, "PATIENCE", 0.0)
+    monkeypatch.setattr(search_listener, "GROWTH_AFTER", 0.0)
     project.write("properties/p.py", ENDLESS + more)
     result = run("-o", "happysim_seconds=1")
     result.assert_outcomes(failed=2)

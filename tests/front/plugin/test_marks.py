@@ -70,7 +70,7 @@ def test_a_mark_does_to_a_property_what_it_does_to_a_test(
     ("mark", "code", "said"),
     [
         ("skip('later')", 0, "skipped (later)"),
-        ("xfail", 0, "expected to fail, but: Holds"),
+        ("xfail", 0, "\n    expected to fail\n  two "),
         ("xfail(strict=True)", 1, "2 failed as expected, 1 passed unexpectedly"),
         ("xfail(False, reason='elsewhere')", 1, "2 failed"),
         ("parametrize('name', ['a', pytest.param('b', marks=pytest.mark.skip)])", 1, "3 skipped"),

@@ -108,7 +108,7 @@ def test_a_test_is_found_where_its_property_is_written(project: Project, run: Ru
     )
     line = path.read_text().splitlines().index("@always(counting)")
     place = str(path.relative_to(project.root))
-    assert str([(place, line, name) for name in ("small", "over")]) in run("-s").stdout.str()
+    assert str([(place, line, "small"), (place, line + 3, "over")]) in run("-s").stdout.str()
 
 
 # -- how properties are judged -------------------------------------------------------------------
@@ -156,10 +156,8 @@ def test_unknown_fails_unless_the_scenario_says_that_it_passes(
     project.count("properties/p.py", HOLDS + LOOKING)
     result = run()
     result.assert_outcomes(passed=2, failed=1)
-    assert (
-        "cut: Unknown (the state budget ran out after 2 states)\nscenario: hurried()"
-        in result.stdout.str()
-    )
+    wanted = ["cut: Unknown", "  the state budget ran out after 2 states", "  scenario: hurried()"]
+    result.stdout.fnmatch_lines(wanted)
 
 
 def test_a_fault_that_never_happened_fails_where_strict(project: Project, run: Runner) -> None:
@@ -167,12 +165,14 @@ def test_a_fault_that_never_happened_fails_where_strict(project: Project, run: R
     project.count(
         "properties/p.py", f"from happysim import Faults\np = always(lambda: {world})(bool)\n"
     )
-    result = run("-rP")
+    result = run("-q")
     result.assert_outcomes(passed=1)
-    result.stdout.fnmatch_lines(["*vacuous*", "the faults declare drops, but none ever happened"])
+    result.stdout.fnmatch_lines(
+        ["  p  Holds (exhaustive)*", "    warning: *drops*", "*1 with a warning"]
+    )
     result = run("--happysim-strict")
     result.assert_outcomes(failed=1)
-    assert "but the faults declare drops, but none ever happened" in result.stdout.str()
+    result.stdout.fnmatch_lines(["p: rejected by strict mode: Holds*", "  warning: *drops*"])
 
 
 def test_a_failure_prints_the_run_and_how_to_replay_it(project: Project, run: Runner) -> None:
@@ -274,9 +274,16 @@ def test_a_search_that_takes_long_says_how_far_it_is(
 
 def test_verbose_says_what_each_verdict_rests_on(project: Project, run: Runner) -> None:
     project.count("properties/p.py", HOLDS + BREAKS)
-    lines = run("-v").outlines
-    assert "properties/p.py::small: Holds (exhaustive); 4 states" in lines
-    assert "properties/p.py::tiny: Broken (in 2 steps, shortest): it is 2; 4 states" in lines
+    wanted = [
+        "properties/p.py",
+        "  small  Holds (exhaustive)",
+        "    4 states, 3 transitions, depth 4, * s",
+        "  tiny   Broken (in 2 steps, shortest)",
+        "    4 states, *",
+        "    properties/p.py:17: it is 2",
+        "happysim: 1 passed, 1 failed, 0 inconclusive",
+    ]
+    run("-v").stdout.fnmatch_lines(wanted, consecutive=True)
     assert "verdicts" not in run().stdout.str()
 
 

@@ -41,13 +41,13 @@ def test_a_setting_bounds_what_no_scenario_bounds(project: Project, run: Runner)
     run().assert_outcomes(passed=2)
     result = run("-o", "happysim_max_worlds=2")
     result.assert_outcomes(passed=1, failed=1)
-    result.stdout.fnmatch_lines(["small: Unknown (the state budget ran out after 2 states)"])
+    result.stdout.fnmatch_lines(["small: Unknown", "  the state budget ran out after 2 states"])
 
 
 def test_a_setting_names_the_policy(project: Project, run: Runner) -> None:
     project.count("properties/p.py", PROPERTIES)
     result = run("-o", "happysim_by=uniform", "-o", "happysim_runs=7", "-k", "small")
-    result.stdout.fnmatch_lines(["small: Unknown (*7 random runs)"])
+    result.stdout.fnmatch_lines(["small: Unknown (sampled, no violation)", "*7 random runs"])
 
 
 def test_ci_has_settings_of_its_own(
@@ -115,5 +115,5 @@ fine = always(World.of(Starter("a"), faults=Faults(crashes=1)))(lambda world: Tr
     project.count("properties/p.py", text)
     result = run()
     result.assert_outcomes(passed=1)
-    result.stdout.fnmatch_lines(["happysim: *first on_start of a were not explored*"])
+    result.stdout.fnmatch_lines(["    warning: *first on_start of a were not explored*"])
     run("--happysim-strict").assert_outcomes(failed=1)

@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 
 from happysim.front import pytest_plugin
-from happysim.front.commands import check as check_command
-from happysim.front.commands import doctor
+from happysim.front.commands import check_results, doctor
 from tests.front.plugin.conftest import Runner
 from tests.support.project import LOCK, Project
 
@@ -27,7 +26,7 @@ def test_a_missing_kernel_is_named_after_a_long_search(
 ) -> None:
     monkeypatch.setattr(doctor, "native", lambda: (built, ""))
     monkeypatch.setenv("HAPPYSIM_KERNEL", chosen)
-    for module in check_command, pytest_plugin:
+    for module in check_results, pytest_plugin:
         monkeypatch.setattr(module, "_LONG", long)
     project.write("properties/lock.py", LOCK)
     assert project.run("check").err.count("slower reference kernel") == times

@@ -21,8 +21,9 @@ class Clock:
 
 
 @pytest.fixture
-def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
+def clock(monkeypatch: pytest.MonkeyPatch, _no_hurry: None) -> Clock:
     made = Clock()
+    monkeypatch.setattr(progress, "_FIRST_SECONDS", 10.0)
     monkeypatch.setattr(progress.time, "perf_counter", made)
     return made
 

@@ -159,7 +159,7 @@ def test_a_fault_that_never_happened_is_reported_and_undecided_where_strict() ->
         found = result(prop, strict=strict)
         assert found.status is status
         assert found.text == (
-            "Holds (exhaustive), but the faults declare drops, but none ever happened"
+            "Holds (exhaustive); warning: the faults declare drops, but none ever happened"
         )
     assert result(below_four, strict=True).status is ResultStatus.PASSED
 
@@ -170,4 +170,4 @@ def test_runs_in_time_without_the_faults_they_ask_for_are_vacuous_too() -> None:
     for strict, status in ((False, ResultStatus.PASSED), (True, ResultStatus.UNDECIDED)):
         found = result(prop, strict=strict, by=policy)
         assert found.status is status
-        assert found.text.endswith("runs), but no fault ever happened, although some were declared")
+        assert found.text.endswith("; warning: no fault ever happened, although some were declared")

@@ -25,7 +25,7 @@ from happysim.front.options import BAD_INPUT, UsageError, count, positive
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
 from happysim.front.reporting.json_output import add_json, verdict_record
 from happysim.front.reporting.results import ResultStatus
-from happysim.front.reporting.terminal import diagram_options, print_picture
+from happysim.front.reporting.screen import Screen
 from happysim.front.web.history_page import save_history_page
 from happysim.histories.calls.cells import value_of
 from happysim.histories.fields.columns import FIELDS
@@ -262,9 +262,9 @@ def _report(
     proof = judged.prove() if judged.prove else Proof("")
     recording = contents.recording
     if judged.history is not None and proof.part is not None:
-        drawing = diagram_options(console)
-        drawing["width"] = drawing["width"] or _WIDTH
-        print_picture(console, lanes(judged.history(), proof.part, **drawing))
+        screen = Screen.of(console)
+        drawing = {**screen.look, "width": screen.width or _WIDTH}
+        screen.write(f"\n{lanes(judged.history(), proof.part, **drawing)}")
         recording = judged.history().recording
     if proof.why:
         console.out(plain(f"\n{proof.why}"), highlight=False)

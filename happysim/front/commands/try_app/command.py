@@ -7,7 +7,6 @@ import io
 import logging
 import sys
 import time
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, redirect_stderr, redirect_stdout, suppress
 from dataclasses import replace
@@ -23,12 +22,24 @@ from happysim.front.commands.try_app.results import add_trials
 from happysim.front.commands.try_app.scene import Plan, Planner
 from happysim.front.commands.try_app.trials import Kind, Status, Trial, trials_of
 from happysim.front.options import UsageError
+from happysim.front.reporting.reporter import TRACES, Reporter
 from happysim.front.reporting.results import ResultStatus
+from happysim.front.reporting.rows import count_of
+from happysim.front.reporting.screen import Screen
+from happysim.front.reporting.totals import Outcome
+from happysim.model.note import Note, NoteKind, as_notes, assumption, info
 from happysim.programs.engine import Engine
 from happysim.programs.http_clients import APP, Request
 from happysim.programs.program import program
 from happysim.programs.server import ENGINES, server_after_outside
 from happysim.programs.servers.outside import redirected
+
+_OUTCOMES = {
+    Status.HOLDS: Outcome.PASSED,
+    Status.BROKEN: Outcome.FAILED,
+    Status.UNKNOWN: Outcome.INCONCLUSIVE,
+    Status.SAMPLED: Outcome.SAMPLED,
+}
 
 
 def run(options: argparse.Namespace, console: Console) -> int:
@@ -39,7 +50,8 @@ def run(options: argparse.Namespace, console: Console) -> int:
 
 
 def _run(options: Any, console: Console, checker: Checker, routes: list[Route]) -> int:
-    printer = _Printer(console, sys.stdout)
+    reporter = Reporter(Screen.of(console), Path(TRACES), options.verbose)
+    printer = _Printer(reporter, sys.stdout)
     budget = Budget(checker, printer.failure)
     logs_in = not any(each.lower().startswith("authorization:") for each in checker.headers)
     planner = Planner(routes, checker.send, logs_in)
@@ -59,11 +71,12 @@ def _run(options: Any, console: Console, checker: Checker, routes: list[Route]) 
     if not checker.is_durable:
         trials = [e for e in trials if e.kind is not Kind.CRASH or not e.is_open]
     rejected = [each for each in plans if each.is_rejected]
-    for line in _summary(trials, rejected):
-        console.out(line, highlight=False)
-    for note in _notes(options, checker, trials):
-        console.out(f"note: {note}", highlight=False)
-        options.document.notes.append(note)
+    notes = [*_notes(options, checker, trials)]
+    options.document.notes += notes
+    reporter.write(line for text in _rejections(rejected) for line in reporter.screen.wrapped(text))
+    reporter.notes(notes)
+    routes_left = f"{count_of(len(rejected), 'route')} not exercised" if rejected else ""
+    reporter.totals((_OUTCOMES[each.status] for each in trials), routes_left)
     add_trials(options.document, trials, rejected)
     statuses = {each.status for each in trials}
     if Status.BROKEN in statuses:
@@ -104,8 +117,8 @@ def _trials(plans: Sequence[Plan]) -> Iterator[Trial]:
 class _Printer:
     """Prints failures as they are found, while the app's own output is discarded."""
 
-    def __init__(self, console: Console, stdout: TextIO) -> None:
-        self.console, self.stdout = console, stdout
+    def __init__(self, reporter: Reporter, stdout: TextIO) -> None:
+        self.reporter, self.stdout = reporter, stdout
         self.waiting: list[Trial] | None = []
         # By its last lines: the first trial that has failed so.
         self.titles: dict[tuple[str, ...], str] = {}
@@ -125,34 +138,36 @@ class _Printer:
         first = self.titles.setdefault(tuple(conclusion), trial.title)
         if first != trial.title:
             lines = [f"{conclusion[0]} (as in {first})"]
+        screen = self.reporter.screen
         with redirect_stdout(self.stdout):
-            self.console.out("\n  ".join([f"{trial.title}:", *lines]) + "\n", highlight=False)
+            body = (part for line in lines for part in screen.wrapped(line, 2))
+            self.reporter.write([*screen.wrapped(f"{trial.title}:", 0, "bold"), *body])
 
 
-def _summary(trials: Sequence[Trial], rejected: Sequence[Plan]) -> Iterator[str]:
+def _rejections(rejected: Sequence[Plan]) -> Iterator[str]:
     for plan in rejected:
         answer = plan.answer and " ".join(plan.answer.text.split())
         yield f"{plan.request}, not exercised: it only got {answer:.160}"
     if rejected:
-        yield "to exercise them, pass valid requests with --request, --before or --header\n"
-    counts = Counter(each.status for each in trials)
-    parts = [f"{counts[e]} {e.value}" for e in Status if counts[e] or e is not Status.SAMPLED]
-    if rejected:
-        parts.append(f"{len(rejected)} route{'s' * (len(rejected) > 1)} not exercised")
-    yield ", ".join(parts)
+        yield "to exercise them, pass valid requests with --request, --before or --header"
 
 
-def _notes(options: Any, checker: Checker, trials: Sequence[Trial]) -> Iterator[str]:
+def _notes(options: Any, checker: Checker, trials: Sequence[Trial]) -> Iterator[Note]:
     if runs := [each.runs for each in trials if each.status is Status.SAMPLED]:
         counts = " to ".join(map(str, sorted({min(runs), max(runs)})))
-        yield f"a sampled trial passed {counts} random runs, and was not searched exhaustively"
-    yield f"requests and jobs took 0 s to 0.1 s; up to {options.overlaps + 1} arrived together"
+        yield info(
+            f"a sampled trial passed {counts} random runs, and was not searched exhaustively"
+        )
+    text = f"requests and jobs took 0 s to 0.1 s; up to {options.overlaps + 1} arrived together"
+    yield assumption(text, "latency 0 s to 0.1 s")
     if not checker.is_durable:
-        yield "durability across crashes was not checked: name the app's files with --folder"
+        text = "durability across crashes was not checked: name the app's files with --folder"
+        yield assumption(text, "no durable files (see --folder)")
     if checker.seconds_left <= 0:
-        yield "the time ran out: raise --seconds, pass --overlaps 0, or name a few --request"
-    notes = (each.replace("preemptions=1", "--preemptions 1") for each in sorted(checker.notes))
-    yield from filter(None, [checker.volatile.note(), *notes])
+        text = "the time ran out: raise --seconds, pass --overlaps 0, or name a few --request"
+        yield Note(NoteKind.WARNING, text)
+    texts = filter(None, [checker.volatile.note(), *sorted(checker.notes)])
+    yield from as_notes(texts, NoteKind.ASSUMPTION)
 
 
 def _checker(options: Any, kinds: Sequence[type[Engine]]) -> tuple[Checker, list[Route]]:

@@ -28,6 +28,7 @@ def add_try(commands: Any) -> None:
         "each route; may be repeated",
         **several,
     )
+    add("-v", "--verbose", action="store_true", help="give every note in full")
     add("--before", help="send this request at the start of each trial; may be repeated", **several)
     add("--header", help="add 'Name: value' to every request; may be repeated", **several)
     add(

@@ -1,0 +1,88 @@
+"""The `Reporter` of a pytest session, and the part of pytest's summary that lists verdicts."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import nullcontext
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+import pytest
+
+from happysim.front.reporting.progress import ProgressLog
+from happysim.front.reporting.reporter import Reporter, warned
+from happysim.front.reporting.rows import Row, is_warning
+from happysim.front.reporting.screen import Screen
+from happysim.front.reporting.totals import Outcome, totals
+from happysim.front.reporting.verdict_lines import verdict_lines
+
+_REPORTER = pytest.StashKey[Reporter]()
+
+
+def reporter_of(config: pytest.Config) -> Reporter:
+    """Return the session's reporter. Its diagrams fit the terminal, and have no colors."""
+    if _REPORTER not in config.stash:
+        write = partial(_write, config)
+        screen = Screen(write, partial(ProgressLog, write=write), terminal_width(config))
+        folder = config.rootpath / config.getoption("happysim_save")
+        config.stash[_REPORTER] = Reporter(screen, folder, config.getoption("verbose", 0) >= 1)
+    return config.stash[_REPORTER]
+
+
+def has_terminal(config: pytest.Config) -> bool:
+    """Return whether the user sees what is written while a test runs; not so under xdist."""
+    is_worker = hasattr(config, "workerinput")
+    return not is_worker and config.pluginmanager.has_plugin("terminalreporter")
+
+
+def terminal_width(config: pytest.Config) -> int | None:
+    """Return the width of pytest's terminal. While a test runs, capturing hides it."""
+    if hasattr(config, "workerinput"):
+        return config.workerinput.get("happysim_width")  # type: ignore[no-any-return]
+    terminal = config.pluginmanager.get_plugin("terminalreporter")
+    return getattr(terminal, "_screen_width", None)
+
+
+def _write(config: pytest.Config, text: str) -> None:
+    terminal, capture = map(config.pluginmanager.get_plugin, ("terminalreporter", "capturemanager"))
+    if terminal is not None:
+        with capture.global_and_fixture_disabled() if capture else nullcontext():
+            terminal.ensure_newline()
+            # With -q the line of dots is open, and pytest does not know.
+            terminal.write_line("\n" * bool(terminal._tw.width_of_current_line) + text)
+            terminal.flush()
+
+
+def exit_if_interrupted(config: pytest.Config, text: str) -> None:
+    """End the session with `text`, the best counterexample so far, if Ctrl-C ended shrinking."""
+    if reporter_of(config).is_interrupted:
+        _write(config, text)
+        pytest.exit("interrupted while shrinking a counterexample", pytest.ExitCode.INTERRUPTED)
+
+
+def summarize(terminal: Any, reports: Iterable[Any]) -> None:
+    """Print the rows of `reports`: all with -v, and else the passes that have a warning."""
+    reporter = reporter_of(terminal.config)
+    screen = replace(reporter.screen, has_color=terminal.hasmarkup)
+    rows = [_with_marks(Row.loads(report.happysim_row), report) for report in reports]
+    rows.sort(key=lambda row: row.home)
+    listed = rows if reporter.is_verbose else [_warnings_of(row) for row in rows if row.has_warning]
+    if listed:
+        terminal.section("verdicts" if reporter.is_verbose else "happysim warnings")
+        for line in verdict_lines(listed, screen, reporter.is_verbose):
+            terminal.line(line)
+    for line in screen.wrapped(f"happysim: {totals((row.outcome for row in rows), warned(rows))}"):
+        terminal.line(line)
+
+
+def _with_marks(row: Row, report: Any) -> Row:
+    if hasattr(report, "wasxfail") and report.skipped:
+        return replace(row, outcome=Outcome.XFAILED)
+    is_strict_xpass = report.failed and row.outcome in (Outcome.PASSED, Outcome.SAMPLED)
+    return replace(row, outcome=Outcome.XPASSED) if is_strict_xpass else row
+
+
+def _warnings_of(row: Row) -> Row:
+    own, shared = (tuple(filter(is_warning, notes)) for notes in (row.own, row.shared))
+    return replace(row, own=own, shared=shared)

@@ -1,0 +1,45 @@
+"""Finds the file and line that state a property."""
+
+from __future__ import annotations
+
+import ast
+import re
+import sys
+from pathlib import Path
+
+from happysim.front.reporting.errors_as_text import short_path
+from happysim.spec.property import Property
+
+_VARIABLE = re.compile(r"\w*")
+
+
+def place_of(prop: Property, file: Path | None = None) -> str:
+    """Return `path:line` of `prop`, which `file` states; by default, its function's module does."""
+    if file is None:
+        name = getattr(sys.modules.get(prop.module), "__file__", None)
+        if name is None:
+            return ""
+        file = Path(name)
+    line = line_of(prop, file)
+    return f"{short_path(file.absolute())}{f':{line}' if line else ''}"
+
+
+def line_of(prop: Property, file: Path) -> int | None:
+    """Return the line of `file` that decorates the function of `prop`, or that assigns it."""
+    code = getattr(prop.function, "__code__", None)
+    variable = _VARIABLE.findall(prop.name)[0]
+    first = code.co_firstlineno if code and Path(code.co_filename) == file.absolute() else None
+    if code and first and code.co_name == variable:
+        return int(first)
+    try:
+        tree = ast.parse(file.read_bytes())
+    except (OSError, SyntaxError, ValueError):  # It has changed since it was imported.
+        return first
+    return max((node.lineno for node in tree.body if _binds(node, variable)), default=first)
+
+
+def _binds(statement: ast.stmt, variable: str) -> bool:
+    if isinstance(statement, ast.FunctionDef | ast.ClassDef):
+        return statement.name == variable
+    names = (node for node in ast.walk(statement) if isinstance(node, ast.Name))
+    return any(name.id == variable and isinstance(name.ctx, ast.Store) for name in names)

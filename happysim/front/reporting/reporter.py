@@ -1,0 +1,121 @@
+"""Reporter: shows counterexamples, verdicts and totals, for every command and for pytest."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import NamedTuple
+
+from happysim.front.reporting.counterexamples import saved_trace, show
+from happysim.front.reporting.rows import Row, count_of, headline_of
+from happysim.front.reporting.screen import Screen
+from happysim.front.reporting.totals import Outcome, totals
+from happysim.front.reporting.verdict_lines import note_lines, verdict_lines
+from happysim.model.choice import Choice
+from happysim.model.note import Note, NoteKind
+from happysim.sandbox.watchdog import suspended_watch
+from happysim.search.shrinking.deadline import heartbeat
+from happysim.spec.verdict import Broken, Holds
+from happysim.trace.minimize import shrink_and_prove
+
+# Where the traces of failures are saved by default.
+TRACES = ".happysim"
+_INTERRUPTED = Note(NoteKind.STOPPED, "interrupted; this is the shortest counterexample so far")
+
+
+class Shown(NamedTuple):
+    """A verdict with the `text` of its run, the file of its trace, or why that is `unsaved`."""
+
+    verdict: Broken | Holds
+    text: str
+    trace: Path | None = None
+    unsaved: str = ""
+
+
+@dataclass
+class Reporter:
+    """Presents results on a `screen`, and saves traces in `folder` unless that is None.
+
+    `is_interrupted` is set by Ctrl-C during shrinking. Nothing is shrunk after that.
+    """
+
+    screen: Screen
+    folder: Path | None = None
+    is_verbose: bool = False
+    is_interrupted: bool = False
+    has_written: bool = False
+
+    def write(self, lines: Iterable[str]) -> None:
+        """Print `lines`, with an empty line between them and the earlier output."""
+        if text := "\n".join(lines):
+            self.screen.write("\n" * self.has_written + text)
+            self.has_written = True
+
+    def announce(self, verdict: Broken, then: str) -> None:
+        """Say that a counterexample was found, and what happens `then`."""
+        steps = count_of(len(verdict.schedule or ()), "step")
+        self.write(self.screen.wrapped(f"{verdict.of.name}: violated in {steps}; {then}", 0, "red"))
+
+    def shrunk(self, verdict: Broken, seconds: float | None = None) -> Broken:
+        """Return `verdict` shrunk for at most `seconds`, or as far as it got before Ctrl-C."""
+        best: list[tuple[Choice, ...]] = [verdict.schedule or ()]
+
+        def describe(lasted: float) -> str:
+            return f"{count_of(len(best[-1]), 'step')} so far, {lasted:.0f} s"
+
+        try:
+            if not self.is_interrupted:
+                with (
+                    suspended_watch(),  # A search may still be running, with a budget of its own.
+                    self.screen.progress(f"shrinking {verdict.of.name}") as progress,
+                    heartbeat(lambda: progress.update(describe)),
+                ):
+                    return shrink_and_prove(verdict, best.append, seconds)
+        except KeyboardInterrupt:
+            self.is_interrupted = True
+        # Shrinking moves faults, so the original's course does not fit a shorter run.
+        course = None if best[1:] else verdict.course
+        return replace(
+            verdict, schedule=best[-1], course=course, notes=(*verdict.notes, _INTERRUPTED)
+        )
+
+    def shown(
+        self, verdict: Broken | Holds, place: str = "", *, draws: bool = True, fold: bool = True
+    ) -> Shown:
+        """Draw the run of `verdict` and save its trace.
+
+        `place` is the file and line of its property. Without `draws`, only the verdict is given.
+        `fold` is as for `show`.
+        """
+        screen = self.screen
+        if draws:
+            lines = [show(verdict, fold=fold and verdict.broken, **screen.look)]
+        else:
+            lines = screen.wrapped(f"{verdict.of.name}: {headline_of(verdict)}", 0, "red")
+        for note in dict.fromkeys(verdict.notes if verdict.broken else ()):
+            lines += screen.wrapped(f"note: {note}")
+        lines += [screen.styled(f"property: {place}")] if place else []
+        path, saved = (None, "") if self.folder is None else saved_trace(verdict, self.folder)
+        # Not wrapped, so that the command can be copied.
+        lines += [screen.styled(saved)] if saved else []
+        return Shown(verdict, "\n".join(lines), path, "" if path else saved)
+
+    def verdicts(self, rows: Sequence[Row]) -> None:
+        """Print a line for each of `rows`, and their notes."""
+        self.write(verdict_lines(rows, self.screen, self.is_verbose))
+
+    def notes(self, notes: Iterable[Note]) -> None:
+        """Print `notes` that concern all verdicts."""
+        self.write(note_lines(notes, self.screen, self.is_verbose, indent=0))
+
+    def totals(self, outcomes: Iterable[Outcome], *more: str) -> None:
+        """Print the last line: the counts of `outcomes`, and each of `more`."""
+        self.write(self.screen.wrapped(totals(outcomes, *more)))
+
+
+def warned(rows: Iterable[Row]) -> str:
+    """Return the part of the totals that counts passes with a warning, or an empty string."""
+    passes = Outcome.PASSED, Outcome.SAMPLED, Outcome.ALLOWED
+    count = sum(row.has_warning and row.outcome in passes for row in rows)
+    return f"{count} with a warning" if count else ""

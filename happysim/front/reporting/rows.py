@@ -1,0 +1,148 @@
+"""Row: what a reporter shows of one verdict, as data that also passes between xdist workers."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass, replace
+
+from happysim.front.reporting.results import PropertyResult, ResultStatus, is_clean_sample
+from happysim.front.reporting.totals import Outcome
+from happysim.model.note import Note, NoteKind, as_notes, info
+from happysim.spec.property import Sort
+from happysim.spec.report import Report
+from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+
+# Longer bounds are named below the verdict.
+_BOUNDS_MAX = 36
+
+
+@dataclass(frozen=True)
+class Row:
+    """One verdict.
+
+    Attributes:
+        home: The file, or other heading, that it is listed under.
+        headline: The verdict in a few words.
+        counts: The size of the search, from the longest form to the shortest.
+        details: The lines that explain the headline, such as the reason.
+        own: The notes on this property alone.
+        shared: The notes on its whole scenario.
+    """
+
+    home: str
+    name: str
+    outcome: Outcome
+    headline: str
+    counts: tuple[str, ...] = ()
+    details: tuple[str, ...] = ()
+    own: tuple[Note, ...] = ()
+    shared: tuple[Note, ...] = ()
+
+    @property
+    def has_warning(self) -> bool:
+        """True if a note says that this checked less than it seems to."""
+        return any(is_warning(note) for note in (*self.own, *self.shared))
+
+    def dumps(self) -> str:
+        """Return the row as JSON."""
+        notes = [[(n.kind.value, n, n.brief) for n in some] for some in (self.own, self.shared)]
+        texts = self.home, self.name, self.outcome.value, self.headline
+        return json.dumps([*texts, self.counts, self.details, *notes])
+
+    @classmethod
+    def loads(cls, text: str) -> Row:
+        """Return the row that `dumps` has written."""
+        home, name, outcome, headline, counts, details, *notes = json.loads(text)
+        own, shared = (tuple(Note(NoteKind(k), *rest) for k, *rest in some) for some in notes)
+        return cls(home, name, Outcome(outcome), headline, (*counts,), (*details,), own, shared)
+
+
+def is_warning(note: Note) -> bool:
+    """Return whether a summary must show `note` even if it lists no other passes."""
+    return note.kind.fails_strict or note.kind is NoteKind.NEVER_ENDS
+
+
+def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -> Row:
+    """Return the row of `result`. `place` is the file and line of its property."""
+    prop, verdict, outcome = result.prop, result.verdict, outcome_of(result, report)
+    row = Row(home, prop.name, outcome, _headline(result, report), _counts(report))
+    is_failure = result.status is ResultStatus.FAILED
+    if isinstance(verdict, Broken):
+        # The diagram has the whole of a long reason.
+        said = verdict.reason.partition("\n")[0]
+        if is_failure and place:
+            said = f"{place}: {said}" if said else f"property: {place}"
+        return replace(row, details=(said,) if said else ())
+    details = [verdict.reason] if isinstance(verdict, Unknown) else []
+    if isinstance(verdict, Holds) and len(verdict.bounds) > _BOUNDS_MAX:
+        details.append(f"within {verdict.bounds}")
+    if result.status is not ResultStatus.PASSED and place:
+        details.append(f"property: {place}")
+    notes = report.notes_on(prop)
+    own = (*_qualifications(verdict), *verdict.notes, *(note for note in notes if note.subject))
+    shared = (note for note in notes if not note.subject and note not in own)
+    return replace(row, details=tuple(details), own=own, shared=tuple(dict.fromkeys(shared)))
+
+
+def outcome_of(result: PropertyResult, report: Report) -> Outcome:
+    """Return how `result` is counted."""
+    if result.status is not ResultStatus.PASSED:
+        return Outcome.FAILED if result.status is ResultStatus.FAILED else Outcome.INCONCLUSIVE
+    if not result.verdict.unknown:
+        return Outcome.PASSED
+    return Outcome.SAMPLED if is_clean_sample(result, report) else Outcome.ALLOWED
+
+
+def headline_of(verdict: Verdict) -> str:
+    """Return `verdict` without its reason and its assumptions."""
+    if isinstance(verdict, Broken):
+        return "Broken" if verdict.schedule is None else str(replace(verdict, reason=""))
+    if not isinstance(verdict, Holds):
+        return "Unknown"
+    bounds = verdict.bounds if len(verdict.bounds) <= _BOUNDS_MAX else "bounds"
+    return str(Holds(verdict.of, bounds, verdict.schedule, proved=verdict.proved))
+
+
+def _headline(result: PropertyResult, report: Report) -> str:
+    verdict, passes = result.verdict, result.status is ResultStatus.PASSED
+    said = headline_of(verdict)
+    is_sample = report.stopped == "runs" and verdict.of.sort is not Sort.REACHABLE
+    if is_clean_sample(result, report) or (result.is_rejected and verdict.unknown and report.runs):
+        said = Outcome.SAMPLED.value
+    elif verdict.unknown and is_sample and (report.runs or report.steps):
+        said = f"Unknown ({Outcome.SAMPLED.value})"
+    if result.prop.must_break and verdict.of.sort is Sort.NO_RAISE:
+        return "should be broken, but another failure comes first"
+    if result.prop.must_break:
+        return f"caught: {said}" if passes else f"should be broken, but: {said}"
+    return f"rejected by strict mode: {said}" if result.is_rejected else said
+
+
+def _qualifications(verdict: Verdict) -> list[Note]:
+    """Return what the text of a `Holds` says beyond its headline."""
+    if not isinstance(verdict, Holds):
+        return []
+    notes = [*as_notes(filter(None, [verdict.assumed]), NoteKind.ASSUMPTION)]
+    notes += [info(verdict.reduction)] if verdict.reduction else []
+    if verdict.waiting:
+        states = count_of(verdict.waiting, "state")
+        notes.append(Note(NoteKind.WARNING, f"deadlock in {states}: a client waits forever"))
+    if verdict.endless:
+        notes.append(Note(NoteKind.WARNING, "some runs never become quiescent"))
+    return notes
+
+
+def _counts(report: Report) -> tuple[str, ...]:
+    seconds, runs = f"{report.seconds:.1f} s", count_of(report.runs, "run")
+    if report.is_simulated or (report.runs and report.stopped == "runs"):
+        return f"{runs}, {count_of(report.steps, 'step')}, {seconds}", f"{runs}, {seconds}", runs
+    if not report.worlds:
+        return (seconds,)
+    states = count_of(report.worlds, "state")
+    full = f"{states}, {count_of(report.steps, 'transition')}, depth {report.depth}"
+    return f"{full}{f', {runs}' * bool(report.runs)}, {seconds}", f"{states}, {seconds}", states
+
+
+def count_of(number: int, noun: str) -> str:
+    """Return `number` with `noun` in its singular or plural."""
+    return f"{number:,} {noun}{'s' * (number != 1)}"

@@ -1,0 +1,75 @@
+"""Screen: where a reporter writes, be it a console or the terminal of pytest."""
+
+from __future__ import annotations
+
+import os
+import textwrap
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+from rich.console import Console
+
+from happysim.content.plain_text import plain
+from happysim.front.reporting.progress import Progress, ProgressLog
+
+_ANSI = {"bold": 1, "dim": 2, "red": 31, "green": 32, "yellow": 33}
+_WIDTH_MIN = 20
+
+
+@dataclass(frozen=True)
+class Screen:
+    """An output and what it can show.
+
+    Attributes:
+        write: Prints some lines as they are, so a user's text must go through `styled` first.
+        progress: Returns the progress display for a title.
+        width: The number of columns, or None if lines are not wrapped, as in a file.
+    """
+
+    write: Callable[[str], None]
+    progress: Callable[[str], ProgressLog]
+    width: int | None = None
+    is_ascii: bool = False
+    has_color: bool = False
+
+    @classmethod
+    def of(cls, console: Console) -> Screen:
+        """Return the screen of a command. In a pipe, only `COLUMNS` limits the width."""
+        columns = os.environ.get("COLUMNS", "")
+        width = int(columns) or None if columns.isdecimal() else None
+        return cls(
+            partial(Console.out, console, highlight=False),
+            partial(Progress, console),
+            console.width if console.is_terminal else width,
+            not console.encoding.startswith("utf"),
+            console.is_terminal and not console.no_color,
+        )
+
+    @property
+    def look(self) -> dict[str, Any]:
+        """The options of a diagram that fits this screen."""
+        return {"ascii": self.is_ascii, "width": self.width, "color": self.has_color}
+
+    def styled(self, text: str, style: str = "") -> str:
+        """Return `text` with its control characters escaped, and in `style` if there are colors."""
+        shown = plain(text)
+        return f"\x1b[{_ANSI[style]}m{shown}\x1b[0m" if style and self.has_color else shown
+
+    def wrapped(self, text: str, indent: int = 0, style: str = "") -> list[str]:
+        """Return `text` as indented lines that fit. A long word, such as a path, stays whole."""
+        lines = plain(text).splitlines() or [""]
+        if self.width is not None:
+            width = max(self.width - indent, _WIDTH_MIN)
+            lines = [part for line in lines for part in _wrapped(line, width)]
+        return [" " * indent + self.styled(line, style) for line in lines]
+
+
+def _wrapped(line: str, width: int) -> list[str]:
+    if len(line) <= width:
+        return [line]
+    hanging = " " * (len(line) - len(line.lstrip()) + 2)
+    return textwrap.wrap(
+        line, width, subsequent_indent=hanging, break_long_words=False, break_on_hyphens=False
+    )

@@ -1,0 +1,72 @@
+"""Summary: decides which verdicts of `happysim check` are listed, and which are only counted."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+
+from happysim.front.reporting.reporter import Reporter
+from happysim.front.reporting.results import PropertyResult
+from happysim.front.reporting.rows import Row, count_of
+from happysim.front.reporting.screen import Screen
+from happysim.front.reporting.suite_summary import SuiteSummary
+from happysim.front.reporting.totals import Outcome, totals
+from happysim.spec.report import Report
+from happysim.spec.verdict import Holds
+
+
+class Summary:
+    """All rows of a check. Plain passes are folded if they are in a suite, or with `by_file`."""
+
+    def __init__(self, by_file: bool) -> None:
+        self.by_file = by_file
+        self.rows: list[Row] = []
+        self.listed: list[Row] = []
+        self.suites = SuiteSummary(is_brief=by_file)
+        # By file, but for the members of suites: the rows, how many hold only within a bound, and
+        # the reports.
+        self.files: dict[str, list[Row]] = defaultdict(list)
+        self.bounded: dict[str, int] = defaultdict(int)
+        self.reports: dict[str, list[Report]] = defaultdict(list)
+
+    def add_skipped(self, row: Row) -> None:
+        """Add a property that a mark skips."""
+        for rows in self.rows, self.listed, self.files[row.home]:
+            rows.append(row)
+
+    def add(self, results: Sequence[tuple[Row, PropertyResult]], report: Report) -> None:
+        """Add the `results` of one search."""
+        listed = []
+        for row, result in results:
+            self.rows.append(row)
+            is_marked = row.outcome in (Outcome.XFAILED, Outcome.XPASSED)
+            if result.prop.is_in_suite and not is_marked:
+                self.suites.add(row, result, report)
+            else:
+                self.files[row.home].append(row)
+                verdict = result.verdict
+                self.bounded[row.home] += isinstance(verdict, Holds) and not verdict.exhaustive
+            is_plain = row.outcome in (Outcome.PASSED, Outcome.SAMPLED) and not row.has_warning
+            if not is_plain or result.is_marked or not (self.by_file or result.prop.is_in_suite):
+                listed.append(row)
+        for home in {row.home for row, result in results if not result.prop.is_in_suite}:
+            self.reports[home].append(report)
+        # The rows that share the scenario's notes stand together, so that those are given once.
+        self.listed += sorted(listed, key=lambda row: not row.shared)
+
+    def show(self, reporter: Reporter) -> None:
+        """Print the listed rows, and then the counts for each file and suite."""
+        reporter.verdicts(self.listed)
+        reporter.write(self._file_lines(reporter.screen) if self.by_file else ())
+        self.suites.show(reporter)
+
+    def _file_lines(self, screen: Screen) -> Iterator[str]:
+        for home, rows in self.files.items():
+            outcomes, reports = [row.outcome for row in rows], self.reports[home]
+            colors = {each.color for each in outcomes}
+            color = next(each for each in ("red", "yellow", "green") if each in colors)
+            states = count_of(sum(each.worlds for each in reports), "state")
+            size = f"{states}, {sum(each.seconds for each in reports):.1f} s"
+            bounded = f"{self.bounded[home]} within a bound" if self.bounded[home] else ""
+            yield f"{screen.styled(home, 'bold')}  {screen.styled(size, 'dim')}"
+            yield from screen.wrapped(totals(outcomes, bounded), 2, color)

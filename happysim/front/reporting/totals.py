@@ -1,0 +1,47 @@
+"""Totals: the last line of `check`, `replay`, `try` and of the pytest summary."""
+
+from __future__ import annotations
+
+import enum
+from collections import Counter
+from collections.abc import Iterable
+
+
+class Outcome(enum.Enum):
+    """How a property, trace or trial is counted. The value is its words in the totals."""
+
+    PASSED = "passed"
+    FAILED = "failed"
+    INCONCLUSIVE = "inconclusive"
+    ALLOWED = "allowed"
+    XFAILED = "failed as expected"
+    XPASSED = "passed unexpectedly"
+    SKIPPED = "skipped"
+    SAMPLED = "sampled, no violation"
+
+    @property
+    def color(self) -> str:
+        """The style in which such a verdict is printed."""
+        if self in (Outcome.PASSED, Outcome.SAMPLED):
+            return "green"
+        return "red" if self is Outcome.FAILED else "yellow"
+
+
+def totals(outcomes: Iterable[Outcome], *more: str) -> str:
+    """Return the counts of `outcomes` in one line, followed by the nonempty texts in `more`.
+
+    `ALLOWED` is an inconclusive result that its scenario accepts, so it counts as both.
+    """
+    counts = Counter(outcomes)
+    allowed = counts[Outcome.ALLOWED]
+    counts[Outcome.INCONCLUSIVE] += allowed
+
+    def said(*some: Outcome) -> str:
+        return ", ".join(f"{counts[each]} {each.value}" for each in some)
+
+    line = said(Outcome.PASSED, Outcome.FAILED, Outcome.INCONCLUSIVE)
+    line += f" ({said(Outcome.ALLOWED)})" if allowed else ""
+    marked = [each for each in (Outcome.XFAILED, Outcome.XPASSED, Outcome.SKIPPED) if counts[each]]
+    line += f", {said(*marked)}" if marked else ""
+    sampled = said(Outcome.SAMPLED) if counts[Outcome.SAMPLED] else ""
+    return "; ".join(filter(None, (line, sampled, *more)))

@@ -1,0 +1,110 @@
+"""Lays out verdicts: a line of at most 80 columns for each, and their notes below."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import groupby
+
+from happysim.content.plain_text import plain
+from happysim.front.reporting.rows import Row, is_warning
+from happysim.front.reporting.screen import Screen
+from happysim.model.note import Note, NoteKind
+
+COLUMNS = 80
+# The lines that the assumptions of a verdict may take, unless all are asked for.
+_ASSUMPTION_LINES = 2
+_INDENT = 4
+
+
+def verdict_lines(rows: Sequence[Row], screen: Screen, is_verbose: bool = False) -> Iterator[str]:
+    """Yield the lines of `rows`. Notes that neighbors share are given once, below the last."""
+    for home, in_home in groupby(rows, lambda row: row.home):
+        listed = [*in_home]
+        yield screen.styled(home, "bold")
+        name_width = name_width_of([(row.name, row.headline) for row in listed], screen)
+        for shared, group in groupby(listed, lambda row: row.shared):
+            sharing = [*group]
+            for row in sharing:
+                own = row.own if sharing[1:] else (*row.own, *shared)
+                yield from _row_lines(row, name_width, screen, is_verbose)
+                yield from note_lines(own, screen, is_verbose)
+            if sharing[1:]:
+                whose = "both" if len(sharing) == 2 else f"all {len(sharing)}"
+                yield from note_lines(shared, screen, is_verbose, whose=f" ({whose} above)")
+
+
+def _width(screen: Screen) -> int:
+    return min(screen.width or COLUMNS, COLUMNS)
+
+
+def name_width_of(pairs: Iterable[tuple[str, str]], screen: Screen) -> int:
+    """Return the widest first column that leaves room for each text that fits beside its name."""
+    room = _width(screen) - _INDENT
+    sizes = [(len(plain(name)), len(plain(text))) for name, text in pairs]
+    fitting = [(name, text) for name, text in sizes if name + text <= room]
+    widest = max((name for name, _ in fitting), default=0)
+    return min(widest, room - max((text for _, text in fitting), default=0))
+
+
+def named_lines(
+    name: str, text: str, name_width: int, screen: Screen, style: str, counts: Sequence[str] = ()
+) -> list[str]:
+    """Return `text` beside `name`, or else below it, with the first of `counts` that fits."""
+    width, lines = _width(screen), []
+    start = f"  {plain(name):{name_width}}  "
+    if len(start) + len(text) > width:
+        lines, start = [start.rstrip()], " " * _INDENT
+    if len(start) + len(text) > width:
+        return [*lines, *screen.wrapped(text, _INDENT, style)]
+    fitting = [each for each in counts if len(start) + len(text) + len(each) + 2 <= width]
+    end = f"  {screen.styled(fitting[0], 'dim')}" if fitting else ""
+    return [*lines, start + screen.styled(text, style) + end]
+
+
+def _row_lines(row: Row, name_width: int, screen: Screen, is_verbose: bool) -> Iterator[str]:
+    counts = () if is_verbose else row.counts[1:] or row.counts
+    yield from named_lines(row.name, row.headline, name_width, screen, row.outcome.color, counts)
+    for detail in (*row.counts[:is_verbose], *row.details):
+        yield from screen.wrapped(detail, _INDENT)
+
+
+def note_lines(
+    notes: Iterable[Note], screen: Screen, is_verbose: bool, whose: str = "", indent: int = _INDENT
+) -> Iterator[str]:
+    """Yield a line for all assumptions, one for all approximations, and one for each warning.
+
+    With `is_verbose`, yield the whole sentence of every note instead. `whose` follows each label.
+    """
+    notes = [*dict.fromkeys(notes)]
+    if is_verbose:
+        for note in notes:
+            style = "yellow" if is_warning(note) else ""
+            yield from screen.wrapped(f"{_label(note)}{whose}: {note}", indent, style)
+        return
+    if assumed := _briefs(notes, NoteKind.ASSUMPTION):
+        yield from _assumptions(f"assumes{whose}: ", assumed, screen, indent)
+    if approximated := _briefs(notes, NoteKind.APPROXIMATION):
+        line = f"approximates{whose}: {'; '.join(approximated)}"
+        yield from screen.wrapped(line, indent, "yellow")
+    for note in notes:
+        if is_warning(note) and note.kind is not NoteKind.APPROXIMATION:
+            yield from screen.wrapped(f"{_label(note)}{whose}: {note}", indent, "yellow")
+
+
+def _label(note: Note) -> str:
+    labels = {NoteKind.ASSUMPTION: "assumes", NoteKind.APPROXIMATION: "approximates"}
+    return labels.get(note.kind, "warning" if is_warning(note) else "note")
+
+
+def _briefs(notes: Sequence[Note], kind: NoteKind) -> list[str]:
+    return [*dict.fromkeys(note.brief for note in notes if note.kind is kind)]
+
+
+def _assumptions(label: str, briefs: list[str], screen: Screen, indent: int) -> list[str]:
+    """Return as many of `briefs` as fit into two lines, and at least one."""
+    lines = screen.wrapped(label + "; ".join(briefs), indent)
+    for count in range(len(briefs) - 1, 0, -1):
+        if len(lines) > _ASSUMPTION_LINES:
+            more = f"{len(briefs) - count} more, which -v lists"
+            lines = screen.wrapped(label + "; ".join([*briefs[:count], more]), indent)
+    return lines
