@@ -6,7 +6,9 @@ import pytest
 
 from happysim.front import turns
 from happysim.front.reporting import search_listener
+from happysim.trace import minimize
 from tests.front.plugin.conftest import Runner
+from tests.front.test_cli import BREAKS, HOLDS, interrupted
 from tests.front.test_counterexample_at_once import AFTER, BESIDE, ENDLESS, explore_by_worlds
 from tests.support.project import Project
 
@@ -28,3 +30,55 @@ def test_a_counterexample_does_not_wait_for_its_turn(
     assert early.count("broken: Broken (in 1 step, shortest)") == 1
     assert early.count("endless(): Clock.ticks has grown to ") == 1
     assert late.count("broken: Broken (in 1 step, shortest)") >= 1
+
+
+@pytest.fixture
+def _in_a_hurry(monkeypatch: pytest.MonkeyPatch, _no_hurry: None) -> None:
+    monkeypatch.setattr(turns, "explore", explore_by_worlds)
+    monkeypatch.setattr(turns, "FIRST_SECONDS", 0.05)
+    monkeypatch.setattr(search_listener, "PATIENCE", 0.0)
+
+
+@pytest.mark.usefixtures("_in_a_hurry")
+@pytest.mark.parametrize("more", [AFTER, BESIDE], ids=["after", "beside"])
+def test_exitfirst_stops_at_the_first_counterexample(project: Project, run: Runner, more: str):
+    project.write("properties/p.py", ENDLESS + more)
+    for _ in ("searched", "replayed from its trace"):
+        result = run("-x", "-rs", "-o", "happysim_seconds=1")
+        result.assert_outcomes(failed=1, skipped=1)
+        assert "the session stops at the counterexample of broken" in result.stdout.str()
+        assert result.stdout.str().count("saved: ") == 1
+
+
+@pytest.mark.usefixtures("_in_a_hurry")
+@pytest.mark.parametrize(
+    ("mark", "option", "outcomes"),
+    [("xfail", "-x", {"failed": 1}), ("filterwarnings('default')", "--maxfail=2", {"failed": 2})],
+)
+def test_a_violation_that_does_not_end_the_session_skips_nothing(
+    project: Project, run: Runner, mark: str, option: str, outcomes: dict[str, int]
+):
+    project.write("properties/p.py", f"import pytest\n{ENDLESS}\n@pytest.mark.{mark}{BESIDE}")
+    run(option, "-o", "happysim_seconds=0.2").assert_outcomes(**outcomes)
+
+
+def test_ctrl_c_while_shrinking_shows_and_saves_the_counterexample(
+    project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch
+):
+    monkeypatch.setattr(minimize, "shrink", interrupted)
+    project.count("properties/p.py", BREAKS + HOLDS)
+    result = run()
+    assert result.ret == pytest.ExitCode.INTERRUPTED
+    result.stdout.fnmatch_lines(["? broken: it is 2", "saved: *"])
+
+
+def test_shrinking_gets_the_time_limit_of_the_search(
+    project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch
+):
+    limits = []
+    monkeypatch.setattr(
+        minimize, "shrink", lambda verdict, **how: limits.append(how["seconds"]) or verdict
+    )
+    project.count("properties/p.py", BREAKS)
+    run("-o", "happysim_seconds=70")
+    assert limits == [70]

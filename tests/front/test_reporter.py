@@ -1,0 +1,114 @@
+"""What `happysim check` says of a failure, and how it treats shrinking."""
+
+import pickle
+import time
+
+import pytest
+
+from happysim import Node, World, action, always, check, explore, shrink
+from happysim.front.reporting import progress, search_listener
+from happysim.model.note import vacuous
+from happysim.sandbox.watchdog import Watch, suspended_watch
+from happysim.search.shrinking import shortest
+from happysim.search.shrinking import shrink as shrinking
+from happysim.trace import minimize
+from tests.front.test_cli import BREAKS, HOLDS, interrupted
+from tests.front.test_counterexample_at_once import AFTER, ENDLESS
+
+AT_RANDOM = "check", "properties/lock.py::unfenced", "--by", "uniform", "--seed", "3"
+
+
+def test_a_failure_names_its_line_and_prints_a_command_that_replays_it(project):
+    text = project.count("p.py", HOLDS + BREAKS + "again = tiny.over(counting)\n").read_text()
+    said = project.run("check", "p.py")
+    line = text.splitlines().index("def tiny(world):")
+    assert f"property: p.py:{line}\n" in said.out
+    assert f"property: p.py:{line + 3}\n" in said.out
+    command = next(each for each in said.out.splitlines() if each.startswith("replay: "))
+    assert project.run(*command.split()[2:]).code == 1
+    assert said.out.endswith("\n1 passed, 2 failed, 0 inconclusive\n")
+
+
+def test_a_vacuous_property_does_not_taint_its_neighbor(project):
+    vacuous = "from happysim.invariants import mutual_exclusion\n"
+    vacuous += "alone = mutual_exclusion(counting, holds=lambda node: node.n > 9)\n"
+    project.count("p.py", HOLDS + vacuous)
+    said = project.run("check", "p.py", "--strict")
+    assert said.code == 3
+    assert said.out.count("warning: ") == 1
+    assert said.out.endswith("\n1 passed, 0 failed, 1 inconclusive\n")
+
+
+def test_a_counterexample_is_announced_before_it_is_shrunk(lock, monkeypatch, capsys):
+    seen = []
+    monkeypatch.setattr(
+        minimize, "shrink", lambda verdict, **_: seen.append(capsys.readouterr().out) or verdict
+    )
+    lock.run(*AT_RANDOM)
+    assert "unfenced: violated in " in seen[0]
+
+
+def test_shrinking_shows_progress(lock, monkeypatch):
+    monkeypatch.setattr(progress, "_FIRST_SECONDS", 0.0)
+    assert "shrinking unfenced: 7 steps so far, " in lock.run(*AT_RANDOM).err
+
+
+def test_ctrl_c_in_the_search_for_a_shorter_run_ends_shrinking_and_the_check(lock, monkeypatch):
+    monkeypatch.setattr(
+        shortest, "explore", lambda *a, **how: explore(*a, **how).stopped_by("interrupt")
+    )
+    lock.count("properties/later.py", HOLDS)
+    said = lock.run(*AT_RANDOM[:2], "properties/later.py", *AT_RANDOM[2:])
+    assert "interrupted; this is the shortest counterexample so far" in said.out
+    assert "small" not in said.out
+    assert (said.code, said.out.count("saved: ")) == (1, 1)
+
+
+def test_ctrl_c_while_shrinking_ends_the_search_that_still_runs(project, monkeypatch):
+    monkeypatch.setattr(search_listener, "PATIENCE", 0.0)
+    monkeypatch.setattr(minimize, "shrink", interrupted)
+    project.write("p.py", ENDLESS + AFTER.replace("other", "endless").replace("'c'", "'a'"))
+    said = project.run("check", "p.py", "--max-worlds", "50000")
+    assert "interrupted after" in said.out
+    assert (said.code, said.out.count("saved: ")) == (1, 1)
+
+
+def test_the_budget_of_a_search_does_not_interrupt_the_shrinking_inside_it():
+    with Watch(0.01, None) as outer, suspended_watch(), Watch(0.01, None) as inner:
+        assert inner._timer is not None
+        inner.deadline, outer._patience = None, 0
+        time.sleep(0.3)
+    assert outer.ended is None
+
+
+class Counter(Node):
+    n: int = 0
+
+    @action
+    def count(self, host):
+        self.n += 1
+
+
+@pytest.mark.parametrize("steps", [100, 400])
+def test_a_shortest_run_is_shrunk_in_linear_time(monkeypatch, steps):
+    found = check(always(World.of(Counter("c")))(lambda world: world["c"].n < steps))
+    replayed, follow = [], shrinking.follow
+
+    def counting(world, schedule, *rest, **how):
+        replayed.extend(schedule)
+        return follow(world, schedule, *rest, **how)
+
+    monkeypatch.setattr(shrinking, "follow", counting)
+    best = shrink(found)
+    assert (best.shortest, best.minimal, len(best.schedule)) == (True, True, steps)
+    assert len(replayed) <= 2 * steps
+
+
+def test_a_note_is_still_text_and_survives_pickling():
+    note = pickle.loads(pickle.dumps(vacuous("p is vacuous: no leader", "no leader", "p")))
+    assert (note, note.kind.value, note.brief) == (
+        "p is vacuous: no leader",
+        "vacuous",
+        "no leader",
+    )
+    assert (note.concerns("p"), note.concerns("q")) == (True, False)
