@@ -72,7 +72,8 @@ ARROWS = {
 # Inside these layers, each module or sub-package imports only those in earlier rows.
 ORDERS = {
     "sandbox": [
-        "cpython determinism elf_imports intercept ownership",
+        "clock_log cpython determinism elf_imports ownership",
+        "intercept",
         "debugger finalizers",
         "current_handler early_bindings hidden_state reachable_code refusal stacks virtual",
         "type_calls watchdog",

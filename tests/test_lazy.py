@@ -32,6 +32,7 @@ def test_what_every_run_of_pytest_loads_is_next_to_nothing() -> None:
         "happysim._lazy",
         "happysim._moved",
         "happysim.sandbox",
+        "happysim.sandbox.clock_log",
         "happysim.sandbox.intercept",
         "happysim.front",
         "happysim.front.pytest_plugin",

@@ -15,5 +15,9 @@ Each entry imports only those before it:
 """
 
 from happysim.programs.program import Program, program
+from happysim.sandbox.intercept import watch
 
 __all__ = ["Program", "program"]
+
+# So that the clock readings of the modules that are imported from now on are logged.
+watch()

@@ -13,7 +13,13 @@ from types import CodeType, FrameType
 from typing import Any
 
 from happysim.model.note import assumption
-from happysim.programs.config import US_PER_S, microseconds, whole_milliseconds, without_ticks
+from happysim.programs.config import (
+    US_PER_S,
+    Start,
+    microseconds,
+    whole_milliseconds,
+    without_ticks,
+)
 from happysim.programs.frames import package_of
 from happysim.programs.scheduler import UNSCHEDULED
 from happysim.sandbox.stacks import variables_of
@@ -53,15 +59,19 @@ def _records_metrics(code: CodeType) -> bool:
     return any(name.startswith("record_") for name in code.co_names)
 
 
+def monotonic_start_ns(start: Start) -> int:
+    """Return the first reading of the monotonic clock of the program `start`."""
+    return start.real_clocks.monotonic_ns if start.real_clocks else UPTIME_NS * bool(start.servers)
+
+
 class Clock:
     """Virtual time in microseconds since any program of the world first asked."""
 
     def __init__(self, loop: Any) -> None:
         self._loop = loop
         self.looks = NEVER
-        real = loop.start.real_clocks
         self._is_shared = bool(loop.start.servers)
-        self.origin_ns: int = real.monotonic_ns if real else UPTIME_NS * self._is_shared
+        self.origin_ns = monotonic_start_ns(loop.start)
         self._origin_us = self.origin_ns // _NS_PER_US
         # With `real_clocks` but no server, each reading takes a microsecond of this clock alone.
         self._ticks = 0

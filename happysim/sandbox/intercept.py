@@ -17,9 +17,11 @@ import sys
 import threading
 from builtins import id
 from collections.abc import Callable
-from functools import update_wrapper
+from functools import lru_cache, update_wrapper
 from types import FunctionType, ModuleType
 from typing import Any, NamedTuple, TypeVar
+
+from happysim.sandbox import clock_log
 
 _T = TypeVar("_T")
 
@@ -33,6 +35,9 @@ class Reach(NamedTuple):
 
 class Surroundings:
     """What answers the calls that reach outside. These let each of them be real."""
+
+    # Whether clocks are read as if there were no surroundings.
+    logs_clocks = False
 
     def answer(self, reach: Reach, real: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
         """What a call returns, or raises. `real` does what it does elsewhere."""
@@ -174,9 +179,12 @@ class _Gate:
         self.__module__ = module
         self._real = real
         self._reach = Reach(kind, f"{module}.{real.__name__}")
+        self._is_clock = self._reach.name in clock_log.CLOCKS
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         surroundings = here.surroundings
+        if self._is_clock and (surroundings is None or surroundings.logs_clocks):
+            return _logged(self._reach, self._real(*args, **kwargs))
         if surroundings is None or _is_given(self._reach, args):
             return self._real(*args, **kwargs)
         return surroundings.answer(self._reach, self._real, *args, **kwargs)
@@ -195,12 +203,25 @@ def _gate_of_method(method: Any, reach: Reach, is_of_class: bool) -> Any:
         for each in checks:
             each()
         real = method.__get__(None, owner) if is_of_class else method.__get__(owner)
+        if is_of_class and (here.surroundings is None or here.surroundings.logs_clocks):
+            return _logged(reach, real(*args, **kwargs))
         if here.surroundings is None or _is_given(reach, args):
             return real(*args, **kwargs)
         return here.surroundings.answer(reach, real, *args, **kwargs)
 
     update_wrapper(gate, method)
     return classmethod(gate) if is_of_class else gate
+
+
+def _logged(reach: Reach, value: _T) -> _T:
+    """Log the real clock reading `value`, if the caller of the interceptor is user code."""
+    caller = sys._getframe(1).f_back
+    if caller is not None and not _is_exempt(str(caller.f_globals.get("__name__"))):
+        clock_log.log(reach.name, value, caller)
+    return value
+
+
+_is_exempt = lru_cache(maxsize=1024)(is_exempt)
 
 
 def _is_given(reach: Reach, args: tuple[Any, ...]) -> bool:

@@ -115,6 +115,8 @@ def bounded(
 class _Noted(Surroundings):
     """Lets a scenario reach what it likes, and notes what for."""
 
+    logs_clocks = True
+
     def __init__(self) -> None:
         self.kinds: set[str] = set()
 

@@ -11,16 +11,19 @@ import io
 import itertools
 from ast import literal_eval
 from collections.abc import Callable, Container, Iterable
-from types import BuiltinMethodType, FunctionType, GeneratorType, MethodWrapperType
+from types import BuiltinMethodType, FunctionType, GeneratorType, MethodType, MethodWrapperType
 from typing import Any
 
-from happysim.sandbox.cpython import locals_of
+from happysim.sandbox.cpython import ATOMS, dict_of, locals_of
 
 CACHED = type(functools.cache(len))
 # As the `side_effect` of a mock.
 ITERATORS: tuple[type, ...] = (type(iter([])), type(iter(())), type(iter(range(0))))
 _VARIADIC = inspect.CO_VARARGS | inspect.CO_VARKEYWORDS
 _BOUND = (BuiltinMethodType, MethodWrapperType)
+_ACCESSORS = [vars(property)[each] for each in ("fget", "fset", "fdel")]
+# The commonest types that wrap nothing.
+_LEAVES = ATOMS | {FunctionType, type, dict, list}
 # Beyond this, the `hits` of a copied cache are too low.
 _HITS_MAX = 1000
 
@@ -104,32 +107,67 @@ def can_copy(value: Any) -> bool:
 
 
 def with_copies(value: Any, copies: dict[int, Any]) -> Any:
-    """Return the copy of `value`; for a tuple or a bound builtin, one that holds the `copies`.
+    """Return the copy of `value`; for a tuple, a method or a descriptor, one that holds `copies`.
 
     `copies` maps the ids of the originals, and gets an entry for each object that is built here.
     """
     if id(value) in copies:
         return copies[id(value)]
-    kind = type(value)
-    if kind in _BOUND and id(value.__self__) in copies:
-        made = getattr(copies[id(value.__self__)], value.__name__)
-    elif _is_bare_tuple(kind) and holds_any(value, copies):
-        made = tuple.__new__(kind, [with_copies(each, copies) for each in value])
-    else:
+    if not holds_any(parts := _parts_of(value), copies):
         return value
-    return copies.setdefault(id(value), made)
+    return copies.setdefault(id(value), _rebuilt(value, [with_copies(e, copies) for e in parts]))
 
 
 def holds_any(values: Iterable[Any], originals: Container[int]) -> bool:
     """Return whether `with_copies` would replace any of `values`."""
     return any(
-        id(each.__self__ if type(each) in _BOUND else each) in originals
-        or (_is_bare_tuple(type(each)) and holds_any(each, originals))
+        id(each) in originals
+        or (type(each) not in _LEAVES and holds_any(_parts_of(each), originals))
         for each in values
     )
 
 
-def _is_bare_tuple(kind: type) -> bool:
+def _parts_of(value: Any) -> tuple[Any, ...]:
+    """Return what an immutable wrapper holds, or () for any other object."""
+    kind = type(value)
+    if kind in _BOUND:
+        return (value.__self__,)
+    if kind is MethodType:
+        return value.__func__, value.__self__
+    if issubclass(kind, classmethod | staticmethod):
+        return (value.__func__,)
+    if kind is functools.partial:
+        return value.func, value.args, tuple(value.keywords.values())
+    if issubclass(kind, property):
+        return tuple(each.__get__(value) for each in _ACCESSORS)
+    return value if is_bare_tuple(kind) else ()
+
+
+def _rebuilt(value: Any, parts: list[Any]) -> Any:
+    """Return a wrapper like `value` that holds `parts`."""
+    kind = type(value)
+    if kind in _BOUND:
+        return getattr(parts[0], value.__name__)
+    if kind is MethodType:
+        return MethodType(*parts)
+    if issubclass(kind, tuple):
+        return tuple.__new__(kind, parts)
+    made: Any
+    if kind is functools.partial:
+        made = kind(parts[0], *parts[1], **dict(zip(value.keywords, parts[2], strict=True)))
+    else:  # A subclass may have another constructor.
+        base: Any = next(
+            each for each in (property, classmethod, staticmethod) if each in kind.__mro__
+        )
+        made = base.__new__(kind)
+        base.__init__(made, *parts)
+    if held := dict_of(value):
+        vars(made).update(held)
+    return made
+
+
+def is_bare_tuple(kind: type) -> bool:
+    """Return whether `kind` is `tuple` or a named tuple, whose items are all that it holds."""
     return kind is tuple or (kind.__base__ is tuple and "_fields" in vars(kind))
 
 

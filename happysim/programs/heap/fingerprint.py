@@ -35,7 +35,6 @@ _NAMED = (
     types.CodeType,
     types.WrapperDescriptorType,
     types.MethodDescriptorType,
-    property,
     logging.Logger,
     contextvars.ContextVar,
 )

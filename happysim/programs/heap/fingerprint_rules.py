@@ -186,6 +186,7 @@ def tell_parts() -> None:
             "builtins.mappingproxy": dict,
             "builtins.staticmethod": lambda method: method.__func__,
             "builtins.classmethod": lambda method: method.__func__,
+            "builtins.property": lambda made: (made.fget, made.fset, made.fdel),
             "builtins.traceback": _nothing,
             "_contextvars.Token": lambda token: (token.var.name, token.old_value),
             "Token.MISSING": _nothing,

@@ -104,8 +104,9 @@ def monkeypatch(around: _Run, real: Any, patcher: Any, target: Any, *rest: Any, 
 def monkeypatch_else(around: _Run, real: Any, patcher: Any, *rest: Any, **how: Any) -> Any:
     """Stands in for its `setitem`, `delitem` and `undo`."""
     _own_undoing(around, patcher)
-    if len(rest) > 1 and rest[0] is sys.modules:
-        around.patches.follow(*rest[:2])
+    # A program may have a view of `sys.modules`, with the same bound methods.
+    if len(rest) > 1 and getattr(rest[0], "__len__", None) == sys.modules.__len__:
+        around.patches.follow(sys.modules, rest[1])
     return real(patcher, *rest, **how)
 
 

@@ -148,6 +148,24 @@ class Cell(Place):
         return [(self.name, held[0] if held else ...)]
 
 
+class Defaults(Place):
+    """The default values of a function's positional parameters, as one tuple."""
+
+    has_referents, is_namespace = True, False
+
+    def views(self) -> tuple[Iterable[Any], ...]:
+        return ()
+
+    def read(self) -> Held:
+        return (self.owner.__defaults__,)
+
+    def write(self, held: Held) -> None:
+        (self.owner.__defaults__,) = held
+
+    def changes(self, held: Held) -> list[tuple[str, Any]]:
+        return [(self.name, held[0])]
+
+
 class Generator(Place):
     """The state of a `random.Random`."""
 

@@ -43,6 +43,7 @@ from happysim.programs.heap.places import (
     Attributes,
     Bases,
     Cell,
+    Defaults,
     Entries,
     Generator,
     Items,
@@ -73,6 +74,7 @@ _WRAPPERS = (
     *(types.MethodType, staticmethod, classmethod, property, functools.partial),
     *(types.BuiltinFunctionType, types.MethodWrapperType, types.MappingProxyType),
 )
+_METHODS = (types.FunctionType, classmethod, staticmethod, property, CACHED)
 _PLAIN: tuple[type, ...] = (
     object,
     dict,
@@ -85,6 +87,8 @@ _PLAIN: tuple[type, ...] = (
 )
 # Written in C, but all their state is in `__dict__`.
 _PLAIN += (ast.AST,)
+# Defaults of these types are never replaced for a run, unless they are large enough to be a time.
+_PLAIN_DEFAULTS = ATOMS - {float}
 _CAPTURES = ("LogCaptureFixture", "CaptureFixture", "WarningsRecorder")
 # Code with one of these names may find a module by a string.
 _BY_STRING = frozenset({"modules", "import_module", "__import__"})
@@ -103,6 +107,8 @@ class Reachable:
         self.hiding: list[Any] = []
         self.names: dict[int, str] = {id(sys.modules): "sys.modules"}
         self.words: dict[str, types.CodeType] = {}
+        # Also those of modules that were added after `words` were fixed.
+        self.all_words: set[str] = set()
         # The globals of modules whose code may call `id`.
         self.call_id: set[int] = set()
         # Attributes of libraries that it assigns to.
@@ -220,7 +226,7 @@ class Reachable:
         self.classes.append(kind)
         yield from ((each.__name__, each) for each in kind.__mro__)
         for key, held in vars(kind).items():
-            is_method = type(held) in (types.FunctionType, classmethod, staticmethod)
+            is_method = type(held) in _METHODS
             if not key.startswith(("__", "_abc_")) or is_method or (is_mock and callable(held)):
                 yield f"{name}.{key}", held
 
@@ -269,9 +275,15 @@ class Reachable:
         if function.__defaults__ or function.__kwdefaults__:
             gate_defaults(function)
             defaults = (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
-            yield f"defaults of {function.__name__}", defaults
+            title = f"defaults of {function.__name__}"
+            if not _PLAIN_DEFAULTS.issuperset(map(type, defaults)) or any(map(_is_large, defaults)):
+                self.places.append(Defaults(title, function))
+                if function.__kwdefaults__:
+                    self.places.append(Entries(title, function.__kwdefaults__))
+            yield title, defaults
         for word in names_in(code).union(code.co_freevars).difference(self.words):
             self.words[word] = code
+            self.all_words.add(word)
         if is_own := self._ownership.of_function(function) is not Owner.LIBRARY:
             for each in nested_code(code):
                 self.assigned += assigned_in(each, function.__globals__, is_followed)
@@ -319,6 +331,10 @@ def _rebind(place: Place) -> None:
     if held and not all(map(is_, held, place.first)):
         place.write(held)
         place.first = place.read()
+
+
+def _is_large(value: Any) -> bool:
+    return type(value) is int and value > 10**9
 
 
 def _is_isolated(kind: type) -> bool:

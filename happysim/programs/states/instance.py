@@ -238,7 +238,8 @@ class Running:
         server_link.prepare(self.surroundings)
         for fixture in reachable.captures:
             take_over(self.surroundings, fixture)
-        if start.real_clocks and not CLOCK_WORDS.isdisjoint(reachable.words):
+        has_real_clock = start.real_clocks and not CLOCK_WORDS.isdisjoint(reachable.words)
+        if has_real_clock or self.isolation.holds_times:
             loop.scheduler.clock(False)  # The time counts from now, not from the first reading.
         context = self.isolation.context.copy()
         body: Callable[[], None] = loop.serve

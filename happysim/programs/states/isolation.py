@@ -22,6 +22,8 @@ from types import GeneratorType, ModuleType
 from typing import Any
 from weakref import WeakSet
 
+from happysim.model.note import approximation, assumption
+from happysim.programs.clock import CLOCK_WORDS, monotonic_start_ns
 from happysim.programs.config import Start
 from happysim.programs.errors import ProgramError, StartAgain
 from happysim.programs.heap import orm, stable_hashes
@@ -38,6 +40,7 @@ from happysim.programs.heap.fingerprint import Opaque, digest
 from happysim.programs.heap.fixture_patches import patched_in
 from happysim.programs.heap.places import Held, Place
 from happysim.programs.heap.reachable import Reachable, is_followed
+from happysim.programs.heap.real_times import RealTimes
 from happysim.programs.shims import repeatable
 from happysim.programs.shims.originals import FILE_TYPES, Originals
 from happysim.programs.shims.time_and_random import program_id
@@ -52,6 +55,8 @@ _LOCK_STATES = {
     _thread.LockType: _thread.LockType.locked,
     _thread.RLock: vars(_thread.RLock)["_is_owned"],
 }
+# Without these names, code neither reads a clock nor waits for a point in time.
+_OF_TIME = CLOCK_WORDS | {"call_at", "timeout_at", "reschedule"}
 _INSTEAD = "create it inside the program"
 # An import concerns the isolations of all programs.
 _ALIVE: WeakSet[Isolation] = WeakSet()
@@ -97,6 +102,8 @@ class Isolation:
         self._refilled: set[int] = set()
         self._iterated: set[int] = set()
         self._marks: dict[int, tuple[Any, Any]] = {}
+        # Whether the program begins with times that were converted to its clock.
+        self.holds_times = False
         self._survey()
         _ALIVE.add(self)
         # A set that lasts less than a step is in no fingerprint, so its classes are guessed.
@@ -108,7 +115,12 @@ class Isolation:
     def _survey(self) -> None:
         """Derive all that depends on the reachable objects, while no run's changes are in force."""
         found = self.reachable
+        real = self._convert_real_times()
         self._scanner = Scanner(found.places)
+        for place, held in real.items():
+            place.write(held)
+            for outer in self._outer:
+                outer.setdefault(place, held)
         self._containers = {id(each.container()) for each in found.places}
         stable_hashes.pin(found.objects)
         hiding = [
@@ -119,13 +131,15 @@ class Isolation:
         self._originals = Originals(found.objects, self.start.name)
         self._copied = {id(each): each for each in hiding if can_copy(each)}
         copied = {*self._copied, *self._originals.ids}
+        if self.reads_sys_modules:  # as after `from sys import modules`
+            copied.add(id(sys.modules))
         holders = found.places if copied else ()
         self._holders = [each for each in holders if holds_any(each.first, copied)]
         self._modules_with_id = [each for each in found.places if id(each.owner) in found.call_id]
         # An open file has no mark, and each run has a copy of it.
         files = {id(each) for each in hiding if issubclass(type(each), FILE_TYPES)} & copied
         hiding = [each for each in hiding if id(each) not in files]
-        # A run uses the original of a cache that only a wrapper holds, such as a `classmethod`.
+        # A run uses the original of a cache if its holder cannot be rebuilt, as one written in C.
         self._caches = [
             (each, each.cache_info()) for each in hiding if self._is_library_cache(each)
         ]
@@ -150,6 +164,32 @@ class Isolation:
             and not is_pooled(each)
         ]
 
+    def _convert_real_times(self) -> dict[Place, Held]:
+        """Put the times that were read before the program began on its virtual clock.
+
+        Return the real content of the places that hold such times.
+        """
+        start, found = self.start, self.reachable
+        has_clock = start.servers or not _OF_TIME.isdisjoint(found.all_words)
+        if start.real_clocks is not None or not has_clock:
+            return {}
+        times = RealTimes(found.all_words, monotonic_start_ns(start))
+        real = times.convert(found.places)
+        if times.names:
+            self.holds_times |= not self._has_stepped  # Earlier steps must replay alike.
+            text = (
+                f"the real time in {_listed(times.names)}, read at import or in the scenario, was "
+                "converted to the virtual clock"
+            )
+            start.remarks.fixed.add(assumption(text, "import times made virtual"))
+        if times.estimated:
+            text = (
+                f"the distance of {_listed(times.estimated)} from its clock reading was estimated; "
+                "import `program` from happysim before the module that reads the clock"
+            )
+            start.remarks.fixed.add(approximation(text, "estimated import times"))
+        return real
+
     def _is_library_cache(self, value: Any) -> bool:
         ownership = self.start.ownership
         return type(value) is CACHED and ownership.of_module(value.__module__) is Owner.LIBRARY
@@ -166,7 +206,7 @@ class Isolation:
     def fresh(self) -> Changed:
         """What a run has for itself from its beginning."""
         copies = {key: COPIES[type(each)](each) for key, each in self._copied.items()}
-        copies |= self._originals.copies()
+        copies |= self._originals.copies() | {id(sys.modules): late_imports.MODULES_VIEW}
         found = Changed()
         found.version = self.version
         for place in self._holders:
@@ -220,6 +260,11 @@ class Isolation:
             return False
         self._iterated |= shared
         return True
+
+    @property
+    def reads_sys_modules(self) -> bool:
+        """See `late_imports.Importer`."""
+        return "modules" in self.reachable.all_words
 
     def lacks(self, module: ModuleType) -> bool:
         """Return whether the globals of `module` still have to be isolated."""
@@ -305,6 +350,11 @@ class Isolation:
                     f"{cannot}: it changes `{name}`, a {type(value).__name__} that existed before "
                     f"it started{self.reachable.where(name)}; {_INSTEAD}"
                 )
+
+
+def _listed(names: list[str]) -> str:
+    first, *more = dict.fromkeys(names)
+    return f"`{first}`" + f" and {len(more)} more" * bool(more)
 
 
 def _has_changed(value: Any, mark: Any, names: dict[int, str]) -> bool:

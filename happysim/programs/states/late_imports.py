@@ -1,27 +1,38 @@
 """Imports during a step: the module is loaded outside the run, and the run starts again.
 
 An import happens once per process, so no run may contain one: it would differ from its replays.
+A module that is loaded already, and that the program finds by a computed name, is isolated in the
+same way. Each such lookup goes through `importlib.import_module`, `__import__` or `sys.modules`.
 """
 
 from __future__ import annotations
 
+import builtins
+import dis
 import importlib
 import sys
 from asyncio import events
 from collections.abc import Callable
+from functools import partial
 from importlib.machinery import ModuleSpec
 from types import ModuleType
 from typing import Any, Protocol
 
 from happysim.programs.errors import StartAgain
+from happysim.programs.frames import package_of
+from happysim.programs.heap.libraries import is_followed
 from happysim.programs.shims import repeatable
 from happysim.programs.shims.libraries import lead_libraries
 from happysim.programs.shims.time_and_random import ProgramSurroundings
+from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.intercept import here, surrounded
 
 _BOOTSTRAP: dict[str, Any] = vars(vars(importlib)["_bootstrap"])
 # The first executes a module that was found, and the second is behind `importlib.import_module`.
 _REAL = {name: _BOOTSTRAP[name] for name in ("_load_unlocked", "_gcd_import")}
+_BUILTINS, _MODULES = vars(builtins), sys.modules
+_IMPORT_NAME = dis.opmap["IMPORT_NAME"]
+_PARAMETERS = ("name", "globals", "locals", "fromlist", "level")
 
 
 class Importer(Protocol):
@@ -29,6 +40,10 @@ class Importer(Protocol):
 
     # The names of the modules that it has loaded.
     loaded: set[str]
+
+    @property
+    def reads_sys_modules(self) -> bool:
+        """True if the program's code may look a module up in `sys.modules`."""
 
     def lacks(self, module: ModuleType) -> bool:
         """Return whether the globals of `module` still have to be isolated."""
@@ -52,6 +67,10 @@ def enter(importer: Importer) -> None:
     """Report imports to `importer`. The hooks do not stay, because they show in tracebacks."""
     _entered.append(importer)
     _BOOTSTRAP.update(_HOOKS)
+    if getattr(real := _BUILTINS["__import__"], "func", None) is not _import:
+        _BUILTINS["__import__"] = partial(_import, real)
+    if importer.reads_sys_modules and type(sys) is ModuleType:
+        sys.__class__ = _Sys
 
 
 def leave() -> None:
@@ -59,6 +78,10 @@ def leave() -> None:
     _entered.pop()
     if not _entered:
         _BOOTSTRAP.update(_REAL)
+        if getattr(hook := _BUILTINS["__import__"], "func", None) is _import:
+            _BUILTINS["__import__"] = hook.args[0]
+        if type(sys) is _Sys:
+            sys.__class__ = ModuleType  # type: ignore[assignment]
 
 
 def _load(spec: ModuleSpec) -> Any:
@@ -80,10 +103,69 @@ def _load(spec: ModuleSpec) -> Any:
 
 
 def _import_module(*args: Any, **how: Any) -> Any:
-    module = _REAL["_gcd_import"](*args, **how)
+    return _isolated(_REAL["_gcd_import"](*args, **how))
+
+
+def _import(real: Callable[..., Any], *args: Any, **how: Any) -> Any:
+    """Replaces `__import__`, which `pickle` and other code in C call too."""
+    module = real(*args, **how)
+    caller = sys._getframe().f_back
+    # Of the modules in an `import` statement, the heap walk has found the globals that are used.
+    if caller is not None and caller.f_code.co_code[caller.f_lasti] != _IMPORT_NAME:
+        given = dict(zip(_PARAMETERS, args, strict=False), **how)
+        members = given.get("fromlist") or ()
+        _isolated(module if members or given.get("level") else sys.modules.get(given["name"]))
+        for each in members:
+            _isolated(dict_of(module).get(each))
+    return module
+
+
+def _isolated(module: Any) -> Any:
+    """Return `module`, whose globals are isolated from now on if a program has asked for it."""
     if type(here.surroundings) is ProgramSurroundings and _entered[-1].lacks(module):
         _outside(lambda: None, module.__name__)
     return module
+
+
+class _Modules:
+    """What a program's own code gets for `sys.modules`: it isolates the modules that it finds."""
+
+    __slots__ = ()
+
+    def __getitem__(self, name: str) -> Any:
+        return _isolated(_MODULES[name])
+
+    def get(self, name: str, default: Any = None, /) -> Any:
+        return self[name] if name in _MODULES else default
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(_MODULES, name)
+
+    __class__ = dict  # type: ignore[assignment]
+    __contains__, __iter__, __len__ = _MODULES.__contains__, _MODULES.__iter__, _MODULES.__len__
+    __setitem__, __delitem__ = _MODULES.__setitem__, _MODULES.__delitem__
+    __or__, __eq__, __repr__ = _MODULES.__or__, _MODULES.__eq__, _MODULES.__repr__
+
+
+MODULES_VIEW = _Modules()
+
+
+class _Sys(ModuleType):
+    """The class of the module `sys` during a run."""
+
+    @property
+    def modules(self) -> Any:
+        found, is_run = vars(sys)["modules"], type(here.surroundings) is ProgramSurroundings
+        is_own = is_run and found is _MODULES and is_followed(package_of(sys._getframe(1)))
+        return MODULES_VIEW if is_own else found
+
+    @modules.setter
+    def modules(self, value: Any) -> None:
+        vars(sys)["modules"] = _MODULES if value is MODULES_VIEW else value
+
+    def __getattr__(self, name: str) -> Any:
+        """Without this method, the interpreter's fast path for modules may skip the property."""
+        raise AttributeError(f"module 'sys' has no attribute {name!r}")
 
 
 def _outside(load: Callable[[], Any], name: str) -> Any:

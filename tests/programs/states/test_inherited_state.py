@@ -65,10 +65,10 @@ LIBRARY = """
 import functools
 
 class Field:
-    @functools.cache
+    @classmethod
     def lookups(cls):
-        return len(cls.__name__)
-    lookups = classmethod(lookups)
+        return max(each(cls) for each in cls.counters)
+    counters = frozenset({functools.cache(lambda cls: len(cls.__name__))})
 """
 
 
@@ -88,9 +88,9 @@ def test_a_cache_that_cannot_be_copied_is_shared_if_a_library_owns_it(tmp_path, 
 
 
 class Own:
-    connect = classmethod(functools.cache(lambda cls: []))
+    pools = frozenset({functools.cache(lambda: [])})  # noqa: PIE807
 
 
 def test_the_users_own_is_rejected():
     with pytest.raises(ProgramError, match="cannot be isolated"):
-        run_programs(program("main", lambda: Own.connect()))  # noqa: PLW0108
+        run_programs(program("main", lambda: [each() for each in Own.pools]))

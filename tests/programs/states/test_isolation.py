@@ -9,12 +9,13 @@ import functools
 import itertools
 import random
 import sqlite3
+import types
 
 import pytest
 
 from happysim import World, check, program, quiescent
 from happysim.programs.errors import ProgramError
-from tests.support.programs import assert_holds, verdict_on
+from tests.support.programs import assert_holds, outcomes_of, verdict_on
 
 
 @dataclasses.dataclass(slots=True)
@@ -167,3 +168,52 @@ async def reads(connection):
 
 def test_an_argument_is_copied_as_a_global_is() -> None:
     assert_holds(verdict_on(program("main", reads, DATABASE)))
+
+
+class Computed(property):
+    def __init__(self, function) -> None:
+        super().__init__(function)
+        self.label = "computed"
+
+
+@pytest.mark.parametrize(
+    "wrap",
+    [property, Computed, classmethod, staticmethod, "method", "partial", "default", "dunder"],
+)
+def test_a_cache_under_a_descriptor_is_isolated(wrap) -> None:
+    calls = []
+    cached = functools.cache(lambda *given: calls.append(1))
+    held = {
+        "method": types.MethodType(cached, 1),
+        "partial": staticmethod(functools.partial(cached, 1)),
+        "default": lambda self, compute=cached: compute(),
+        "dunder": cached,
+    }
+    name = "__call__" if wrap == "dunder" else "weight"
+    kind = type("Parcel", (), {name: held.get(wrap) or wrap(cached), "__module__": __name__})
+
+    async def main(parcel):
+        for _ in range(2):
+            if callable(found := getattr(parcel, name)):
+                found()
+            await asyncio.gather(asyncio.sleep(1), asyncio.sleep(1))
+        return len(calls)
+
+    assert outcomes_of(main, kind()) == {1}
+    assert cached.cache_info().currsize == 0
+
+
+def test_a_cache_under_a_property_is_part_of_the_state() -> None:
+    class Parcel:
+        notes = property(functools.cache(lambda self: []))
+
+    async def main(parcel):
+        async def note(text):
+            await asyncio.sleep(1)
+            parcel.notes.append(text)
+
+        await asyncio.gather(note("a"), note("b"))
+        await asyncio.sleep(1)
+        return "".join(parcel.notes)
+
+    assert outcomes_of(main, Parcel()) == {"ab", "ba"}

@@ -4,7 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import importlib
+import pickle
+import pkgutil
 import sys
+from importlib.metadata import EntryPoint
+from sys import modules
 
 import pytest
 
@@ -57,6 +61,43 @@ def test_a_late_module_is_isolated_and_its_effects_stay(shop, is_loaded, is_comp
     take = by_computed_name if is_computed else shop.take
     assert outcomes_of(takes_twice, take) == {(0, 1, "late")}
     assert (shop.late.taken, shop.plugins) == ([], ["late"])
+
+
+LOOKUPS = {
+    "__import__": lambda name: __import__(name, fromlist=["take"]).take(),
+    "__import__ of a package": lambda name: __import__(name).late.take(),
+    "sys.modules": lambda name: sys.modules[name].take(),
+    "sys.modules.get": lambda name: sys.modules.get(name).take(),
+    "from sys import modules": lambda name: modules[name].take(),
+    "resolve_name": lambda name: pkgutil.resolve_name(f"{name}:take")(),
+    "pickle": lambda name: pickle.loads(f"c{name}\ntake\n.".encode())(),
+    "entry point": lambda name: EntryPoint("job", f"{name}:take", "jobs").load()(),
+}
+
+
+@pytest.mark.parametrize("how", LOOKUPS)
+def test_a_loaded_module_that_is_found_by_name_is_isolated(shop, how) -> None:
+    importlib.import_module("late_shop.late")
+    real_import, lookup = __import__, LOOKUPS[how]
+
+    async def main(name):
+        return await takes_twice(lambda: lookup(name))
+
+    assert outcomes_of(main, "late_shop.late") == {(0, 1, "late")}
+    assert shop.late.taken == []
+    assert (__import__, type(sys)) == (real_import, type(pickle))
+
+
+def test_sys_modules_can_be_changed_in_a_run() -> None:
+    async def main(name):
+        with pytest.MonkeyPatch.context() as patch:
+            assert isinstance(sys.modules, dict)
+            assert name not in sys.modules
+            patch.setitem(sys.modules, name, pickle)
+            await asyncio.gather(asyncio.sleep(1), asyncio.sleep(1))
+            assert __import__(name) is sys.modules.copy()[name] is pickle
+
+    assert_holds(verdict_on(program("a", main, "absent"), program("b", main, "absent")))
 
 
 def test_two_programs_share_one_import_and_nothing_else(shop) -> None:

@@ -1,0 +1,230 @@
+"""Converts the real times that a program holds at its start, as from an import, to virtual time.
+
+After `STARTED = time.time()` in a module, the program's own clock would be years behind `STARTED`.
+So in a run, each real reading is a millisecond before the start of the virtual clock, and a value
+such as `time.time() + 60` keeps its distance from its reading. Outside a run nothing changes.
+
+Numbers do not say where they came from. One counts as a time if, in this order:
+
+1. a statement of a module or class has assigned it after a logged reading, and it is near that;
+2. it differs from a logged reading by whole seconds, which a constant does not by chance;
+3. it lies within the life of this process, or has digits below a second and is a round duration
+   away from the time before readings were logged.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+import time
+from builtins import id
+from collections import defaultdict
+from collections.abc import Container, Iterable
+from contextlib import suppress
+from datetime import UTC, date, datetime, timedelta
+from operator import is_
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from happysim.programs.heap.copies import is_bare_tuple
+from happysim.programs.heap.places import Entries, Generator, Held, Items, Place
+from happysim.sandbox import clock_log
+from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.virtual import WALL_START_NS
+
+# All times and durations here are in nanoseconds.
+_US, _MS, _S = 10**3, 10**6, 10**9
+_DAY = 86_400 * _S
+_FARTHEST = 400 * _DAY
+# Round durations, the roundest first: a unit, and the largest multiple of it that people write.
+_ROUND = ((_DAY, 400), (3600 * _S, 240), (60 * _S, 180), (10 * _S, 30), (5 * _S, 24), (_S, 30))
+# A naive `datetime` is on a clock of its own, because its time zone is unknown.
+_WALL, _NAIVE, _MONOTONIC = "wall", "naive", "monotonic"
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_FIELDS = ("year", "month", "day", "hour", "minute", "second", "microsecond")
+_OF_MONOTONIC = ("monotonic", "perf_counter")
+# A `datetime` is a `date`.
+_TYPES = (int, float, tuple, date)
+
+
+def _now() -> dict[str, int]:
+    readings = time.time_ns, time.monotonic_ns  # noqa: TID251 - to recognize real times
+    return {_WALL: surrounded(None, readings[0]), _MONOTONIC: surrounded(None, readings[1])}
+
+
+def _age() -> int:
+    """Return an upper bound on the age of this process, or a minute if that is unknown."""
+    with suppress(OSError, AttributeError, ValueError, IndexError):
+        ticks = int(Path("/proc/self/stat").read_bytes().rpartition(b")")[2].split()[19])
+        uptime = surrounded(None, time.clock_gettime_ns, time.CLOCK_BOOTTIME)
+        if (age := uptime - ticks * _S // os.sysconf("SC_CLK_TCK")) > 0:
+            return age
+    return 60 * _S
+
+
+# Readings are logged from the import of this package on. Workers that are forked inherit these.
+_LOGGED_FROM, _AGE = _now(), _age()
+
+
+class _Time(NamedTuple):
+    """One way to read a value as a time. It is a multiple of `step`, give or take `error`."""
+
+    clock: str
+    ns: int
+    step: int = 1
+    error: int = _US
+    # Of a number: the nanoseconds in its unit.
+    unit: int = 1
+
+
+def _times_in(value: Any) -> list[_Time]:
+    if type(value) is float and 1 < value <= _S:
+        error = 1 + round(2 * math.ulp(value) * _S)
+        return (
+            [] if round(value, 3) == value else [_Time(_MONOTONIC, round(value * _S), 1, error, _S)]
+        )
+    if type(value) in (int, float) and value > _S:
+        found = [_Time(_MONOTONIC, value, error=0)] if type(value) is int else []
+        for unit in (each for each in (_S, _MS, _US, 1) if _S**2 < value * each < 10 * _S**2):
+            is_rounded = unit == _S and round(value, 3) == value
+            step = unit if value == int(value) else _MS if is_rounded else 1
+            found.insert(0, _Time(_WALL, round(value * unit), step, 2 * _US, unit))
+        return found
+    if issubclass(type(value), date) and 2000 < value.year < 3000:
+        return _times_in_date(value)
+    return []
+
+
+def _times_in_date(value: Any) -> list[_Time]:
+    if not isinstance(value, datetime):
+        return [_Time(_NAIVE, (value.toordinal() - _EPOCH.toordinal()) * _DAY, _DAY)]
+    as_utc = datetime(*(getattr(value, name) for name in _FIELDS), tzinfo=UTC)  # type: ignore[misc]
+    offset = value.utcoffset()
+    ns = (as_utc - (offset or timedelta()) - _EPOCH) // timedelta(microseconds=1) * _US
+    step = next(each for each in (_DAY, 3600 * _S, 60 * _S, _S, _US) if not ns % each)
+    return [_Time(_NAIVE if offset is None else _WALL, ns, step, 2 * _US)]
+
+
+def _with_time(value: Any, ns: int, unit: int) -> Any:
+    """Return a value like `value` for the time `ns`."""
+    if isinstance(value, int | float):
+        return ns // unit if type(value) is int else ns / unit
+    moment = _EPOCH + timedelta(microseconds=ns // _US)
+    if not isinstance(value, datetime):
+        return value.replace(moment.year, moment.month, moment.day)
+    moment = moment.astimezone(value.tzinfo or UTC)
+    return value.replace(**{name: getattr(moment, name) for name in _FIELDS})
+
+
+class RealTimes:
+    """Converts values. `words` are the names that the program's code uses."""
+
+    def __init__(self, words: Container[str], monotonic_start_ns: int) -> None:
+        self._words, self._now = words, _now()
+        self._starts = {_WALL: WALL_START_NS, _NAIVE: WALL_START_NS, _MONOTONIC: monotonic_start_ns}
+        self._zone = time.localtime(self._now[_WALL] // _S).tm_gmtoff * _S
+        # The logged readings: by clock and microsecond of the second, and by clock and the id of
+        # what their statement has assigned.
+        self._by_fraction = defaultdict[tuple[str, int], list[int]](list)
+        self._by_result = defaultdict[tuple[str, int], list[int]](list)
+        self._readings = clock_log.readings()
+        for function, value, assigned in self._readings:
+            is_wall = function in clock_log.WALL_CLOCKS
+            for each in _times_in(value):
+                if is_wall == (each.clock != _MONOTONIC):
+                    self._add(each.clock, each.ns, assigned)
+        # The names of the values that were converted, and of those whose reading was estimated.
+        self.names: list[str] = []
+        self.estimated: list[str] = []
+
+    def _add(self, clock: str, ns: int, assigned: Any) -> None:
+        self._by_fraction[clock, ns % _S // _US].append(ns)
+        self._by_result[clock, id(assigned)].append(ns)
+        if clock == _WALL:  # as in `date.today()`
+            self._add(_NAIVE, ns + self._zone, assigned)
+
+    def convert(self, places: Iterable[Place]) -> dict[Place, Held]:
+        """Convert the first content of `places`. Return the real content of those that change."""
+        real = {}
+        for place in places:
+            held = () if type(place) is Generator else place.first
+            found = [at for at, each in enumerate(held) if issubclass(type(each), _TYPES)]
+            if (
+                type(place) is Entries and place.is_namespace
+            ):  # Skip the globals that no code names.
+                found = [at for at in found if held[at - len(held) // 2] in self._words]
+            converted = {at: self._converted(held[at], place, at) for at in found}
+            if any(each is not held[at] for at, each in converted.items()):
+                real[place] = held
+                place.write(tuple(converted.get(at, each) for at, each in enumerate(held)))
+                place.first = place.read()
+        return real
+
+    def _converted(self, value: Any, place: Place, at: int) -> Any:
+        if is_bare_tuple(type(value)):
+            items = [self._converted(each, place, at) for each in value]
+            return value if all(map(is_, items, value)) else tuple.__new__(type(value), items)
+        for each in _times_in(value):
+            offset, name = self._offset_from_logged(each, value), _name(place, at)
+            if offset is None and (offset := self._estimated_offset(each, value)):
+                self.estimated.append(name)
+            if offset is not None:
+                self.names.append(name)
+                # Some time has passed since the reading, and code may divide by that.
+                ns = self._starts[each.clock] + offset - _MS * (each.step < _S)
+                return _with_time(value, ns, each.unit)
+        return value
+
+    def _offset_from_logged(self, found: _Time, value: Any) -> int | None:
+        """Return what was added to a logged reading to give `found`, or None."""
+        clock, ns, step, error, _ = found
+        named = self._by_result.get((clock, id(value)), [])
+        if step >= _S:
+            offsets = [ns - (each - each % step) for each in named]
+            # `round` gives one second more than `int` half of the time.
+            offsets = [each - _S * (each % (10 * _S) == _S) for each in offsets]
+        else:
+            slots = ((ns // _US + each) % _MS for each in range(-2, 3))
+            alike = [each for slot in slots for each in self._by_fraction.get((clock, slot), ())]
+            offsets = _multiples(ns, alike, _S, error)
+            if not offsets and step == _MS and clock != _MONOTONIC:
+                offsets = _multiples(ns, named, 100 * _MS, _MS)
+            offsets = offsets or _multiples(ns, named, _MS, error)
+        return min((each for each in offsets if abs(each) <= _FARTHEST), key=abs, default=None)
+
+    def _estimated_offset(self, found: _Time, value: Any) -> int | None:
+        """Return the roundest duration that leads from an unlogged reading to `found`, or None."""
+        clock = _MONOTONIC if found.clock == _MONOTONIC else _WALL
+        if found.step > _S or (clock == _MONOTONIC and not self._may_be_monotonic(value)):
+            return None
+        last, first = _LOGGED_FROM[clock], _LOGGED_FROM[clock] - _AGE
+        for ns in (found.ns - self._zone, found.ns) if found.clock == _NAIVE else (found.ns,):
+            if first - found.step <= ns <= self._now[clock] + found.step:
+                return 0
+            for unit, most in _ROUND if found.step < _MS else ():
+                offset = (ns - first) // unit * unit
+                is_possible = offset >= ns - last and (clock == _WALL or offset > 0)
+                if is_possible and abs(offset) <= unit * most:
+                    return offset
+        return None
+
+    def _may_be_monotonic(self, value: float) -> bool:
+        """In seconds, such a reading is a number with six to nine decimals."""
+        suffix = "_ns" * (type(value) is int)
+        if not any(f"{name}{suffix}" in self._words for name in _OF_MONOTONIC):
+            return False
+        is_short = abs(round(value, 9) - value) <= 2 * math.ulp(value)
+        return type(value) is int or (is_short and round(value, 5) != value)
+
+
+def _multiples(ns: int, readings: list[int], unit: int, error: int) -> list[int]:
+    """Return the differences between `ns` and `readings` that are multiples of `unit`."""
+    pairs = ((ns - each, (ns - each + unit // 2) // unit * unit) for each in readings)
+    return [rounded for exact, rounded in pairs if abs(exact - rounded) <= error]
+
+
+def _name(place: Place, at: int) -> str:
+    """Return what to call item `at` of `place`."""
+    half = len(place.first) // 2
+    is_value = place.is_namespace and at >= half > 0 and type(place) is not Items
+    return f"{place.name}.{place.first[at - half]}" if is_value else place.name
