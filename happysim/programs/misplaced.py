@@ -5,39 +5,85 @@ Only programs are led to that server. Anywhere else the driver would reach the o
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import threading
+from collections.abc import Callable, Iterator, Sequence
 from types import FrameType
 from typing import Any
 from weakref import WeakKeyDictionary
 
 from happysim.programs.engine import Engine, ServerError
-from happysim.programs.frames import callers, package_of, place
-from happysim.sandbox.intercept import Surroundings, here
+from happysim.programs.frames import callers, own_caller, package_of, place
+from happysim.sandbox.intercept import here
+from happysim.sandbox.ownership import Ownership
 
-# By the surroundings in which a scenario function runs: the kinds of its servers.
-_OF_SCENARIOS = WeakKeyDictionary[Surroundings, set[type[Engine]]]()
 # The drivers of all servers that this process has declared.
 _DRIVERS: set[str] = set()
 _NOT_SENT = "it would reach the server in its URL, so nothing was sent"
 
 
+class ScenarioGuard:
+    """Decides for one call of a scenario function which drivers of `kinds` must not connect.
+
+    `may_declare` says whether the scenario may go on to declare a server of some kind.
+    """
+
+    def __init__(
+        self, kinds: Sequence[type[Engine]], may_declare: Callable[[type[Engine]], bool]
+    ) -> None:
+        self.kinds = {driver: kind for kind in kinds for driver in kind.drivers}
+        self._may_declare = may_declare
+        self.error: ServerError | None = None
+
+    def adopt(self, thread: threading.Thread) -> None:
+        """Guard `thread` for as long as it lives: a pool keeps trying to connect."""
+        _OF_THREADS[thread] = self
+
+    def forbids(self, package: str) -> bool:
+        """Return whether the driver `package` must not connect."""
+        kind = self.kinds.get(package)
+        return kind is not None and (package in _DRIVERS or self._may_declare(kind))
+
+    def reject(self, package: str) -> ServerError:
+        """Record and return the error for a connection of the driver `package`."""
+        kind, at = self.kinds[package], place(own_caller(Ownership()))
+        error = ServerError(
+            f"{package} connects to {kind.title} in a scenario{at and f' ({at})'}; {_NOT_SENT}. "
+            f"Move that into a function, and pass it as {kind.function}(..., setup=function)"
+        )
+        self.error = self.error or error
+        return error
+
+
+# The guards of the scenarios that are running, and of the threads that a scenario has started.
+RUNNING: list[ScenarioGuard] = []
+_OF_THREADS = WeakKeyDictionary[threading.Thread, ScenarioGuard]()
+
+
 def declare(kind: type[Engine]) -> None:
-    """Record that the scenario which is running, if any, has a server of `kind`."""
+    """Record that this process has a server of `kind`."""
     _DRIVERS.update(kind.drivers)
-    if here.surroundings is not None:
-        _OF_SCENARIOS.setdefault(here.surroundings, set()).add(kind)
+
+
+def scenario_guard() -> ScenarioGuard | None:
+    """Return the guard of the scenario on whose behalf this thread runs, unless it is a program."""
+    if not (RUNNING or _OF_THREADS) or hasattr(here.surroundings, "loop"):
+        return None
+    return _OF_THREADS.get(threading.current_thread()) or next(reversed(RUNNING), None)
+
+
+def driver_in_scenario() -> str:
+    """Return the driver on this stack, if a scenario has called one, or else an empty string."""
+    guard = scenario_guard()
+    packages = map(package_of, callers()) if guard else ()
+    return next((each for each in packages if guard and each in guard.kinds), "")
 
 
 def check_driver(package: str) -> None:
     """Raise `ServerError` if the driver `package`, outside any program, must not connect now."""
+    if (guard := scenario_guard()) is not None and guard.forbids(package):
+        raise guard.reject(package)
     if package not in _DRIVERS:
         return
-    for kind in _OF_SCENARIOS.get(here.surroundings, ()) if here.surroundings else ():
-        if package in kind.drivers:
-            raise ServerError(
-                f"{package} connects to {kind.title} in a scenario; {_NOT_SENT}. Move that into a "
-                f"function, and pass it as {kind.function}(..., setup=function)"
-            )
     for frame, name, kind in _servers_of_properties():
         if package in kind.drivers:
             raise ServerError(

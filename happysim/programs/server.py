@@ -125,11 +125,6 @@ def postgres_server(
     return server(Postgres, name, setup, latency)
 
 
-# `Scenario` calls these before a function that names them, which may use a driver first.
-vars(redis_server)["happysim_before_scenario"] = partial(guard_drivers, Redis)
-vars(postgres_server)["happysim_before_scenario"] = partial(guard_drivers, Postgres)
-
-
 def server(
     kind: type[Engine],
     name: str,

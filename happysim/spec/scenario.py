@@ -4,19 +4,17 @@ from __future__ import annotations
 
 import importlib
 import inspect
-import sys
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from functools import cached_property, partial
-from types import FunctionType
+from functools import cached_property
 from typing import Any, Protocol, TypeVar
 
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.external_control import one_scenario
 from happysim.model.node import IN_TIME
-from happysim.sandbox.cpython import names_in
-from happysim.sandbox.intercept import Reach, Surroundings, surrounded, watch
+from happysim.sandbox.intercept import watch
+from happysim.spec.scenario_sandbox import ScenarioSandbox
 from happysim.worlds.past import Past
 from happysim.worlds.program_forms import in_form
 from happysim.worlds.renumber import loosened, renumber, with_faults, with_pasts
@@ -110,32 +108,6 @@ def bounded(
         return function
 
     return mark
-
-
-class _Noted(Surroundings):
-    """Lets a scenario reach what it likes, and notes what for."""
-
-    logs_clocks = True
-
-    def __init__(self) -> None:
-        self.kinds: set[str] = set()
-
-    def permit(self, reach: Reach) -> None:
-        self.kinds.add(reach.kind)
-
-
-def _announcements(function: Any) -> Iterator[Callable[[], None]]:
-    """Yield the `happysim_before_scenario` of our functions that `function` or its helpers name."""
-    package, functions = sys.modules["happysim"], [function] * (type(function) is FunctionType)
-    for each in functions:
-        if announce := vars(each).get("happysim_before_scenario"):
-            yield announce
-        elif each.__globals__ is function.__globals__:
-            names = names_in(each.__code__)
-            named = [each.__globals__.get(name) for name in names]
-            if any(value is package for value in named):
-                named += [getattr(package, name) for name in names if name in package.__all__]
-            functions += {e for e in named if type(e) is FunctionType and e not in functions}
 
 
 @dataclass(frozen=True)
@@ -241,12 +213,10 @@ class Scenario:
         """
         self.check_arguments()
         watch()
-        noted = _Noted()
+        sandbox = ScenarioSandbox(self.function)
         with one_scenario():
-            for announce in _announcements(self.function):
-                surrounded(noted, announce)
-            made = surrounded(noted, partial(self.function, **dict(self.arguments)))
-        vars(self)["is_drawn"] = "chance" in noted.kinds
+            made = sandbox.run(dict(self.arguments))
+        vars(self)["is_drawn"] = "chance" in sandbox.kinds
         worlds = made if isinstance(made, Mapping) else {"": made}
         for world in worlds.values():
             if not isinstance(world, World):

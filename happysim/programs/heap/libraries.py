@@ -60,7 +60,7 @@ def in_library(space: dict[str, Any], words: list[str], ownership: Ownership) ->
     for word in words:
         held = space.get(word)
         is_mutable = type(held) in (dict, list, set) or issubclass(type(held), type)
-        if word[:2] != "__" and (is_mutable or _is_fake(held, ownership)):
+        if word[:2] != "__" and (is_mutable or is_fake(held, ownership)):
             yield f"{space.get('__name__')}.{word}", held
 
 
@@ -68,11 +68,11 @@ def fakes_in(kind: type, ownership: Ownership) -> _Found:
     """Yield the mocks and the user's objects among the attributes of a library's class."""
     if not is_in_c(kind):
         for key, each in vars(kind).items():
-            if _is_fake(each, ownership):
+            if is_fake(each, ownership):
                 yield f"{kind.__name__}.{key}", each
 
 
-def _is_fake(value: Any, ownership: Ownership) -> bool:
+def is_fake(value: Any, ownership: Ownership) -> bool:
     """True for a mock, or something of the author's, such as a fixture puts into a library."""
     value = value.__self__ if type(value) is types.MethodType else value
     if type(value) is types.FunctionType:

@@ -20,6 +20,9 @@ from typing import Any, Protocol
 from happysim.programs.frames import is_aside
 from happysim.programs.heap.places import Held, Place
 
+# Each is called with the owner and the name of an attribute that a run may replace.
+WHEN_FOLLOWED: list[Callable[[Any, str], None]] = []
+
 
 def _space(owner: Any) -> Any:
     """`sys.modules` is too large to be compared, too: its entries count as attributes."""
@@ -54,6 +57,8 @@ class Patches(dict[OneAttribute, Held]):
         if is_new := is_new and _space(owner) is not None:
             place = OneAttribute(name, owner)
             self[place] = place.first
+            for each in WHEN_FOLLOWED:
+                each(owner, name)
         return is_new
 
     def swap(self) -> None:

@@ -11,7 +11,7 @@ import gc
 import sys
 from builtins import id
 from collections import Counter
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Callable, Container, Hashable, Iterable, Iterator
 from types import FunctionType, MethodType
 from typing import Any
 from weakref import WeakKeyDictionary, ref
@@ -29,6 +29,8 @@ _NAMES: set[tuple[str, str]] = set()
 # So many ORM rows share a hash. Then it does not show which of two sessions has loaded first.
 _ALIKE = 128
 _MOCK = "NonCallableMock"
+_BY_IDENTITY = vars(object)["__hash__"]
+_IS_HASHABLE = vars(Hashable)["__subclasshook__"].__func__
 _build_class = builtins.__build_class__
 
 
@@ -42,6 +44,40 @@ def _stable_hash(value: Any) -> int:
     counts[kind.__qualname__] += 1
     number = counts[kind.__qualname__]
     return _assign(value, number // _ALIKE if kind in kept_in_sets() else number)
+
+
+class _InsteadOfIdentity:
+    """The `__hash__` of `owner`: `function`, unless a later base of the subclass defines one.
+
+    A plain function would hide the hash of `str` from `class Name(Mixin, str)`.
+    """
+
+    def __init__(self, owner: type, function: Callable[[Any], int]) -> None:
+        self.owner, self.function = owner, function
+
+    def __get__(self, value: Any, kind: type | None = None) -> Any:
+        kind, found = kind or type(value), self.function
+        if kind is not self.owner and (own := _hash_after(self.owner, kind)) is not _BY_IDENTITY:
+            return own.__get__(value, kind) if hasattr(own, "__get__") else own
+        return found if value is None else MethodType(found, value)
+
+
+def _hash_after(owner: type, kind: type) -> Any:
+    """Return the `__hash__` that `kind` would inherit if `owner` defined none."""
+    bases = kind.__mro__[kind.__mro__.index(owner) + 1 :]
+    found = (vars(base)["__hash__"] for base in bases if "__hash__" in vars(base))
+    return next(each for each in found if type(each) is not _InsteadOfIdentity)
+
+
+def replace_identity_hash(kind: type, function: Callable[[Any], int]) -> None:
+    """Hash those objects of `kind` by `function` that Python would hash by their address."""
+    type.__setattr__(kind, "__hash__", _InsteadOfIdentity(kind, function))
+    type.__setattr__(Hashable, "__subclasshook__", classmethod(_is_hashable))
+
+
+def _is_hashable(abstract: type, kind: type) -> Any:
+    """The real hook looks into the namespaces of the bases, where it would find our descriptor."""
+    return NotImplemented if kind.__hash__ is None else _IS_HASHABLE(abstract, kind)
 
 
 def _hash_of_function(function: FunctionType) -> int:
@@ -72,7 +108,8 @@ def is_unstable(kind: Any) -> bool:
     """Return whether objects of `kind` are hashed by address, and can be given other hashes."""
     if kind.__hash__ is not object.__hash__ or not kind.__weakrefoffset__:
         return False
-    return not (is_in_c(kind) or issubclass(kind, type) or leads_of(kind))
+    is_protocol = vars(kind).get("_is_protocol")  # It would require the new method.
+    return not (is_in_c(kind) or issubclass(kind, type) or is_protocol or leads_of(kind))
 
 
 def unstable_in_sets(objects: Iterable[Any], known: Container[int]) -> list[type]:
@@ -109,7 +146,10 @@ def _hashed_parts(values: Iterable[Any]) -> Iterator[Any]:
 def stabilize(kinds: list[type]) -> None:
     """Give stable hashes to `kinds`, for the rest of the process. Call it outside of any run."""
     for kind in kinds:
-        set_hash(kind, _IN_C.get(kind, _stable_hash))
+        if kind in _IN_C:
+            set_hash(kind, _IN_C[kind])
+        else:
+            replace_identity_hash(kind, _stable_hash)
         _NAMES.add(_name(kind))
         if kind.__name__ == _MOCK:  # A `MagicMock` takes its hash from this table.
             sys.modules[kind.__module__]._calculate_return_value["__hash__"] = _stable_hash
@@ -153,7 +193,7 @@ def numbering_of(surroundings: Any, objects: Iterable[Any]) -> Any:
 def _build_stable_class(*args: Any, **how: Any) -> Any:
     kind = _build_class(*args, **how)
     if issubclass(type(kind), type) and _name(kind) in _NAMES and is_unstable(kind):
-        type.__setattr__(kind, "__hash__", _stable_hash)
+        replace_identity_hash(kind, _stable_hash)
     return kind
 
 

@@ -219,13 +219,20 @@ def _relay_of_caller() -> Relay | None:
 
 def _check_caller() -> None:
     if not LOCK._is_owned():  # type: ignore[attr-defined]
-        package = driver_calling()
+        package = misplaced.driver_in_scenario() or driver_calling()
         if not any(package in each.drivers for each in _ACTIVE):
             misplaced.check_driver(package)
 
 
+@cache
+def watch_sockets() -> None:
+    """Check from now on which driver uses Python's sockets outside a program."""
+    watch()
+    BEFORE_NETWORK.append(_check_caller)
+
+
 def guard_drivers(kind: type[Engine]) -> None:
-    """Keep the drivers of `kind` from real servers in the running scenario, and its properties."""
+    """Keep the drivers of `kind` from real servers in scenarios and properties."""
     surrounded(None, patch_sockets)
     surrounded(None, GUARD.guard_entries)
     misplaced.declare(kind)
@@ -262,9 +269,8 @@ def _wrap(real: Any, context: Any, sock: socket.socket, *more: Any, **how: Any) 
 @cache
 def patch_sockets() -> None:
     """Patch the functions for good, on top of the sandbox's own patches."""
-    watch()
+    watch_sockets()
     lead_libraries()
-    BEFORE_NETWORK.append(_check_caller)
     _patch(socket.socket, "connect", _connect)
     _patch(socket.socket, "connect_ex", _connect)
     _patch(socket.socket, "setsockopt", _set_option)

@@ -24,7 +24,7 @@ from functools import cache, partial, update_wrapper
 from typing import Any
 
 from happysim.programs.errors import ProgramError, StartAgain
-from happysim.programs.misplaced import check_driver
+from happysim.programs.misplaced import check_driver, driver_in_scenario, scenario_guard
 from happysim.programs.shims.postgres import asyncpg, libpq, psycopg, psycopg2
 from happysim.programs.shims.postgres.link import servers_of
 from happysim.programs.shims.postgres.versions import KNOWN, check_version
@@ -132,6 +132,9 @@ def _interceptor(name: str, library: str) -> Any:
         is_led = is_emulated and not is_cut_off
         if is_led and (found := libpq.redirect(name, args, _in_libc(name, count))) is not None:
             return found
+        if name in _FUNCTIONS and not is_cut_off and _is_misplaced(name, library, args[0]):
+            ctypes.set_errno(errno.EACCES)
+            return failure
         if name not in _FUNCTIONS or ((loop := _guarded_loop()) is None and not is_cut_off):
             return int(_in_libc(name, count)(*args))
         if name in _SENDS and not surrounded(None, _cut_off, ctypes.c_int(args[0]).value):
@@ -143,6 +146,21 @@ def _interceptor(name: str, library: str) -> Any:
         return failure
 
     return _prototype(count)(call)
+
+
+def _is_misplaced(name: str, library: str, descriptor: int) -> bool:
+    """Return whether a scenario's driver makes this call, and if so record that error."""
+    if (guard := scenario_guard()) is None or libpq.RELAYS:
+        return False
+    package = driver_in_scenario()
+    if not package and library.startswith("libpq"):  # psycopg2 has no frames of its own.
+        package = "psycopg2"
+    if not guard.forbids(package):
+        return False
+    if name in _SENDS and not surrounded(None, _cut_off, ctypes.c_int(descriptor).value):
+        return False
+    guard.reject(package)
+    return True
 
 
 def _cut_off(descriptor: int) -> bool:

@@ -16,6 +16,7 @@ from typing import Any
 
 from happysim.programs.frames import is_aside
 from happysim.programs.heap.fingerprint import tell_by
+from happysim.programs.heap.stable_hashes import replace_identity_hash
 from happysim.programs.net import names, polling, tls
 from happysim.programs.net.network_loop import SocketMethods
 from happysim.programs.net.socket_api import Socket, socket_pair
@@ -159,7 +160,7 @@ def _without_buffer(protocol: Any) -> dict[str, Any]:
 
 def install() -> None:
     """Patch what `STAND_INS` cannot reach. Call it once, after these are in place."""
-    asyncio.StreamWriter.__hash__ = _hash_of_writer  # type: ignore[assignment, method-assign]
+    replace_identity_hash(asyncio.StreamWriter, _hash_of_writer)
     loops: Any = selector_events.BaseSelectorEventLoop
     loops.__new__ = staticmethod(_new_selector_loop)
     for name, attribute, function in (

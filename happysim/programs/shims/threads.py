@@ -14,6 +14,7 @@ from typing import Any
 
 from happysim.programs.errors import is_assertion
 from happysim.programs.frames import is_aside
+from happysim.programs.heap.stable_hashes import replace_identity_hash
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
 from happysim.programs.threads.executor import WORKERS
 from happysim.programs.threads.reductions import jobs_of_map, note_identity
@@ -278,6 +279,6 @@ STAND_INS: dict[str, Callable[..., Any]] = {
 def install() -> None:
     """Make the changes that are not stand-ins. Outside a program they have no effect."""
     for kind in (threading.Thread, Future):
-        kind.__hash__ = _hash  # type: ignore[assignment, method-assign]
+        replace_identity_hash(kind, _hash)
     for module, name in (threading, "_time"), (queue, "time"):
         setattr(module, name, _timeout_clock(getattr(module, name)))

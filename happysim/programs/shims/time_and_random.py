@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from hashlib import shake_128
 from types import FrameType
 from typing import Any, NoReturn
@@ -59,6 +59,8 @@ class ProgramSurroundings(VirtualSystem, Surroundings):
         self.uniques_of: dict[int, int] = {}
         # The objects whose `id` the program has asked for, in order.
         self.identified: list[Any] = []
+        # The real ids that were stored before the program began, as the keys of a registry are.
+        self.stored_ids: Container[int] = ()
         # For the history of clients: the lanes of open calls, and what this step has recorded.
         self.calls: set[str] = set()
         self.records: list[tuple[str, str, Any]] = []
@@ -169,7 +171,7 @@ def program_id(thing: object) -> int:
     # An id in hexadecimal is usually compared with a `repr`, and Python's shows the real one.
     if "hex" in code.co_names:
         is_real |= not is_followed(getattr(type(thing).__repr__, "__module__", "builtins"))
-    if is_real or not isinstance(around, ProgramSurroundings):
+    if is_real or not isinstance(around, ProgramSurroundings) or id(thing) in around.stored_ids:
         return id(thing)
     if not any(each is thing for each in around.identified):
         around.identified.append(thing)

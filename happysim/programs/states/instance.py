@@ -24,6 +24,7 @@ from happysim.programs.net import server_link
 from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.pending import Pending
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
+from happysim.programs.shims import signals
 from happysim.programs.shims.captures import take_over
 from happysim.programs.shims.drivers import GUARD
 from happysim.programs.shims.files import Disk, Folder
@@ -62,6 +63,7 @@ class Running:
         """Left alone, it pauses after `patience` turns: it may poll for what is held back."""
         self.patience, self.is_polling = patience, False
         lead_libraries()
+        signals.wrap_handlers()
         self.isolation, self.start = isolation, isolation.start
         self.loop = ProgramLoop(self.start)
         if "when" in isolation.reachable.words:  # as in `timeout.reschedule(timeout.when() + 1)`
@@ -76,6 +78,7 @@ class Running:
         # The keys of what is pending, in the order that it has in the state of this run.
         self.keys: list[int] = []
         self.surroundings = ProgramSurroundings(self.loop)
+        self.surroundings.stored_ids = isolation.stored_ids
         for owner, name in isolation.reachable.assigned:
             self.surroundings.patches.follow(owner, name)
         # What the loop has beyond so many attributes, the program has given it.
@@ -114,6 +117,7 @@ class Running:
         SCHEDULED.__enter__()
         GUARD.arm()
         here.surroundings, self.loop.is_entered = self.surroundings, True
+        signals.enter(self.loop)
         return self
 
     def __exit__(self, *error: object) -> None:
@@ -131,6 +135,7 @@ class Running:
         FINALIZERS.expect_garbage()
         if collects:
             gc.enable()
+        signals.leave(self.loop)
 
     def _prepare_thread(self) -> None:
         sys.set_asyncgen_hooks(None, self._finalizer)

@@ -41,6 +41,7 @@ from happysim.programs.heap.fixture_patches import patched_in
 from happysim.programs.heap.places import Held, Place
 from happysim.programs.heap.reachable import Reachable, is_followed
 from happysim.programs.heap.real_times import RealTimes
+from happysim.programs.net import hidden_mocks
 from happysim.programs.shims import repeatable
 from happysim.programs.shims.originals import FILE_TYPES, Originals
 from happysim.programs.shims.time_and_random import program_id
@@ -83,6 +84,7 @@ class Isolation:
             "patches": tuple(patched_in()),
         }
         repeatable.install()
+        hidden_mocks.reveal_all(start.ownership)
         # Why an import cannot be checked. The module may have caught this error.
         self.rejection: ProgramError | None = None
         late_imports.preparing.append(self)
@@ -136,6 +138,8 @@ class Isolation:
         holders = found.places if copied else ()
         self._holders = [each for each in holders if holds_any(each.first, copied)]
         self._modules_with_id = [each for each in found.places if id(each.owner) in found.call_id]
+        held = (each for place in (found.places if found.call_id else ()) for each in place.first)
+        self.stored_ids = {each for each in held if type(each) is int and each in found.names}
         # An open file has no mark, and each run has a copy of it.
         files = {id(each) for each in hiding if issubclass(type(each), FILE_TYPES)} & copied
         hiding = [each for each in hiding if id(each) not in files]

@@ -79,7 +79,8 @@ class Strand:
                 _release(self._mine)
             else:
                 self._ident = surrounded(None, _thread.start_new_thread, self._main, ())
-            self._wait()
+            # A signal handler or a finalizer that runs here is not a thread of the program.
+            surrounded(None, self._wait)
         except BaseException:
             self._interrupt()
             raise

@@ -1,0 +1,77 @@
+"""Keeps signal handlers, such as that of pytest-timeout, out of the run that they interrupt.
+
+Python calls a handler on the checker's thread, wherever that is. Inside a run, the shims would take
+it for code of the program, and what it raises would be the program's error.
+"""
+
+from __future__ import annotations
+
+import _signal  # type: ignore[import-not-found]
+import signal
+import traceback
+from collections.abc import Callable
+from contextlib import suppress
+from types import FrameType
+from typing import Any
+
+from happysim.programs.heap.libraries import is_followed
+from happysim.sandbox.intercept import surrounded
+
+# Not SIGINT: asyncio passes `KeyboardInterrupt` on, and looks for its own handler.
+_NAMES = "SIGALRM SIGVTALRM SIGPROF SIGXCPU SIGTERM SIGHUP SIGQUIT SIGUSR1 SIGUSR2"
+_SIGNALS = [int(getattr(signal, each)) for each in _NAMES.split() if hasattr(signal, each)]
+# An exception in these would leave the process half inside a run.
+_SWAPPING = frozenset({"Running.__enter__", "Running.__exit__", "Isolation.extend"})
+# The loops of the runs that are entered, and what a handler has raised during one of them.
+_ENTERED: list[Any] = []
+_RAISED: list[BaseException] = []
+
+
+class _Handler:
+    """Calls a `real` handler outside of any run."""
+
+    def __init__(self, real: Callable[[int, FrameType | None], Any]) -> None:
+        self.real = real
+
+    def __call__(self, number: int, frame: FrameType | None) -> None:
+        try:
+            surrounded(None, self.real, number, frame)
+        except BaseException as error:
+            stack = traceback.walk_stack(frame) if frame else ()
+            is_swapping = any(each.f_code.co_qualname in _SWAPPING for each, _ in stack)
+            if is_swapping or _ENTERED:
+                # The program may catch it, so `leave` raises it again.
+                _RAISED[:] = [error]
+                for loop in _ENTERED:
+                    loop.refused = error
+            if not is_swapping:
+                raise
+
+    def __eq__(self, other: object) -> bool:
+        return other is self or other == self.real
+
+    def __hash__(self) -> int:
+        return hash(self.real)
+
+
+def wrap_handlers() -> None:
+    """Wrap the handlers that the user or a library has installed."""
+    for number in _SIGNALS:
+        handler = _signal.getsignal(number)
+        if callable(handler) and is_followed(getattr(handler, "__module__", "")):
+            with suppress(ValueError):  # This is not the main thread, so no handler runs on it.
+                _signal.signal(number, _Handler(handler))
+
+
+def enter(loop: Any) -> None:
+    """Record that the run of `loop` is entered."""
+    _ENTERED.append(loop)
+    if _RAISED:
+        loop.refused = _RAISED[0]
+
+
+def leave(loop: Any) -> None:
+    """Undo `enter`, and raise what a handler has raised since."""
+    _ENTERED.remove(loop)
+    if _RAISED:
+        raise _RAISED[0] if _ENTERED else _RAISED.pop()

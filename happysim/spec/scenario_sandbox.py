@@ -1,0 +1,57 @@
+"""The sandbox of a scenario function: it may use anything but a server that its world replaces."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from contextlib import ExitStack
+from typing import Any
+
+from happysim.sandbox.intercept import LISTENERS, Reach, Surroundings, surrounded
+
+# The packages of the drivers that `redis_server` and `postgres_server` support.
+DRIVERS = frozenset(
+    {"redis", "valkey", "aioredis", "coredis", "asyncpg", "pg8000", "psycopg", "psycopg2"}
+)
+
+
+class ScenarioSandbox(Surroundings):
+    """Records the `kinds` of calls that the scenario `function` makes to the outside."""
+
+    logs_clocks = True
+
+    def __init__(self, function: Callable[..., Any]) -> None:
+        self.kinds: set[str] = set()
+        self._function, self._stack = function, ExitStack()
+        self._guard: Any = None
+
+    def run(self, arguments: dict[str, Any]) -> Any:
+        """Call the function. Raises `ServerError` if a driver has tried to reach a real server."""
+        with self._stack:
+            if not DRIVERS.isdisjoint(sys.modules):
+                self.guard_drivers()
+            return surrounded(self, lambda: self._function(**arguments))
+
+    def guard_drivers(self) -> None:
+        """Keep the drivers from real servers until the function returns."""
+        # It is slow to import, and most scenarios have no driver.
+        from happysim.programs.servers.scenarios import guarding  # noqa: PLC0415
+
+        if self._guard is None:
+            self._guard = self._stack.enter_context(guarding(self._function))
+
+    def permit(self, reach: Reach) -> None:
+        self.kinds.add(reach.kind)
+
+    def answer(self, reach: Reach, real: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+        if reach.name == "Thread.start" and self._guard is not None:
+            self._guard.adopt(real.__self__)  # type: ignore[attr-defined]
+        return super().answer(reach, real, *args, **kwargs)
+
+
+def _on_import(surroundings: Surroundings, args: tuple[Any, ...]) -> None:
+    if type(surroundings) is ScenarioSandbox and args[0].partition(".")[0] in DRIVERS:
+        surrounded(None, surroundings.guard_drivers)
+
+
+LISTENERS["import"] = _on_import

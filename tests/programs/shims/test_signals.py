@@ -1,0 +1,89 @@
+"""What a signal handler raises, as that of pytest-timeout, ends the check and is not a verdict."""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+import threading
+import time
+from contextlib import suppress
+
+import pytest
+
+from happysim import program
+from happysim.programs.states import late_imports
+from happysim.programs.states.isolation import Isolation
+from tests.support.programs import assert_holds, verdict_on
+
+LOCK = threading.Lock()
+
+
+@pytest.fixture
+def seen():
+    """Install a handler like pytest-timeout's, and return the years that it has read."""
+    years = []
+
+    def handler(number, frame):
+        with LOCK:
+            threading.enumerate()
+        years.append(time.gmtime().tm_year)
+        pytest.fail("Timeout")
+
+    before = signal.signal(signal.SIGVTALRM, handler)
+    yield years
+    signal.signal(signal.SIGVTALRM, before)
+
+
+def spin():
+    with LOCK_OF_RUN:
+        signal.setitimer(signal.ITIMER_VIRTUAL, 0.002)
+        while True:
+            pass
+
+
+LOCK_OF_RUN = threading.Lock()
+
+
+async def in_a_task():
+    spin()
+
+
+async def in_a_task_that_catches_all():
+    with suppress(BaseException):
+        spin()
+    await asyncio.sleep(1)
+
+
+def in_a_thread():
+    other = threading.Thread(target=spin)
+    other.start()
+    other.join()
+
+
+async def sleeps():
+    await asyncio.gather(asyncio.sleep(1), asyncio.sleep(1))
+
+
+@pytest.mark.parametrize("main", [in_a_task, in_a_task_that_catches_all, in_a_thread])
+def test_while_the_program_runs(seen, main) -> None:
+    with pytest.raises(pytest.fail.Exception, match="Timeout"):
+        verdict_on(program("main", main))
+    assert seen == [time.gmtime().tm_year]
+    assert_holds(verdict_on(program("main", sleeps)))
+
+
+@pytest.mark.parametrize("number", [1, 2])
+def test_while_globals_are_swapped(seen, monkeypatch, number) -> None:
+    real, calls = Isolation._put, []
+
+    def put(*args):
+        calls.append(1)
+        if len(calls) == number:
+            signal.raise_signal(signal.SIGVTALRM)
+        return real(*args)
+
+    monkeypatch.setattr(Isolation, "_put", put)
+    with pytest.raises(pytest.fail.Exception, match="Timeout"):
+        verdict_on(program("main", sleeps))
+    assert late_imports.importer() is None
+    assert_holds(verdict_on(program("main", sleeps)))
