@@ -316,8 +316,9 @@ def own_steps(state: State, name: str, local: Local) -> Iterator[Successor]:
     for timer in local.timers:
         method = handlers.timers[timer]
         yield from acted(state, name, lambda node, host, m=method: getattr(node, m)(host), timer)
-    for method, guard in handlers.actions.items():
-        if guard is None or guard(clone(local.node)):
+    for method, declared in handlers.actions.items():
+        assert not declared.arity, "the naive search does not support @action(over=...)"
+        if declared.when is None or declared.when(clone(local.node)):
             yield from acted(state, name, lambda node, host, m=method: getattr(node, m)(host))
 
 
