@@ -47,6 +47,7 @@ PROTOCOLS = (
 MODULES = [
     "invariants",
     "notes",
+    "specifications",
     "suites",
     "smt.quorums",
     *(f"protocols.{name}" for name in PROTOCOLS.split()),

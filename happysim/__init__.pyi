@@ -144,7 +144,7 @@ from happysim.spec.fairness import patient, strongly_fair, unfair, weakly_fair
 from happysim.spec.hazard import Hazard
 from happysim.spec.linearizability import Linearization, linearize
 from happysim.spec.linearizable import linearizable
-from happysim.spec.liveness import every_call_is_answered, leads_to, recovers
+from happysim.spec.liveness import eventually_always, every_call_is_answered, leads_to, recovers
 from happysim.spec.nondeterministic import NondeterministicObject
 from happysim.spec.objects import (
     Append,
@@ -371,6 +371,7 @@ __all__ = [
     "duplicating",
     "durable",
     "eventually",
+    "eventually_always",
     "every_call_is_answered",
     "explore",
     "exponential",

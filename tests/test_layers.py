@@ -56,6 +56,7 @@ ARROWS = {
     "networks": {"model"},
     "notes": {"model"},
     "objects": {"spec"},
+    "specifications": {"spec", "content"},
     "front": {
         "front",
         "histories",

@@ -13,6 +13,8 @@ class NoteKind(enum.Enum):
 
     INFO = "info"
     """How the result was obtained, such as the run that found a counterexample."""
+    HINT = "hint"
+    """Advice on making the search smaller. It says nothing against the verdict."""
     ASSUMPTION = "assumption"
     """Something was held fixed, as the scenario asks. Strict mode accepts it."""
     APPROXIMATION = "approximation"

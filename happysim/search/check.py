@@ -26,6 +26,7 @@ from happysim.sandbox.watchdog import OutOfBudget, Watch
 from happysim.search.covered import coverage_of, handlers_run, tracing_handlers
 from happysim.search.exhaustive import OBJECTS_A_COLLECTION, SHARE_OF_MEMORY
 from happysim.search.external_nodes import audited, errors_traced, external_nodes_used
+from happysim.search.initial_states import with_initial_states
 from happysim.search.judged_search import Progress
 from happysim.search.liveness.policies import with_runs
 from happysim.search.programs.sampling import with_samples
@@ -212,13 +213,12 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         each.renew()
     budget_mib = bounds.memory_mib or SHARE_OF_MEMORY * machine_mib()
     traced: dict[str, Arcs] = {}
-    witnesses = Witnesses(properties, can)
 
     def search(given: Scenario, limits: Bounds, progress: Progress | None = None) -> Report:
         # Rounds, samples and audits make many objects between the searches, too.
         with rare_collection(OBJECTS_A_COLLECTION if can.uses_tables else 0):
-            one = partial(_search, given, progress=witnesses.hidden_from(progress))
-            return witnesses.applied(with_runs((*properties, *witnesses.companions), limits, one))
+            of_some = partial(_search_with_witnesses, given, limits, progress)
+            return with_initial_states(given, properties, limits, of_some)
 
     with children_stopped(), Watch(bounds.seconds, budget_mib) as watch, ExitStack() as stack:
         try:
@@ -244,6 +244,14 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
 
 def _tables(scenario: Scenario) -> Tables:
     return next(iter(scenario.worlds.values())).tables
+
+
+def _search_with_witnesses(
+    scenario: Scenario, bounds: Bounds, progress: Progress | None, properties: Sequence[Property]
+) -> Report:
+    witnesses = Witnesses(properties, capabilities(bounds.by))
+    one = partial(_search, scenario, progress=witnesses.hidden_from(progress))
+    return witnesses.applied(with_runs((*properties, *witnesses.companions), bounds, one))
 
 
 def _search(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import cached_property, partial
@@ -20,16 +20,20 @@ from happysim.kernel.switch import kernel_for
 from happysim.model.choice import Choice
 from happysim.model.note import info
 from happysim.sandbox.watchdog import ended_by_the_watch
+from happysim.search import cut_off
 from happysim.search.dead_messages import ReducedModel
+from happysim.search.dict_order import dict_order_hint
 from happysim.search.endless import places_round, way_round
 from happysim.search.judge import Finding, PropertyJudge
 from happysim.search.judged_search import JudgedSearch, Progress
 from happysim.search.path import choices_along, raising_here
 from happysim.search.traversal import Traversal
 from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stopped import Stop
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.worlds.world import World
 
 # What is kept of each world that was met; see `bfs`.
 Memory = Literal["exact", "fingerprint", "fingerprint without traces"]
@@ -93,12 +97,20 @@ class Exhaustive(JudgedSearch):
         if self.reduced is not None:
             # There may have been worlds in which a dead message was lost.
             self.hidden = ("drops", "duplicates")
+        self._plan: Plan | None = None
 
     def judge_of(self, properties: Sequence[Property]) -> PropertyJudge:
+        judge = self._judge_within(properties, self.bounds.within)
+        judge.checks_cut_off = True
+        return judge
+
+    def _judge_within(
+        self, properties: Sequence[Property], within: Callable[[World], bool] | None
+    ) -> PropertyJudge:
         return PropertyJudge(
             self.tables,
             properties,
-            self.bounds.within,
+            within,
             self.history,
             local_only=self.reduced is not None,
             symmetric=self.symmetry is not None,
@@ -150,6 +162,7 @@ class Exhaustive(JudgedSearch):
 
         `decided` is what an earlier search found: the places it found it at mean nothing here.
         """
+        self._plan = plan
         # An interrupt may come between judging a world and taking it in.
         found = {
             prop: finding
@@ -291,6 +304,13 @@ class Exhaustive(JudgedSearch):
         self, prop: Property, finding: Finding, exploration: Exploration, nearest: bool
     ) -> Verdict:
         """The verdict on a property that was broken or reached."""
+        start, schedule = self._schedule_to(finding, exploration)
+        return self.verdict(prop, finding, schedule, start, shortest=nearest)
+
+    def _schedule_to(
+        self, finding: Finding, exploration: Exploration
+    ) -> tuple[str, tuple[Choice, ...]]:
+        """Return the name of an initial state, and the steps from there to `finding`."""
         path = exploration.path(finding.at)
         if finding.after is not None:
             path.append(finding.after)
@@ -304,7 +324,47 @@ class Exhaustive(JudgedSearch):
         if finding.raising is not None:
             end_of_path = world.after(*schedule)
             schedule.append(raising_here(end_of_path, finding.raising[1].choice))
-        return self.verdict(prop, finding, tuple(schedule), start, shortest=nearest)
+        return start, tuple(schedule)
+
+    def report(
+        self,
+        exploration: Exploration,
+        verdicts: Mapping[Property, Verdict],
+        warnings: Sequence[str] = (),
+    ) -> Report:
+        cut_offs = [
+            cut_off.warning(prop, finding.reason, *self._way_out(prop, finding, exploration))
+            for prop, finding in self.judge.cut_off.items()
+            if not verdicts[prop].broken
+        ]
+        report = super().report(exploration, verdicts, (*warnings, *cut_offs))
+        hint = dict_order_hint(self.tables) if exploration.complete else None
+        return report if hint is None else replace(report, held_fixed=(*report.held_fixed, hint))
+
+    def _way_out(
+        self, prop: Property, finding: Finding, exploration: Exploration
+    ) -> tuple[str, tuple[Choice, ...] | None]:
+        """Search again for the steps to a violation outside the bound, if there is time."""
+        if exploration.stopped in BROKEN_OFF or not (self._plan and self.bounds.within):
+            return "", None
+        if finding.after is None:
+            prop, within = cut_off.past_the_bound(prop, self.bounds.within)
+            judge = self._judge_within([prop], within)
+        else:
+            judge = self.judge_of([prop])
+        plan = replace(self._plan, traces=True, checkpointer=None, resume=None)
+        plan = replace(plan, worlds=exploration.worlds + 1)
+        model = self.tables if self.reduced is None else self.reduced
+        with self._searching(plan, _PATIENCE):
+            # In this process, even if the first search ran on workers.
+            kernel = Exhaustive.kernel_for(self, plan)
+            search = kernel.start(model, self._initial(), judge, plan, None)
+            search.advance()
+            again = search.finish()
+        found = (judge.findings | judge.cut_off).get(prop)
+        if found is None or found.at >= again.worlds:
+            return "", None
+        return self._schedule_to(found, again)
 
     def verdict_not_found(self, prop: Property, exploration: Exploration) -> Verdict:
         """The verdict on a property that was neither broken nor reached."""

@@ -14,6 +14,7 @@ from typing import Any
 from happysim.kernel.contract import DONE, FOUND, LOCAL, OUTSIDE, Numbers
 from happysim.sandbox.refusal import judging
 from happysim.sandbox.type_calls import redirect_type_calls
+from happysim.search.cut_off import is_checked
 from happysim.search.judgements import Journaled, tuples
 from happysim.spec.invariance import Invariant
 from happysim.spec.property import Property, PropertyError, Sort
@@ -65,6 +66,9 @@ class PropertyJudge:
         self._kind = Journaled if journaled else Remembered
         self.properties = list(properties)
         self.findings: dict[Property, Finding] = {}
+        # The first violation of each property in a state outside `within`, or on a step to one.
+        self.cut_off: dict[Property, Finding] = {}
+        self.checks_cut_off = False
         self.raised_property = next((p for p in properties if p.sort is Sort.NO_RAISE), None)
         self._of_worlds = self._open(properties, *OF_WORLDS)
         self._of_steps = self._open(properties, Sort.STEP_ALWAYS)
@@ -125,7 +129,7 @@ class PropertyJudge:
         other._opened = [([], every) for _, every in self._opened]
         lists = (asked for asked, _ in other._opened)
         other._of_worlds, other._of_steps, other._of_ends, other._of_deadlocks = lists
-        other._read = []
+        other._read, other.cut_off, other.checks_cut_off = [], {}, False
         other.reopen({})
         return other
 
@@ -165,6 +169,7 @@ class PropertyJudge:
                 self._check_reads("the state constraint `within`", ())
             self._read.append(reads)
             if outside is not None:
+                local &= self._ask_cut_off(self._of_worlds, index, world)
                 return OUTSIDE | (self._local if local else 0)
             bits &= local
         said = self._ask(self._of_worlds, index, world) & (bits | DONE | FOUND)
@@ -183,7 +188,39 @@ class PropertyJudge:
         """See `Judge.step`."""
         worlds = self.world_of(before), self.world_of(after)
         self._read.clear()
-        return self._ask(self._of_steps, index, *worlds, after=after)
+        if self._within is None or self._within(worlds[1]).wrong is None:
+            return self._ask(self._of_steps, index, *worlds, after=after)
+        return self._local if self._ask_cut_off(self._of_steps, index, *worlds, after=after) else 0
+
+    def _ask_cut_off(
+        self,
+        properties: list[tuple[Property, Asked]],
+        index: int,
+        *worlds: World,
+        after: Numbers | None = None,
+    ) -> bool:
+        """Note violations outside the bound. Return whether only local states were read."""
+        is_local = True
+        for prop, remembered in properties:
+            is_wanted = self.checks_cut_off and prop not in self.cut_off and is_checked(prop)
+            if not is_wanted and after is None:
+                continue
+            try:
+                wrong, local, reads = remembered(*worlds)
+                if not local:
+                    self._check_reads(prop.name, reads)
+            except PropertyError as error:  # The bound may be there to keep it from raising.
+                wrong = str(error)
+            if wrong is not None and is_wanted:
+                self.cut_off[prop] = Finding(index, wrong, after)
+            if wrong is None:
+                is_local &= local
+                self._read.append(reads)
+            elif after is not None:
+                # A kernel must not take a step like this one for granted inside the bound.
+                is_local = False
+                self._read.append(((0, "all"), (1, "all")))
+        return is_local
 
     def quiescent(self, index: int, numbers: Numbers) -> int:
         """See `Judge.quiescent`."""
@@ -231,18 +268,21 @@ class PropertyJudge:
                 "reason": finding.reason,
                 "after": finding.after and self._content(finding.after),
                 "raising": finding.raising and (finding.raising[0], str(finding.raising[1].choice)),
+                **({"cut_off": True} if found is self.cut_off else {}),
             }
-            for prop, finding in self.findings.items()
+            for found in (self.findings, self.cut_off)
+            for prop, finding in found.items()
             # A world may be judged and not be taken in, where an interrupt comes between.
-            if finding.at < worlds
+            if finding.at < worlds or found is self.cut_off
         ]
 
     def from_data(self, data: list[Any]) -> None:
         """Go on from what was found. Raises `KeyError` or the like for what does not fit."""
-        findings = {}
+        findings: dict[Property, Finding] = {}
         for found in data:
             after, raising = found["after"], found["raising"]
-            findings[self.properties[found["property"]]] = Finding(
+            kept = self.cut_off if found.get("cut_off") else findings
+            kept[self.properties[found["property"]]] = Finding(
                 int(found["at"]),
                 str(found["reason"]),
                 after and self._numbers(after),

@@ -11,6 +11,7 @@ from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError
 from happysim.model.choice import Choice, Kind
 from happysim.spec.property import Property, PropertyError, Sort, noted
+from happysim.spec.refinement import initial_violation
 from happysim.worlds.history import Call, History
 from happysim.worlds.program_forms import stuck_in
 from happysim.worlds.view_class import ComparedByState
@@ -61,6 +62,15 @@ class _WorldJudge(RunJudge):
 @dataclass
 class _StepJudge(RunJudge):
     prop: Property
+
+    def first(self, world: World) -> str | None:
+        try:
+            wrong = initial_violation(self.prop, world)
+        except PropertyError as error:
+            return noted(error, world)
+        # Shrinking and the search near a trace also begin in the middle of a run.
+        starts = () if wrong is None else self.prop.scenario.worlds.values()
+        return wrong if any(each.lines() == world.lines() for each in starts) else None
 
     def step(self, before: World, choice: Choice, after: World) -> str | None:
         return self.prop.judge(before, after)

@@ -75,16 +75,24 @@ def unmet_after(
     """Run until each property has come true, or for a time; those that have not, and why.
 
     Each at a moment of its own: none has to wait for another, or to stay true until that has come.
+    An `eventually_always` must be true throughout the second half of the time, and ends the run as
+    soon as it is not.
     """
-    limit = simulation.now + ns_of(seconds)
-    unmet = [_Unmet(simulation, prop) for prop in properties]
-    while unmet := [each for each in unmet if not each.is_met()]:
+    limit, half = simulation.now + ns_of(seconds), simulation.now + ns_of(seconds) // 2
+    unmet = [_Unmet(simulation, prop) for prop in properties if not prop.liveness.stays]
+    staying = [_Unmet(simulation, prop) for prop in properties if prop.liveness.stays]
+    while (unmet := [each for each in unmet if not each.is_met()]) or staying:
         due = simulation.agenda.next_at
+        lapsed = [each for each in staying if (due is None or due > half) and not each.is_met()]
         if due is None or due > limit:
+            unmet += lapsed
+            break
+        if lapsed:
+            unmet = lapsed
             break
         if not simulation.step():
             return []
-    return [(each.prop, _in_full(simulation, seconds, each.said or "")) for each in unmet]
+    return [(each.prop, _in_full(simulation, seconds, each)) for each in unmet]
 
 
 class _Unmet:
@@ -111,7 +119,7 @@ class _Unmet:
         return self.said is None
 
 
-def _in_full(simulation: Simulation, seconds: float, said: str) -> str:
+def _in_full(simulation: Simulation, seconds: float, unmet: _Unmet) -> str:
     down = [live.name for live in simulation.nodes if not live.is_up]
     still = [live.name for live in simulation.nodes if live.is_up and live.gate is not None]
     parts = [f"{' '.join(down)} down" if down else "", f"{' '.join(still)} paused" if still else ""]
@@ -120,4 +128,6 @@ def _in_full(simulation: Simulation, seconds: float, said: str) -> str:
     when = f"{seconds:g} s after the last fault{with_}"
     if not seconds:
         when = f"when the run ended{with_}; calm= adds a fault-free period"
-    return f"{said or 'liveness violated'}; still unmet {when}"
+    elif unmet.prop.liveness.stays:
+        return f"{unmet.said or 'it does not stay true'}; false in the second half of the {when}"
+    return f"{unmet.said or 'liveness violated'}; still unmet {when}"

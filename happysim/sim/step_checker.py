@@ -22,6 +22,7 @@ from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.live_pasts import LivePasts
 from happysim.sim.runtime.view import HISTORY, KIND, PAST, WIDE, LiveView, LiveWorld, Reads
 from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.refinement import initial_violation
 from happysim.worlds.past import pasts_of
 
 # How many of the values in a monitor's memory are looked at.
@@ -98,6 +99,9 @@ class StepChecker:
             self._pasts.start()
         for checked in self._every_step:
             self._ask(checked)
+        for checked in self._between:
+            if (said := initial_violation(checked.prop, self.world)) is not None:  # type: ignore[arg-type]
+                self._break(checked.prop, said)
         self._history.end_step()
         self._history_version = self._history.version
         for name in self.world.names:

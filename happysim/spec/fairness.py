@@ -39,13 +39,15 @@ class Liveness:
     """What a search needs to know of a property of runs, besides its function.
 
     The function is owed from each world in which `when` is true; without one, from the first world
-    and after each fault. Without `in_time` nothing but a search of worlds can judge it.
+    and after each fault. If it `stays`, it must be true from some state on. Without
+    `in_time` nothing but a search of worlds can judge it.
     """
 
     rules: tuple[Fairness, ...] = ()
     view: View | None = None
     when: Callable[[World], Any] | None = None
     in_time: bool = True
+    stays: bool = False
 
     @classmethod
     def of(cls, fair: Any = "weak", view: Any = None) -> Liveness:

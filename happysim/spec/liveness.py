@@ -44,6 +44,31 @@ def leads_to(
     return lambda function: replace(stated(function), liveness=liveness)
 
 
+def eventually_always(
+    scenario: ScenarioLike, **arguments: Any
+) -> Callable[[Callable[[World], Answer]], Property]:
+    """Declare convergence: from some state on, `function(world)` is true and stays true.
+
+    This is `<>[]P` in TLA+. A search checks it on every fair run. The counterexample is a lasso
+    whose cycle has a state in which the function is false, or a run that stops in such a state.
+    Faults with an `unlimited` budget may go on forever, and so may be part of that cycle.
+
+    A simulation requires the function throughout the second half of its fault-free period.
+
+    Args:
+        scenario: The scenario, as for `always`.
+        arguments: Keyword arguments for the scenario, and `fair` and `view` as for `eventually`.
+    """
+    stated = eventually(scenario, **arguments)
+
+    def staying(function: Callable[[World], Answer]) -> Property:
+        prop = stated(function)
+        prop.liveness = replace(prop.liveness, stays=True)
+        return prop
+
+    return staying
+
+
 def every_call_is_answered(
     scenario: ScenarioLike,
     name: str = "",

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.support.project import Project
 
 SENDER = """
@@ -52,3 +54,64 @@ def test_a_saved_trace_keeps_the_values(project: Project) -> None:
     (path,) = project.root.glob("traces/p/*.trace")
     assert "act s send('a') @" in path.read_text()
     assert "as recorded" in project.run("replay", str(path)).out
+
+
+CLOCKS = """
+from happysim import Node, World, action, bounded, eventually_always, simulated
+from happysim.specifications import refines
+
+class Hours(Node):
+    hour: int = 0
+
+    @action
+    def tick(self, host):
+        self.hour = (self.hour + 1) % 3
+
+class Minutes(Node):
+    minutes: int = 0
+
+    @action
+    def tick(self, host):
+        self.minutes = (self.minutes + 1) % 6
+
+def clock():
+    return World.of(Minutes("m"))
+
+@bounded(by=simulated(until=1, calm=10, workers=1), unknown_passes=True)
+def timed_clock():
+    return clock()
+"""
+REFINES = """
+@refines(clock, lambda: World.of(Hours("h")))
+def prop(world):
+    return Hours("h", world["m"].minutes // 2 + (BUG))
+"""
+STAYS = """
+@eventually_always(SCENARIO)
+def prop(world):
+    return world["m"].minutes != (BUG)
+"""
+
+
+@pytest.mark.parametrize(
+    ("source", "bug", "fix", "said"),
+    [
+        (REFINES, "world['m'].minutes == 2", "0", "tick: h.hour = 1"),
+        (REFINES, "1", "0", "does not map to an initial state"),
+        (STAYS.replace("SCENARIO", "clock"), "4", "9", "false after step 4"),
+        (STAYS.replace("SCENARIO", "timed_clock"), "4", "9", "second half"),
+    ],
+    ids=["step", "initial state", "lasso", "simulation"],
+)
+def test_a_failure_is_saved_and_replays_until_it_is_fixed(
+    project: Project, source: str, bug: str, fix: str, said: str
+) -> None:
+    project.write("p.py", CLOCKS + source.replace("BUG", bug))
+    checked = project.run("check", "p.py", "--save", "traces")
+    assert checked.code == 1, checked.err
+    assert said in " ".join(checked.out.split())
+    (path,) = project.root.glob("traces/p/*.trace")
+    replayed = project.run("replay", str(path))
+    assert (replayed.code, "as recorded" in replayed.out) == (1, True)
+    project.write("p.py", CLOCKS + source.replace("BUG", fix))
+    assert project.run("replay", str(path)).code == 0

@@ -10,6 +10,7 @@ FOLDER = "properties"
 # What a text calls to state a property.
 _STATES = re.compile(
     rb"\b(always|step_always|reachable|quiescent|eventually|monitor|linearizable|together"
+    rb"|eventually_always|refines"
     rb"|consistent|isolated|no_deadlock|leads_to|every_call_is_answered|no_deadlock|recovers|assuming"
     rb"|must_break|over)\s*\("
     rb"|\bhappysim\.(invariants|suites)\b|\b(invariants|suites)\.\w+\s*\("

@@ -9,6 +9,7 @@ from typing import Any
 from happysim.content.components import components
 from happysim.model.choice import Choice
 from happysim.model.timer import DataTimer
+from happysim.search.dict_order import dict_order_hint
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.step.local_step import NodeState, ScriptState
@@ -26,19 +27,19 @@ def growth_in(scenario: Scenario, properties: Sequence[Property] = ()) -> str:
 
     Empty where nothing does: then there are many worlds, and perhaps an end.
     """
-    why = _growth(scenario)
+    if "worlds" not in vars(scenario):
+        return ""  # Its first world was never made.
+    tables = next(iter(scenario.worlds.values())).tables
+    why = _growth(scenario, tables)
     if why and any(each.sort is Sort.EVENTUALLY for each in properties):
         why += (
             ". A bound would hide a livelock in which it keeps growing: for a ballot or a "
             "term, give the property view=by_rank(...) instead"
         )
-    return why
+    return ". ".join(filter(None, [dict_order_hint(tables), why]))
 
 
-def _growth(scenario: Scenario) -> str:
-    if "worlds" not in vars(scenario):
-        return ""  # Its first world was never made.
-    tables = next(iter(scenario.worlds.values())).tables
+def _growth(scenario: Scenario, tables: Tables) -> str:
     for kind, field, is_length, most in _growing_fields(tables):
         value = f"len(each.{field})" if is_length else f"each.{field}"
         what = "has reached length" if is_length else "has grown to"

@@ -89,6 +89,8 @@ def note_lines(
     for note in notes:
         if is_warning(note) and note.kind is not NoteKind.APPROXIMATION:
             yield from screen.wrapped(f"{_label(note)}{whose}: {note}", indent, "yellow")
+        elif note.kind is NoteKind.HINT:
+            yield from screen.wrapped(f"hint{whose}: {note}", indent)
 
 
 def _label(note: Note) -> str:

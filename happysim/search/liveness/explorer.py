@@ -13,7 +13,7 @@ from typing import Any
 
 from happysim.kernel.switch import kernel
 from happysim.search.judge import PropertyJudge
-from happysim.search.liveness.graph import BEYOND, HELD, Graph
+from happysim.search.liveness.graph import ASKED, BEYOND, HELD, Graph
 from happysim.search.liveness.space import Space, State
 from happysim.spec.remember import Remembered
 
@@ -35,6 +35,8 @@ class PlainExplorer:
         # The first step whose handler raised, and the first state that a monitor objects to.
         self.raising: tuple[int, int] | None = None
         self.objected: int | None = None
+        # For "eventually always": the label of the extra step of each `ASKED` state.
+        self.asked_label = space.labels.untakeable() if space.stays else None
 
     def start(self, state: State) -> int:
         """Take in a first state that is inside the bounds; its number."""
@@ -56,6 +58,8 @@ class PlainExplorer:
                 else:
                     to = self._meet(after, worlds_max)
                 steps.append((to, space.variant(offer)))
+            if self.asked_label is not None and space.marks(state) & ASKED:
+                steps.append((BEYOND, self.asked_label))
             self.graph.add_steps(steps)
 
     def differences(self) -> Iterator[str]:
@@ -125,15 +129,19 @@ class NativeExplorer:
     objected = None
 
     def __init__(self, space: Space, graph: Graph) -> None:
-        tables = space.tables
+        tables, questions = space.tables, (space.inside, space.good, space.asks)
+        if space.stays:
+            questions = space.inside, Remembered("never", lambda world: ""), space.good
         self._native = kernel().GraphExplorer(
             graph,
             space.labels,
             tables,
             (len(tables.names), bool(tables.faults.partitions), space.history),
-            [_Predicate(space, each) for each in (space.inside, space.good, space.asks)],
+            [_Predicate(space, each) for each in questions],
             space.ends_when_good,
         )
+        if space.stays:
+            self._native.asked_label = space.labels.untakeable()
 
     def start(self, state: State) -> int:
         *numbers, history = state.world.numbers
@@ -151,4 +159,5 @@ def new_graph() -> Graph:
 def explorer_of(space: Space, graph: Graph) -> PlainExplorer | NativeExplorer:
     """The fastest explorer that there is for a space."""
     is_native = space.is_of_worlds and not (isinstance(graph, Graph) or space.tables.joint)
+    is_native = is_native and (not space.stays or hasattr(kernel().GraphExplorer, "asked_label"))
     return (NativeExplorer if is_native else PlainExplorer)(space, graph)

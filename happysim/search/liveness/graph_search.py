@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from happysim.model.note import vacuous
+from happysim.model.note import assumption, vacuous
 from happysim.search.exhaustive import NEEDS_END
 from happysim.search.liveness.explorer import PlainExplorer, explorer_of
 from happysim.search.liveness.graph import ASKED, HOT, Path
@@ -170,16 +170,17 @@ class GraphSearch:
         bounds = " and ".join(limits + ["the state constraint"] * done.outside)
         if why := self._undecided(bounds):
             return Unknown(prop, reason=why)
-        assumed = []
+        # Each assumption in full, and in brief.
+        assumed = {}
         if prop.is_of_liveness or prop.liveness.rules:
-            assumed.append(f"under {prop.liveness.fairness}")
+            assumed[f"under {prop.liveness.fairness}"] = prop.liveness.fairness
         if self.space.view:
-            assumed.append("assuming the view is a sound abstraction")
+            assumed["assuming the view is a sound abstraction"] = "a sound view"
         if bounds and prop.is_of_liveness:
-            assumed.append(
-                "no fair cycle lies inside the bound; runs that leave it were not checked"
-            )
-        return Holds(prop, bounds=bounds, assumed="; ".join(assumed))
+            text = "no fair cycle lies inside the bound; runs that leave it were not checked"
+            assumed[text] = "runs stay inside the bound"
+        note = assumption("; ".join(assumed), "; ".join(assumed.values())) if assumed else ""
+        return Holds(prop, bounds=bounds, assumed=note)
 
     def _undecided(self, bounds: str) -> str:
         search, graph, stopped = self.search, self.graph, self.exploration.stopped
@@ -194,6 +195,8 @@ class GraphSearch:
             advice = "" if bounds or stopped == "worlds" else f"{NEEDS_END}, or view="
             return Stop(stopped, "", f" after {graph.worlds:,} states{runs}", advice).reason
         is_never_met = graph.count(HOT) == graph.worlds and (self.space.anew or graph.count(ASKED))
+        if self.space.stays:
+            is_never_met = not graph.count(ASKED)
         return f"every run leaves {bounds} before it reaches the goal" if is_never_met else ""
 
     def vacuous(self) -> list[str]:
@@ -205,6 +208,10 @@ class GraphSearch:
             lack = "it never had anything to wait for"
             note = vacuous(f"{prop.name} is vacuous: {lack}", lack, prop.name)
             return [] if graph.count(ASKED) else [note]
+        if space.stays:
+            lack = "true in every state; use always"
+            note = vacuous(f"{prop.name} is {lack}", lack, prop.name)
+            return [note] if graph.count(ASKED) == graph.worlds else []
         if all(space.lacks(state) is None for _, state in self.search.firsts):
             lack = "true from the start; use leads_to to check that it recurs"
             return [vacuous(f"{prop.name} is {lack}", lack, prop.name)]

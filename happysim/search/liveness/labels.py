@@ -96,6 +96,14 @@ class Labels:
             known = self._of_choices[key] = self._number(label)
         return known
 
+    def untakeable(self) -> int:
+        """Return a weakly fair label that no step has, whatever the rules say."""
+        self.values.append(Label(Kind.ACT, "", "", "", "", is_optional=False))
+        self.flags.append(OWED)
+        if self.graph is not None:
+            self.graph.add_label(OWED)
+        return len(self.values) - 1
+
     def stutters(self, slot: int, cell: int, move: Move | int) -> bool:
         """Return whether `move` is an outcome of an action that has no effect at all."""
         if not isinstance(move, Move) or move.cell != cell or move.choice.kind is not Kind.ACT:

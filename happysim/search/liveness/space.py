@@ -3,6 +3,10 @@
 Beside the memory of a monitor that is, on a duplicating network, which messages have not arrived
 since they were last sent. Only these are owed. Every message stays in flight there, and if all
 were owed, the network would do the retrying that a protocol has forgotten.
+
+"Eventually always" is reduced to weak fairness. Every state is hot, and each one in which the
+function is true is `ASKED` and offers a step that no run can take. So a fair run cannot stay in
+such states forever, and any fair run is a counterexample.
 """
 
 from __future__ import annotations
@@ -82,7 +86,8 @@ class Space:
         self.has_piles = can_pile_up(tables) and self.view is None
         # Whether it is owed from the first world, and anew after each fault.
         self.anew = not self.is_monitor and prop.liveness.when is None
-        self.ends_when_good = self.anew and not any(tables.budgets)
+        self.stays = prop.liveness.stays
+        self.ends_when_good = self.anew and not self.stays and not any(tables.budgets)
         # Each says None for yes.
         self.inside = Remembered("within", bound(within or (lambda world: True)))
         self.good = Remembered(prop.name, partial(prop.ask, prop.function))
@@ -159,6 +164,8 @@ class Space:
     def marks(self, state: State) -> int:
         """See `graph.py`."""
         is_hot = self.lacks(state) is not None
+        if self.stays:
+            return HOT | ASKED * (not is_hot)
         asks = is_hot if self.is_monitor else self.asks(state.world).wrong is None
         return HOT * is_hot | ASKED * asks
 

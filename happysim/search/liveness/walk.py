@@ -24,6 +24,9 @@ HOT_STEPS = 1000
 # Of these, every so manieth is what has been owed for longest; the others prefer messages.
 _FAIR_EVERY = 16
 
+# A run that has been in one good state this often, without a bad one between, is left alone.
+_RETURNS = 4
+
 _REPAIRS = (Kind.RESTART, Kind.HEAL, Kind.FREE)
 
 
@@ -48,6 +51,8 @@ class Walk:
         self.since: int | None = None
         self._places: dict[Hashable, list[int]] = {}
         self._keys: list[Hashable] = []
+        # The last state in which the property was false, or -1.
+        self._last_bad = -1
         self._arrive(first, space.anew)
 
     @property
@@ -106,7 +111,7 @@ class Walk:
 
     def _closes(self, begin: int) -> bool:
         """Return whether the steps from `begin` on are a cycle in which the run waits."""
-        if self.since is None or begin < self.since:
+        if self.since is None or not self.since <= begin <= self._last_bad:
             return False
         return self._keys[begin] == self._keys[-1]
 
@@ -137,13 +142,18 @@ class Walk:
         """
         flags, random = self.space.labels.flags, Random(0, "draws")
         stem, lacks, owed_since = self.schedule, self.space.lacks(self.states[-1]), dict[int, int]()
-        for step in range(steps):
-            if self.since is None or self.states[-1].wrong is not None:
+        # What must stay true gets as many steps again in which to become false.
+        for step in range(steps * (1 + self.space.stays)):
+            if self.since is None or self.states[-1].wrong is not None or self._has_settled():
                 return None
             if found := self.closed():
                 return found
+            if step >= steps and self._last_bad == len(self.taken):
+                break
             owed = [each for each in self.offers[-1] if flags[each.label] & OWED]
             due = [each for each in owed if not each.is_held]
+            if not due:
+                return None
             # At random among equals: in lockstep, rivals that chance soon parts would tie for ever.
             random.shuffle(due)
             offer = min(due, key=lambda each: owed_since.setdefault(each.label, step))
@@ -152,17 +162,26 @@ class Walk:
             if not self.take(offer):
                 return None
             del owed_since[offer.label]
-        if self.since is None:
+        if self.since is None or self._last_bad < len(self.taken):
             return None
         why = f"still violated after {steps:,} more fair steps, but no cycle proves it"
         return Lasso(stem, f"{lacks or self._unmet}; {why}", 0, steps)
 
+    def _has_settled(self) -> bool:
+        """Return whether the run has often come back to this state since the last bad one."""
+        places = self._places[self._keys[-1]]
+        return len(places) > _RETURNS and places[-_RETURNS] > self._last_bad
+
     @property
     def _unmet(self) -> str:
+        if self.space.stays:
+            return "it does not stay true"
         return "hot" if self.space.is_monitor else "liveness violated"
 
     def _arrive(self, state: State, is_asked: bool) -> None:
         marks, at, key = self.space.marks(state), len(self.states), None
+        if marks & HOT and not (self.space.stays and marks & ASKED):
+            self._last_bad = at
         if not marks & HOT:
             self.since = None
         elif self.since is None and (is_asked or marks & ASKED):
@@ -222,8 +241,10 @@ class Walk:
 
     def _reason(self, cycle: int) -> str:
         last, space = len(self.taken), self.space
-        lacks = space.lacks(self.states[-1]) or self._unmet
+        lacks = space.lacks(self.states[self._last_bad]) or self._unmet
         parts = [f"{lacks}, from step {self.since} on" if self.since else lacks]
+        if space.stays and cycle:
+            parts = [f"{lacks}: false after step {self._last_bad}, in every round"]
         steps = f"steps {last - cycle + 1} to {last}" if cycle > 1 else f"step {last}"
         parts.append(f"{steps} can repeat for ever" if cycle else "the run can stop here")
         if space.identity(self.states[-1]) != space.identity(self.states[last - cycle]):

@@ -1,0 +1,50 @@
+"""Violations in states that the constraint `within` cuts off.
+
+TLC checks such a state, and only does not expand it. Here it is not part of the search, so a
+violation there is a warning: the bound may be what hides the bug.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+
+from happysim.model.choice import Choice
+from happysim.model.note import Note, NoteKind
+from happysim.spec.property import Property, PropertyError, Sort
+from happysim.worlds.world import World
+
+
+def is_checked(prop: Property) -> bool:
+    """Return whether `prop` is evaluated in cut-off states, or on the steps that lead to them."""
+    # `recovers` runs a search of its own from each state.
+    is_cheap = prop.liveness.in_time
+    return is_cheap and not prop.must_break and prop.sort is not Sort.REACHABLE
+
+
+def past_the_bound(
+    prop: Property, within: Callable[[World], bool]
+) -> tuple[Property, Callable[[World], bool]]:
+    """Return an invariant and a constraint for a search that ends in such a state of `prop`."""
+
+    def is_fine(world: World) -> bool:
+        try:
+            return within(world) or prop.judge(world) is None
+        except PropertyError:
+            return False
+
+    def widened(world: World) -> bool:
+        return within(world) or not is_fine(world)
+
+    return replace(prop, sort=Sort.ALWAYS, function=is_fine), widened
+
+
+def warning(prop: Property, reason: str, start: str, schedule: Sequence[Choice] | None) -> Note:
+    """Return the warning. Its `detail` has the text of each step, if the steps are known."""
+    text = f"{prop.name} is violated in a state that `within` cuts off"
+    steps = None if schedule is None else tuple(map(str, schedule))
+    if steps is not None:
+        text += f", from {start!r}" * bool(start)
+        text += f", after: {'; '.join(steps)}" if steps else ": an initial state"
+    text += f" ({reason})" * bool(reason)
+    return Note(NoteKind.WARNING, text, "violated outside the bound", prop.name, steps)
