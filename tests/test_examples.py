@@ -141,6 +141,7 @@ OTHERS = {
     "external": "happysim check external/check_voter.py",
     "fastapi_app.py": "happysim try fastapi_app:app",
     "redis_lock.py": "python redis_lock.py",
+    "specifications": "happysim check specifications/peterson.py",  # run in tests/oracles
     "stale_read.edn": "happysim history check stale_read.edn",
 }
 
@@ -192,7 +193,9 @@ def test_every_example_is_tested_here_and_listed_in_the_readme() -> None:
 
 
 def test_examples_import_only_public_modules_and_ignore_no_check() -> None:
-    public = re.compile(r"happysim(\.faults|\.networks|\.objects|\.protocols\.\w+)?")
+    public = re.compile(
+        r"happysim(\.faults|\.networks|\.objects|\.specifications|\.protocols\.\w+)?"
+    )
     for file in EXAMPLES.rglob("*.py"):
         text = file.read_text()
         for module in re.findall(

@@ -1,0 +1,49 @@
+"""Prisoners visit a room with two switches, and one must learn that all have been there.
+
+After Prisoners in tlaplus/Examples, by Leslie Lamport. A visitor must flip exactly one switch. One
+switch carries signals to the prisoner who counts. Each of the others signals twice, because that
+switch may be up from the start.
+"""
+
+from itertools import product
+
+from happysim import Node, World, action, always, eventually
+
+OTHERS = range(3)
+
+
+class Room(Node):
+    signal: bool
+    spare: bool
+    signalled: list[int] = [0] * len(OTHERS)
+    count: int = 0
+
+    @action(over=OTHERS)
+    def visit(self, host, prisoner):
+        if self.signal or self.signalled[prisoner] == 2:
+            self.spare = not self.spare
+        else:
+            self.signal = True
+            self.signalled[prisoner] += 1
+
+    @action
+    def counter_visits(self, host):
+        if self.signal:
+            self.signal = False
+            self.count += 1
+        else:
+            self.spare = not self.spare
+
+
+def room():
+    return {str(each): World.of(Room("room", *each)) for each in product([False, True], repeat=2)}
+
+
+@eventually(room)
+def the_counter_announces(world):
+    return world["room"].count == 2 * len(OTHERS)
+
+
+@always(room)
+def the_announcement_is_right(world):
+    return not the_counter_announces(world) or all(world["room"].signalled)
