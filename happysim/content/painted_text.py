@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import unicodedata
 from collections.abc import Sequence
+from itertools import accumulate
 
 # The one place that knows of colours: ANSI "select graphic rendition" parameters.
 _STYLES = {"title": "1", "dim": "2", "fault": "33", "late": "35", "note": "36", "wrong": "1;31"}
+# Where a line is broken, by preference.
+_BREAKS = ("; ", ", ", " ")
 
 Span = tuple[str, str]  # a text and its style ("": none)
 
@@ -13,24 +17,51 @@ Span = tuple[str, str]  # a text and its style ("": none)
 def painted(rows: Sequence[Sequence[Span]], width: int, *, color: bool, ascii: bool) -> str:
     """Rows as lines of at most `width` characters."""
     if ascii:
-        rows = [[(_in_ascii(text), style) for text, style in row] for row in rows]
+        rows = [[(in_ascii(text), style) for text, style in row] for row in rows]
     return "\n".join(_render(row, width, color, "..." if ascii else "…") for row in rows)
+
+
+def cells(text: str) -> int:
+    """Return the width of `text` in a terminal, where East Asian letters and emoji take two."""
+    if text.isascii():
+        return len(text)
+    return sum(1 + (unicodedata.east_asian_width(each) in "WF") for each in text)
 
 
 def clip(text: str, room: int, dots: str) -> str:
     """At most `room` characters of a text; an ellipsis stands for what was cut off."""
-    if len(text) <= room:
+    if cells(text) <= room:
         return text
-    return text[: max(room - len(dots), 0)] + dots[: max(room, 0)]
+    return text[: _fitting(text, room - len(dots))] + dots[: max(room, 0)]
 
 
-def _in_ascii(text: str) -> str:
+def wrapped(text: str, room: int, indent: int = 2) -> list[str]:
+    """Break `text` into lines that are at most `room` wide. All but the first are indented."""
+    lines: list[str] = []
+    margin = ""
+    while cells(text) > (left := max(room - len(margin), 1)):
+        most = max(_fitting(text, left), 1)
+        places = (text.rfind(each, 0, most + 1) + len(each) - 1 for each in _BREAKS)
+        least = (most // 3, most * 2 // 3, most // 3)
+        at = next((at for at, low in zip(places, least, strict=True) if at > low), most)
+        lines.append(margin + text[:at])
+        text, margin = text[at:].removeprefix(" "), " " * min(indent, room // 2)
+    return [*lines, margin + text] if text or not lines else lines
+
+
+def in_ascii(text: str) -> str:
+    """Return `text` with an escape sequence for each character outside of ASCII."""
     return text.encode("ascii", "backslashreplace").decode("ascii")
+
+
+def _fitting(text: str, room: int) -> int:
+    """Return how many characters of `text` fit into `room` cells."""
+    return sum(each <= room for each in accumulate(map(cells, text[: max(room, 0)])))
 
 
 def _render(row: Sequence[Span], width: int, color: bool, dots: str) -> str:
     """A row as a line of at most `width` characters, none of which moves the cursor."""
-    if sum(len(text) for text, _ in row) > width:
+    if sum(cells(text) for text, _ in row) > width:
         row = _cut(row, width, dots)
     return "".join(_paint(text, style if color else "") for text, style in row).rstrip()
 
@@ -39,8 +70,8 @@ def _cut(row: Sequence[Span], width: int, dots: str) -> list[Span]:
     kept: list[Span] = []
     left = max(width - len(dots), 0)
     for text, style in row:
-        kept.append((text[:left], style))
-        left -= len(kept[-1][0])
+        kept.append((text[: _fitting(text, left)], style))
+        left -= cells(text)
     return [*kept, (dots[:width], "")]
 
 

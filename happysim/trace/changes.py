@@ -6,13 +6,10 @@ faults left and the history are no part of a node, and not listed.
 
 from __future__ import annotations
 
-import re
 from collections import deque
-from collections.abc import Sequence
-from itertools import accumulate, takewhile, zip_longest
+from itertools import zip_longest
 from typing import NamedTuple
 
-from happysim.content.describe import describe
 from happysim.content.freeze import Frozen
 from happysim.content.plain_text import plain
 from happysim.content.snapshots.snapshot import differences
@@ -30,8 +27,6 @@ from happysim.worlds.world import World
 _Letter = tuple[str, str]
 # By receiver: of each message in flight, the steps that sent its copies, in order.
 _Sent = dict[str, dict[_Letter, deque[int]]]
-# What stands before an element of a list, a dict or a dataclass.
-_OPENERS = frozenset("[({,")
 
 
 class Change(NamedTuple):
@@ -72,10 +67,10 @@ def changes(before: World, after: World) -> tuple[Change, ...]:
         pairs = zip_longest(
             _texts(before, slot, after), _texts(after, slot, before), fillvalue=("unsynced", "[]")
         )
+        old, new = fields_of(before, slot), fields_of(after, slot)
         for (field, was), (_, now) in pairs:
-            if was != now and was.startswith("Adopted(") and now.startswith("Adopted("):
-                values = _value(before, slot, was), _value(after, slot, now)
-                found += [Change(name, *each) for each in differences(field, *values)]
+            if was != now and _is_adopted(old.get(field)) and _is_adopted(new.get(field)):
+                found += [Change(name, *e) for e in differences(field, old[field], new[field])]
             # Whether a script awaits an answer, its calls and answers say already.
             elif was != now and not (field == "waiting" and _is_script(before, slot)):
                 found.append(Change(name, field, was, now))
@@ -97,11 +92,17 @@ def _texts(world: World, slot: int, other: World) -> list[tuple[str, str]]:
     return own
 
 
-def _value(world: World, slot: int, text: str) -> Frozen:
-    """The value of the field of a node that has this text."""
+def fields_of(world: World, slot: int) -> dict[str, Frozen]:
+    """Return the frozen fields of the process in `slot`, by name. A script has none."""
+    process = world.tables.processes[slot]
+    if not isinstance(process, NodeProcess):
+        return {}
     state = world.tables.states[slot].values[world.state_number(slot)]
-    fields: tuple[Frozen, ...] = state.fields
-    return next(each for each in fields if describe(each) == text)
+    return dict(zip(process.at(state).kind.happysim_fields, state.fields, strict=True))
+
+
+def _is_adopted(value: Frozen) -> bool:
+    return type(value) is tuple and hasattr(value[0], "happysim_parts")
 
 
 def _is_script(world: World, slot: int) -> bool:
@@ -225,48 +226,6 @@ def raised(run: Run) -> str | None:
     if found is not None and isinstance(found[2], Move):
         return found[2].raised and found[2].raised.reason
     raise ScenarioError(f"the last step of this run is not enabled in its last state: {last}")
-
-
-def replaced(before: str, after: str, becomes: str = "->", dots: str = "...") -> str:
-    """Two texts of one value as the part that differs: `+ 3`, `- 3`, or `...2... -> ...3...`.
-
-    The part is made of whole names, numbers and quoted texts.
-    """
-    was, now = _tokens(before), _tokens(after)
-    head = _common(was, now)
-    tail = _common(was[head:][::-1], now[head:][::-1])
-    for sign, longer, shorter in (("+", now, was), ("-", was, now)):
-        if head + tail == len(shorter) and (part := _inserted(longer, head, len(longer) - tail)):
-            return f"{sign} {''.join(part).strip(', ')}"
-    # Back to where the element begins, so that `'n2': 1` is not cut down to `1`.
-    while head and was[head - 1] not in _OPENERS:
-        head -= 1
-    left, right = dots if head else "", dots if tail else ""
-    parts = ("".join(text[head : len(text) - tail]).strip() for text in (was, now))
-    return f" {becomes} ".join(f"{left}{part}{right}" for part in parts)
-
-
-def _inserted(tokens: list[str], start: int, stop: int) -> list[str]:
-    """Return `tokens[start:stop]`, or an equivalent span further left, whose brackets match."""
-    while True:
-        part = tokens[start:stop]
-        depths = [0, *accumulate((each in "[({") - (each in "])}") for each in part)]
-        # A class name belongs to the bracket after it.
-        is_cut = start > 0 and part[:1] == ["("] and tokens[start - 1].isidentifier()
-        if min(depths) == depths[-1] == 0 and not is_cut:
-            return part
-        if start == 0 or tokens[start - 1] != tokens[stop - 1]:
-            return []
-        start, stop = start - 1, stop - 1
-
-
-def _tokens(text: str) -> list[str]:
-    return re.findall(r"'(?:[^'\\]|\\.)*'|\w+|.", text, re.DOTALL)
-
-
-def _common(one: Sequence[str], other: Sequence[str]) -> int:
-    same = takewhile(lambda pair: pair[0] == pair[1], zip(one, other, strict=False))
-    return sum(1 for _ in same)
 
 
 def table(run: Run) -> str:

@@ -30,8 +30,11 @@ class LetterLines(dict[tuple[int, int], str]):
         self.envelopes, self.names, self.target = envelopes, names, target
 
     def __missing__(self, waiting: tuple[int, int]) -> str:
+        line = self[waiting] = f"in flight: {self.text(waiting)}"
+        return line
+
+    def text(self, waiting: tuple[int, int]) -> str:
+        """Return the route and the text of a message."""
         envelope: Envelope = self.envelopes.values[waiting[0]]
         times = f" ({waiting[1]} times)" if waiting[1] > 1 else ""
-        route = f"{self.names[envelope.source]} -> {self.target}"
-        line = self[waiting] = f"in flight: {route} {envelope.text}{times}"
-        return line
+        return f"{self.names[envelope.source]} -> {self.target} {envelope.text}{times}"

@@ -104,7 +104,7 @@ class CausalTables(Tables):
                 return number
         return super().message_named(source, slot, text, inbox)
 
-    def network_lines(self, cells: Sequence[Cell]) -> Iterator[str]:
+    def network_facts(self, cells: Sequence[Cell]) -> Iterator[tuple[str, str]]:
         """Yield the clocks of the processes and of the messages in flight."""
         for slot, (name, cell) in enumerate(zip(self.names, cells, strict=True)):
             if clock := self.states[slot].values[cell.state].clock:
@@ -114,12 +114,12 @@ class CausalTables(Tables):
                     if count
                 )
                 past = f"{self._sends_text(clock.sent)}; received {received or 'none'}"
-                yield f"causal past of {name}: {past}"
+                yield f"causal past of {name}", past
             for number in self.network.heads(cell.inbox):
                 envelope: Any = self.envelopes.values[number]
                 link = f"{self.names[envelope.source]} -> {name}"
                 past = self._sends_text(envelope.stamp.sent)
-                yield f"causal past of message {envelope.stamp.number} of {link}: {past}"
+                yield f"causal past of message {envelope.stamp.number} of {link}", past
 
     def _sends_text(self, sent: tuple[int, ...]) -> str:
         links = (f"{source} -> {target}" for source in self.names for target in self.names)

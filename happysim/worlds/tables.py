@@ -257,8 +257,8 @@ class Tables(LocalSteps):
 
     # -- as text ---------------------------------------------------------------------------------
 
-    def network_lines(self, cells: Sequence[Cell]) -> Iterable[str]:
-        """Return the state of the network, other than its messages, as lines of a world."""
+    def network_facts(self, cells: Sequence[Cell]) -> Iterable[tuple[str, str]]:
+        """Return the state of the network, other than its messages, as labels and texts."""
         return ()
 
     def state_text(self, slot: int, state: int) -> tuple[tuple[str, str], ...]:

@@ -2,11 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
 from happysim.model.choice import BUDGETS, NAMED_BUDGETS
 from happysim.worlds.rows import Cell, Ledger
 from happysim.worlds.tables import Tables
+
+IN_FLIGHT, FAULTS_LEFT = "in flight", "faults left"
+
+
+class Fact(NamedTuple):
+    """One line of a state. Without a `node`, it is about the network or the faults."""
+
+    node: str | None
+    name: str
+    value: str
+
+    def __str__(self) -> str:
+        if self.node is None:
+            return f"{self.name}: {self.value}"
+        return f"{self.node}.{self.name} = {self.value}"
 
 
 def lines_of(tables: Tables, cell_numbers: Sequence[int], ledger_number: int) -> list[str]:
@@ -20,12 +36,27 @@ def lines_of(tables: Tables, cell_numbers: Sequence[int], ledger_number: int) ->
             found.append(f"{name}.{field} = {text}")
     for slot, cell in enumerate(cells):
         found += map(tables.letter_lines[slot].__getitem__, tables.network.waiting(cell.inbox))
-    found += tables.network_lines(cells)
+    found += (f"{label}: {text}" for label, text in tables.network_facts(cells))
     ledger: Ledger = tables.fault_budgets.values[ledger_number]
     found.append(f"faults left: {_budgets_text(tables.faults.budgets, ledger.budgets)}")
     if ledger.cut:
         found.append(f"partition: {tables.fault_budgets.cut_text(ledger.cut)}")
     return found
+
+
+def facts_of(tables: Tables, cell_numbers: Sequence[int], ledger_number: int) -> Iterator[Fact]:
+    """Yield the parts of each line of `lines_of`, which is faster because it caches whole lines."""
+    cells = [each.values[at] for each, at in zip(tables.cells, cell_numbers, strict=True)]
+    for slot, name in enumerate(tables.names):
+        yield from (Fact(name, *each) for each in tables.state_text(slot, cells[slot].state))
+    for letters, cell in zip(tables.letter_lines, cells, strict=True):
+        waiting = tables.network.waiting(cell.inbox)
+        yield from (Fact(None, IN_FLIGHT, letters.text(each)) for each in waiting)
+    yield from (Fact(None, *each) for each in tables.network_facts(cells))
+    ledger: Ledger = tables.fault_budgets.values[ledger_number]
+    yield Fact(None, FAULTS_LEFT, _budgets_text(tables.faults.budgets, ledger.budgets))
+    if ledger.cut:
+        yield Fact(None, "partition", tables.fault_budgets.cut_text(ledger.cut))
 
 
 def _budgets_text(declared: Sequence[float], left: Sequence[float]) -> str:

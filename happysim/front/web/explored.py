@@ -33,6 +33,7 @@ from happysim.trace.file.storage import save
 from happysim.trace.render.captions import captions
 from happysim.worlds.rows import Move, is_ignored
 from happysim.worlds.world import World
+from happysim.worlds.world_lines import IN_FLIGHT, facts_of
 
 
 class ExploreError(HappysimError):
@@ -246,6 +247,6 @@ def _first_said(prop: Property, run: Run) -> _Finding | None:
 
 def _sent(before: World, after: World) -> list[str]:
     """The messages in flight after a step that were not before it, with how many of each."""
-    known, mark = set(before.lines()), "in flight: "
-    lines = (line for line in after.lines() if line.startswith(mark) and line not in known)
-    return [line.removeprefix(mark) for line in lines]
+    was, now = (facts_of(each.tables, each.cells, each.ledger) for each in (before, after))
+    known = set(was)
+    return [e.value for e in now if e.node is None and e.name == IN_FLIGHT and e not in known]

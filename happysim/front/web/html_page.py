@@ -13,14 +13,17 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from happysim.content.edits import How
 from happysim.content.plain_text import plain
 from happysim.front.options import UsageError
 from happysim.model.choice import Choice
 from happysim.search.schedule import Run
 from happysim.trace.changes import raised, sent_at
 from happysim.trace.render.captions import captions, states_of
+from happysim.trace.render.field_edits import field_edits
 from happysim.trace.render.program_captions import columns_of
 from happysim.worlds.world import World
+from happysim.worlds.world_lines import FAULTS_LEFT, facts_of
 
 WEB = Path(__file__).parent
 # Where a page takes its data, as a text in JavaScript that stands for them until then; and what
@@ -88,6 +91,8 @@ def page_data(run: Run, title: str, ending: str) -> dict[str, Any]:
             "choice": str(run.schedule[step.number - 1]),
             "chose": _chose(step.choice),
             "notes": ", ".join(step.notes),
+            "details": [plain(text) for text, _ in step.details],
+            "edits": _edits(run, step.number),
             "states": step.states,
         }
         for step, sent in zip(captions(run, columns, "→", "…"), sent_at(run), strict=True)
@@ -118,22 +123,31 @@ def lasso_data(run: Run) -> dict[str, int] | None:
 
 def _lines(world: World) -> Iterator[tuple[str, _Cell]]:
     """Yield each line of `world` with its cell. The remaining fault budgets get their names."""
-    tables, lines = world.tables, iter(world.lines())
     # Several programs are one node, which keeps the tasks of each in a field of its own.
     programs = {
         (node.name, f"{prefix}_tasks"): (name, "tasks")
         for node in world.own_nodes()
         for name, prefix in node.happysim_members.items()
     }
-    for slot, name in enumerate(tables.names):
-        for field, text in tables.state_text(slot, world.state_number(slot)):
-            yield next(lines), (*programs.get((name, field), (name, field)), plain(text))
-    for line in lines:
-        label, _, text = line.partition(": ")
-        if label == "faults left":
-            left = [f"{name} {budget}" for name, budget in world.faults_left.items() if budget]
-            text = ", ".join(left) or "none"
-        yield f"{label}: {text}", (None, label, plain(text))
+    for fact in facts_of(world.tables, world.cells, world.ledger):
+        node, name, value = fact
+        if node is not None:
+            node, name = programs.get((node, name), (node, name))
+        elif name == FAULTS_LEFT:
+            left = [f"{kind} {budget}" for kind, budget in world.faults_left.items() if budget]
+            value = ", ".join(left) or "none"
+        yield str(fact._replace(value=value)), (node, name, plain(value))
+
+
+def _edits(run: Run, number: int) -> list[_Cell]:
+    """Return the changes of step `number` that concern only a part of a field."""
+    if number == len(run.worlds):
+        return []
+    return [
+        (node, field, plain(edit.text("→", "…")))
+        for node, field, edit in field_edits(*run.worlds[number - 1 : number + 1])
+        if edit.path != field or edit.how is not How.REPLACED
+    ]
 
 
 def _classes(world: World) -> list[tuple[str, str]]:

@@ -54,6 +54,7 @@ function listSteps(run, lasso, choose) {
     const row = make("div", { class: "row" }, make("span", { class: "number" }, number), event);
     if (step.chose) row.append(make("span", { class: "chose" }, `  ${step.chose}`));
     if (step.notes) row.append(make("span", { class: "dim" }, `  ${step.notes}`));
+    for (const text of step.details ?? []) row.append(make("span", { class: "dim" }, `\n  ${text}`));
     if (run.wrong.includes(number)) row.classList.add("wrong");
     else if (step.fault) row.classList.add("fault");
     if (number > run.steps.length - (lasso?.cycle ?? 0)) row.classList.add("repeats");

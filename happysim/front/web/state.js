@@ -32,26 +32,17 @@ function valuesOf(run, world) {
   return (node, field) => values.get(`${node} ${field}`);
 }
 
-// Returns `text` with the part that differs from `other` marked, in whole words.
-function withDifference(text, other) {
-  const [now, was] = [text, other].map((each) => each.match(/\w+|./gsu) ?? []);
-  const most = Math.min(now.length, was.length);
-  let head = 0, tail = 0;
-  while (head < most && now[head] === was[head]) head++;
-  while (head + tail < most && now.at(-1 - tail) === was.at(-1 - tail)) tail++;
-  const part = (from, to) => now.slice(from, to).join(""), end = now.length - tail;
-  return [part(0, head), make("mark", {}, part(head, end)), part(end)];
-}
-
-function valueCell(now, was) {
+// Returns the cell of a value. Below a changed one are its `edits`, or else the whole old value.
+function valueCell(now, was, edits) {
   if (now === was) return make("td", {}, now ?? "");
-  const cell = make("td", { class: "changed" }, make("div", { class: "new" }, ...withDifference(now ?? "", was ?? "")));
-  if (was !== undefined) cell.append(make("div", { class: "was" }, was));
+  const cell = make("td", { class: "changed" }, make("div", { class: "new" }, now ?? ""));
+  if (edits.length) cell.append(...edits.map((text) => make("div", { class: "edit" }, text)));
+  else if (was !== undefined) cell.append(make("div", { class: "was" }, was));
   return cell;
 }
 
 // Returns the tables of a group: several if its nodes do not fit side by side in `width` pixels.
-function tablesOf(group, now, was, width) {
+function tablesOf(group, cellOf, width) {
   const pixels = (characters) => characters * LETTER + PADDING;
   const first = pixels(Math.max(group.name.length, ...[...group.fields.keys()].map((each) => each.length)));
   const fit = Math.max(1, Math.floor((width - first) / pixels(Math.min(group.longest, WIDEST))));
@@ -63,7 +54,7 @@ function tablesOf(group, now, was, width) {
     const head = make("tr", {}, make("td", {}, group.name), ...nodes.map((node) => make("th", { scope: "col" }, node)));
     const rows = fields.map(([field, changes]) => make(
       "tr", { class: changes ? "" : "constant" }, make("th", { scope: "row" }, field),
-      ...nodes.map((node) => valueCell(now(node, field), was(node, field))),
+      ...nodes.map((node) => cellOf(node, field)),
     ));
     const style = [...group.fields.values()].includes(true) ? "" : "constant";
     const table = make("table", { class: style }, make("thead", {}, head), make("tbody", {}, ...rows));
@@ -104,7 +95,10 @@ function showState(run, number) {
     : raised ? `State before step ${number}, which raised an exception` : `State after step ${number}`;
   byId("step").textContent = step ? `${number}: ${step.choice}` : "";
   const [now, was] = [world, before].map((each) => valuesOf(run, each));
-  const tables = groupsOf(run).flatMap((group) => tablesOf(group, now, was, parent.clientWidth));
+  const editsOf = (node, field) =>
+    (step?.edits ?? []).filter((each) => each[0] === node && each[1] === field).map((each) => each[2]);
+  const cellOf = (node, field) => valueCell(now(node, field), was(node, field), editsOf(node, field));
+  const tables = groupsOf(run).flatMap((group) => tablesOf(group, cellOf, parent.clientWidth));
   fill(parent, [...tables, networkTable(run, world, before)]);
   const changed = parent.querySelectorAll("td.changed");
   for (const cell of changed.length ? [changed[changed.length - 1], changed[0]] : [])

@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-import ast
-from collections.abc import Container, Iterable, Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from dataclasses import dataclass
 
+from happysim.content.painted_text import Span, cells
 from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import Run
 from happysim.sim.runtime.event_queue import NS
-from happysim.trace.changes import Change, changes, replaced, sent_at, set_anew
+from happysim.trace.changes import sent_at, set_anew
+from happysim.trace.render.field_edits import field_edits, timers_of
 from happysim.trace.render.program_captions import down_programs, program_step
 from happysim.trace.render.values_read import changes_read
-from happysim.worlds.rows import DISK, STATUS, SYNCED
 from happysim.worlds.world import World
 
-# A change longer than this is shown by what was added, taken out or replaced.
-_NOTE_MAX = 40
 # These happen to a message and not to its receiver.
 STRAY = (Kind.DROP, Kind.DUPLICATE)
 # How a node is: up, on the smaller side of a partition, or down.
@@ -32,17 +30,22 @@ class Caption:
     event: str  # what happened, without the processes that the arrow connects
     suffix: str  # what follows it and must not be cut off
     notes: tuple[str, ...]  # what changed
-    brief: tuple[str, ...]  # the same without the values before
     before: tuple[int, ...]  # the state of each column
     states: tuple[int, ...]  # and after the step
     late: bool
-    wraps: bool = False  # whether a long event goes on in further rows
+    details: tuple[Span, ...] = ()  # lines below it, each with its style
+    is_whole: bool = False  # whether its event must not be cut off, however long it is
+    folded: int = 0  # how many steps before `number` it also stands for
 
     @property
-    def lengths(self) -> tuple[int, int, int]:
-        """Of the event, and of the notes, whole and brief (0: there are none)."""
-        notes, brief = ", ".join(self.notes), ", ".join(self.brief)
-        return len(self.event) + len(self.suffix), len(notes), len(brief)
+    def label(self) -> str:
+        """Its number, or the range of numbers that it stands for."""
+        return f"{self.number - self.folded}-{self.number}" if self.folded else str(self.number)
+
+    @property
+    def lengths(self) -> tuple[int, int]:
+        """The widths of the event and of the notes."""
+        return cells(self.event + self.suffix), cells(", ".join(self.notes))
 
 
 def captions(
@@ -75,25 +78,19 @@ def captions(
             values = read.get(number, ())
             notes = [e if name == step.drawn.node else f"{name}: {e}" for name, e in values]
             notes += step.notes
-            texts = time + whose + step.event, "", tuple(notes), tuple(notes)
+            texts = time + whose + step.event, "", tuple(notes)
             shown_as = step.drawn if is_apart else choice
-            yield Caption(number, shown_as, *texts, *states, False, step.is_request)
+            yield Caption(number, shown_as, *texts, *states, False, is_whole=True)
             continue
         drawn = f", choosing {choice.choosing}" if choice.choosing else ""
         drawn += f", reading {choice.reading}" if choice.reading else ""
         drawn += f", crashing {choice.crashing}" if choice.crashing else ""
-        found = changes(before, after) if after is not None else ()
-        sets_timers = choice.at is not None and after is not None and not choice.crashing
-        # Without time it does not matter when a timer was set.
-        timers = set_anew(before, choice) if sets_timers else ()
-        anew = [f"{timer} reset" for timer in timers]
         yield Caption(
             number,
             choice,
             _event(choice),
             f"{drawn}, sent at {sent}" if late else drawn,
-            (*_notes(choice, found, becomes, dots), *anew),
-            (*_notes(choice, found, becomes, dots, brief=True), *anew),
+            () if after is None else (*_notes(choice, before, after, becomes, dots),),
             states_of(before, columns),
             states_of(after or before, columns),
             late,
@@ -115,20 +112,17 @@ def states_of(world: World, columns: Sequence[str]) -> tuple[int, ...]:
     return tuple(DOWN if each in down else CUT if each in cut else UP for each in columns)
 
 
-def _notes(
-    choice: Choice, found: Iterable[Change], becomes: str, dots: str, *, brief: bool = False
-) -> Iterator[str]:
-    """The changes in short, without what the row's mark and event say already."""
-    for node, field, before, after in found:
-        if field == "timers":
-            yield from _timer_notes(choice, _listed(before), _listed(after))
-        elif field not in (STATUS, SYNCED, DISK, "answers", "unsynced"):
-            name = field if node == choice.node else f"{node}.{field}"
-            whole = f"{name}: {before} {becomes} {after}"
-            if len(whole) > _NOTE_MAX:
-                yield f"{name}: {replaced(before, after, becomes, dots)}"
-            else:
-                yield f"{name} {becomes} {after}" if brief else whole
+def _notes(choice: Choice, before: World, after: World, becomes: str, dots: str) -> Iterator[str]:
+    """Yield the changes of a step, without those that its mark and its event imply."""
+    found = [*field_edits(before, after)]
+    for slot, name in enumerate(before.tables.names):
+        prefix = "" if name == choice.node else f"{name}."
+        yield from (prefix + edit.text(becomes, dots) for node, _, edit in found if node == name)
+        if before.tables is not after.tables or before.cells[slot] != after.cells[slot]:
+            yield from _timer_notes(choice, timers_of(before, name), timers_of(after, name))
+    # Without time it does not matter when a timer was set.
+    if choice.at is not None and not choice.crashing:
+        yield from (f"{timer} reset" for timer in set_anew(before, choice))
 
 
 def _timer_notes(choice: Choice, before: list[str], after: list[str]) -> Iterator[str]:
@@ -137,9 +131,3 @@ def _timer_notes(choice: Choice, before: list[str], after: list[str]) -> Iterato
         fired = choice.what if choice.kind is Kind.FIRE else None
         gone = [timer for timer in before if timer not in after and timer != fired]
         yield from (f"{timer} cancelled" for timer in gone)
-
-
-def _listed(text: str) -> list[str]:
-    """The timers of a node, from their text."""
-    timers: list[str] = ast.literal_eval(text)
-    return timers

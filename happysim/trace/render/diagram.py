@@ -23,10 +23,10 @@ delay and reordering show.
 from __future__ import annotations
 
 import shutil
-import textwrap
 from collections.abc import Container, Mapping, Sequence
+from dataclasses import replace
 
-from happysim.content.painted_text import Span, clip, painted
+from happysim.content.painted_text import Span, cells, clip, in_ascii, painted, wrapped
 from happysim.model.choice import Kind
 from happysim.search.schedule import Run
 from happysim.trace.changes import raised
@@ -38,7 +38,10 @@ from happysim.trace.render.participants import names_in, participants_of
 _WIDTH = 100
 # Distances between columns: what an arrow and its head need, what a reader needs, what looks good.
 _PITCH_MIN, _PITCH_TIGHT, _PITCH_ROOMY, _PITCH_MAX = 3, 6, 9, 14
-_TEXT_MIN, _EVENT_MIN = 28, 8
+# With less room beside the columns, texts stand below the row of their step.
+_TEXT_MIN = 28
+# The rows that one message, and the changes of one step, may take.
+_EVENT_ROWS_MAX, _NOTE_ROWS_MAX = 4, 12
 _SPLIT = (Kind.PARTITION, Kind.HEAL)
 
 
@@ -58,8 +61,7 @@ def diagram(  # noqa: PLR0913 - each is a keyword that a user sets alone
     Args:
         run: The run to draw. Processes that take no part in it are only listed below.
         title: A line above the diagram.
-        width: The longest line; by default the terminal's width, or 100. Captions that do not fit
-            end in an ellipsis. Requests to a server and the reason at the end are wrapped.
+        width: The longest line; by default the terminal's width, or 100. Longer texts are wrapped.
         color: Use ANSI colors.
         ascii: Use only ASCII characters.
         ending: What the last step did to the property: "broken", or "reached" for a witness.
@@ -84,10 +86,11 @@ class _Picture:
     ) -> None:
         self.run, self.width, self.glyphs, self.ending = run, width, glyphs, ending
         self.columns, self.absent, self.nodes = participants_of(run)
-        self.captions = tuple(captions(run, self.columns, glyphs.becomes, glyphs.dots, shown))
+        found = captions(run, self.columns, glyphs.becomes, glyphs.dots, shown)
+        self.captions = tuple(map(_ascii_caption, found) if glyphs is ASCII else found)
         self.lengths = sorted(each.lengths for each in self.captions)
         self.last = len(run.schedule)
-        self.digits = len(str(self.last))
+        self.digits = max([len(str(self.last)), *(len(each.label) for each in self.captions)])
         self.error = raised(run)
         self._place_columns()
 
@@ -101,10 +104,10 @@ class _Picture:
         self._place(max(pitches, key=self._quality))
 
     def _quality(self, pitch: int) -> tuple[bool, int, int]:
-        """How good a distance of columns is: one row a step, no text cut short, long arrows."""
+        """How good a distance of columns is: one row a step, no text wrapped, long arrows."""
         self._place(pitch)
-        one_row = all(self._fits(event, notes, self.note) for event, notes, _ in self.lengths)
-        whole = sum(max(event, brief + 2) <= self.room for event, _, brief in self.lengths)
+        one_row = all(self._fits(event, notes, self.note) for event, notes in self.lengths)
+        whole = sum(max(event, notes + 2) <= self.room for event, notes in self.lengths)
         return one_row, whole, pitch
 
     def _place(self, pitch: int) -> None:
@@ -114,11 +117,11 @@ class _Picture:
         self.text = self.at[-1] + 4
         self.room = self.width - self.text
         # The notes begin where the most steps keep one row.
-        places = sorted({event + 2 for event, _, _ in self.lengths}) or [2]
+        places = sorted({event + 2 for event, _ in self.lengths}) or [2]
         self.note = max(places, key=self._rows_kept)
 
     def _rows_kept(self, place: int) -> int:
-        return sum(self._fits(event, notes, place) for event, notes, _ in self.lengths)
+        return sum(self._fits(event, notes, place) for event, notes in self.lengths)
 
     def _fits(self, event: int, notes: int, place: int) -> bool:
         """True where an event and notes of these lengths share a row, with the notes at `place`."""
@@ -135,13 +138,12 @@ class _Picture:
         rows.append([(gutter, "dim"), (lines, "")])
         rows += self._rows_below(below.get(0, ()), states)
         if title:
-            rows = [[(title, "title")], [], *rows]
+            rows = [*self._paragraph(title, "title"), [], *rows]
         number, cycle_from = 0, None
         for caption in self.captions:
-            if caption.number > number + 1:
-                left_out = f"{self.glyphs.dots} {caption.number - number - 1:,} steps"
-                lines = self._bare(self.glyphs.line, caption.before).ljust(self.text)
-                rows.append([(lines + left_out, "dim")])
+            if skipped := caption.number - caption.folded - number - 1:
+                left_out = f"{self.glyphs.dots} {skipped:,} steps"
+                rows += self._beside([(left_out, "dim")], caption.before, indent=0)
             if cycle_from is None and caption.number > self.last - (self.run.cycle or 0):
                 cycle_from = len(rows)
             rows += self._rows_of(caption)
@@ -151,26 +153,36 @@ class _Picture:
         if cycle_from is not None:
             self._draw_cycle(rows[cycle_from:])
         if self.absent:
-            rows.append([(f"  Not involved in this run: {', '.join(self.absent)}", "dim")])
+            rows += self._paragraph(f"  Not involved in this run: {', '.join(self.absent)}", "dim")
         return rows + self._conclusion()
 
     def _rows_below(self, lines: Sequence[str], states: Sequence[int]) -> list[list[Span]]:
         """Return rows for `lines` beside the columns. They are wrapped, so nothing is cut off."""
-        if not lines:
-            return []
-        margin = self._bare(self.glyphs.line, states).ljust(self.text + 2)
-        if self.room - 2 < _EVENT_MIN:
-            margin = "  "
-        room = max(self.width - len(margin), 1)
-        text = "\n".join(lines).expandtabs()
-        if self.glyphs is ASCII:
-            text = text.encode("ascii", "backslashreplace").decode()
-        parts = [
-            line[at : at + room]
-            for line in text.split("\n")
-            for at in range(0, len(line) or 1, room)
+        texts = "\n".join(lines).expandtabs().split("\n") if lines else ()
+        return self._beside([(each, "") for each in texts], states)
+
+    def _beside(
+        self, texts: Sequence[Span], states: Sequence[int], indent: int = 2
+    ) -> list[list[Span]]:
+        """Return rows in which nothing happens, with the wrapped `texts` beside the columns."""
+        margin = self._margin(states) + " " * indent
+        return [
+            [(margin, ""), (line, style)]
+            for text, style in texts
+            for line in self._wrapped(text, self.width - len(margin))
         ]
-        return [[(margin, ""), (part, "")] for part in parts]
+
+    def _margin(self, states: Sequence[int]) -> str:
+        if self.room < _TEXT_MIN:
+            return " " * (self.digits + 3)
+        return self._bare(self.glyphs.line, states).ljust(self.text)
+
+    def _paragraph(self, text: str, style: str, indent: int = 4) -> list[list[Span]]:
+        return [[(line, style)] for line in self._wrapped(text, self.width, indent)]
+
+    def _wrapped(self, text: str, room: int, indent: int = 4) -> list[str]:
+        indent += len(text) - len(text.lstrip(" "))
+        return wrapped(in_ascii(text) if self.glyphs is ASCII else text, room, indent)
 
     def _draw_cycle(self, rows: list[list[Span]]) -> None:
         """A bar at the left of some rows, from the last back to the first."""
@@ -191,10 +203,10 @@ class _Picture:
 
     def _bare(self, glyphs: str, states: Sequence[int]) -> str:
         """A row in which nothing happens."""
-        cells = [" "] * (self.at[-1] + 1)
+        marks = [" "] * (self.at[-1] + 1)
         for at, state in zip(self.at, states, strict=True):
-            cells[at] = glyphs[state]
-        return "".join(cells)
+            marks[at] = glyphs[state]
+        return "".join(marks)
 
     def _rows_of(self, caption: Caption) -> list[list[Span]]:
         kind = caption.choice.kind
@@ -202,62 +214,66 @@ class _Picture:
         ends_here = caption.number == self.last and not self.run.cycle
         if ends_here and (self.run.wrong is not None or self.error):
             style, flag = self._end_style, self.glyphs.flags[self._is_bad]
-        gutter = f"{flag} {caption.number:>{self.digits}} "
-        first, *more = self._event_parts(caption)
-        row: list[Span] = [
-            (gutter, style or "dim"),
-            (self._drawn(caption)[len(gutter) :].ljust(self.text - len(gutter)), style),
-            (first, style),
-            (caption.suffix, "late" if caption.late and not style else style),
-        ]
-        event, notes, _ = caption.lengths
-        lines = self._bare(self.glyphs.line, caption.states).ljust(self.text)
-        rows = [row, *([(lines, ""), (part, style)] for part in more)]
-        if not notes:
-            return rows
-        if self._fits(event, notes, self.note):
-            return [[*row, (" " * (self.note - event), ""), (", ".join(caption.notes), "note")]]
-        place = self.note if self.note + notes <= self.room else 2
-        text = self._fit_notes(caption, self.room - place)
-        return [*rows, [(lines + " " * place, ""), (text, "note")]]
+        gutter = f"{flag} {caption.label:>{self.digits}} "
+        drawn = self._drawn(caption)[len(gutter) :]
+        row: list[Span] = [(gutter, style or "dim"), (drawn.ljust(self.text - len(gutter)), style)]
+        margin = self._margin(caption.states)
+        lines = self._event_lines(caption, style, self.width - len(margin))
+        event, notes = caption.lengths
+        if notes and self._fits(event, notes, self.note) and self.room >= _TEXT_MIN:
+            lines[0] += [(" " * (self.note - event), ""), (", ".join(caption.notes), "note")]
+        elif notes:
+            place = self.note if self.note + notes <= self.room else 2
+            texts = self._note_lines(caption.notes, self.width - len(margin) - place)
+            lines += [[(" " * place, ""), (each, "note")] for each in texts]
+        first = [*row, *lines.pop(0)] if self.room >= _TEXT_MIN else [row[0], (drawn, style)]
+        rows = [first, *([(margin, ""), *each] for each in lines)]
+        return rows + self._beside(caption.details, caption.states)
 
-    def _event_parts(self, caption: Caption) -> list[str]:
-        if caption.wraps and self.room >= _TEXT_MIN:
-            indent = " " * 4
-            return textwrap.wrap(
-                caption.event, self.room, subsequent_indent=indent, break_on_hyphens=False
-            )
-        return [clip(caption.event, self._event_room(caption), self.glyphs.dots)]
+    def _event_lines(self, caption: Caption, style: str, room: int) -> list[list[Span]]:
+        event, choice = caption.event, caption.choice
+        if self.at[-1] >= self.width and choice.node:  # Its columns may be cut off.
+            route = f" {self.glyphs.becomes} ".join(filter(None, (choice.source, choice.node)))
+            event = f"{route}: {event}"
+        texts = self._wrapped(event, room)
+        if len(texts) > _EVENT_ROWS_MAX and not caption.is_whole:
+            rest = " ".join(each.strip() for each in texts[_EVENT_ROWS_MAX - 1 :])
+            texts[_EVENT_ROWS_MAX - 1 :] = [clip(f"    {rest}", room, self.glyphs.dots)]
+        lines: list[list[Span]] = [[(each, style)] for each in texts]
+        style = "late" if caption.late and not style else style
+        if cells(texts[-1] + caption.suffix) <= room:
+            lines[-1].append((caption.suffix, style))
+        elif caption.suffix:
+            texts = self._wrapped(f"    {caption.suffix.removeprefix(', ')}", room, indent=2)
+            lines += [[(each, style)] for each in texts]
+        return lines
 
-    def _event_room(self, caption: Caption) -> int:
-        """What a narrow page leaves to the event: first its end goes, then all that follows it."""
-        return max(self.room - len(caption.suffix), min(self.room, _EVENT_MIN))
-
-    def _fit_notes(self, caption: Caption, room: int) -> str:
-        """The notes whole, or brief, or as many of them as fit and how many more there are."""
-        whole, more = ", ".join(caption.notes), ""
-        if len(whole) <= room:
-            return whole
-        for kept in range(len(caption.brief), 0, -1):
-            rest = len(caption.brief) - kept
-            more = f" (+{rest} more)" if rest else ""
-            text = ", ".join(caption.brief[:kept]) + more
-            if len(text) <= room:
-                return text
-        return clip(caption.brief[0], room - len(more), self.glyphs.dots) + more
+    def _note_lines(self, notes: Sequence[str], room: int) -> list[str]:
+        """Return `notes` as lines. One is only broken if it does not fit into a line of its own."""
+        lines: list[str] = []
+        is_open = False
+        for at, note in enumerate(notes):
+            if is_open and cells(f"{lines[-1]}, {note}") <= room:
+                lines[-1] += f", {note}"
+            elif len(lines) >= _NOTE_ROWS_MAX:
+                return [*lines, f"(+{len(notes) - at} more)"]
+            else:
+                lines += self._wrapped(note, room)
+                is_open = cells(note) <= room
+        return lines
 
     def _drawn(self, caption: Caption) -> str:
         """The row of a step without its texts."""
         choice, glyphs = caption.choice, self.glyphs
-        cells = list(self._bare(glyphs.line, caption.states))
+        marks = list(self._bare(glyphs.line, caption.states))
         if choice.kind.is_timed:
             for name in names_in(choice):
                 if name in self.columns:
-                    cells[self.at[self.columns.index(name)]] = glyphs.marks[Kind.ACT]
-            return "".join(cells)
+                    marks[self.at[self.columns.index(name)]] = glyphs.marks[Kind.ACT]
+            return "".join(marks)
         if choice.kind in _SPLIT:
-            self._draw_split(cells, caption)
-            return "".join(cells)
+            self._draw_split(marks, caption)
+            return "".join(marks)
         target = self.columns.index(choice.node)
         source = self.columns.index(choice.source) if choice.source else target
         stroke = glyphs.late if caption.late else glyphs.message
@@ -266,20 +282,20 @@ class _Picture:
         left = target < source
         head = glyphs.lost if choice.kind is Kind.DROP else stroke.heads[left]
         if source != target:
-            self._draw_line(cells, (source, target), stroke.flat, stroke.cross, caption.states)
+            self._draw_line(marks, (source, target), stroke.flat, stroke.cross, caption.states)
             tails = stroke.tail_left if left else stroke.tail_right
-            cells[self.at[source]] = tails[caption.states[source]]
-            cells[self.at[target] + (1 if left else -1)] = head
+            marks[self.at[source]] = tails[caption.states[source]]
+            marks[self.at[target] + (1 if left else -1)] = head
         if choice.kind not in STRAY:
             fails = self.error is not None and caption.number == self.last
-            cells[self.at[target]] = glyphs.marks[
+            marks[self.at[target]] = glyphs.marks[
                 Kind.CRASH if fails or choice.crashing else choice.kind
             ]
         elif source == target:
-            cells[self.at[target]] = head
-        return "".join(cells)
+            marks[self.at[target]] = head
+        return "".join(marks)
 
-    def _draw_split(self, cells: list[str], caption: Caption) -> None:
+    def _draw_split(self, marks: list[str], caption: Caption) -> None:
         """A partition or a heal: a line across all nodes. It does not touch client scripts."""
         among = [index for index, name in enumerate(self.columns) if name in self.nodes]
         if not among:
@@ -287,16 +303,16 @@ class _Picture:
         parts = caption.choice.kind is Kind.PARTITION
         knots = self.glyphs.split if parts else self.glyphs.heal
         states = caption.states if parts else caption.before
-        scripts = [(at, cells[at]) for at in self.at if at not in [self.at[i] for i in among]]
-        self._draw_line(cells, (among[0], among[-1]), self.glyphs.gap, knots, states)
+        scripts = [(at, marks[at]) for at in self.at if at not in [self.at[i] for i in among]]
+        self._draw_line(marks, (among[0], among[-1]), self.glyphs.gap, knots, states)
         for index in among:
-            cells[self.at[index]] = knots[states[index]]
+            marks[self.at[index]] = knots[states[index]]
         for at, script in scripts:
-            cells[at] = script
+            marks[at] = script
 
     def _draw_line(
         self,
-        cells: list[str],
+        marks: list[str],
         ends: tuple[int, int],
         flat: str,
         cross: str,
@@ -305,9 +321,9 @@ class _Picture:
         """A horizontal line between two columns, across those in between."""
         low, high = min(ends), max(ends)
         for at in range(self.at[low] + 1, self.at[high]):
-            cells[at] = flat
+            marks[at] = flat
         for index in range(low + 1, high):
-            cells[self.at[index]] = cross[states[index]]
+            marks[self.at[index]] = cross[states[index]]
 
     @property
     def _is_bad(self) -> bool:
@@ -325,12 +341,13 @@ class _Picture:
         flag = self.glyphs.flags[self._is_bad]
         first, *others = reason.splitlines() or [""]
         lines = [f"{flag} {word}: {first}" if first else f"{flag} {word}"]
-        rows: list[list[Span]] = []
-        for line in [*lines, *(f"  {other}" for other in others)]:
-            parts = textwrap.wrap(line, max(self.width, 8), subsequent_indent="    ")
-            rows += [[(text, self._end_style)] for text in parts]
-        for line in cause_lines(self.run, self.error or self.run.wrong or ""):
-            indent = " " * (len(line) - len(line.lstrip()) + 6)
-            parts = textwrap.wrap(f"  {line}", max(self.width, 8), subsequent_indent=indent)
-            rows += [[(text, "")] for text in parts]
-        return rows
+        lines += [f"  {other}" for other in others]
+        rows = [row for line in lines for row in self._paragraph(line, self._end_style)]
+        causes = cause_lines(self.run, self.error or self.run.wrong or "")
+        return rows + [row for line in causes for row in self._paragraph(f"  {line}", "")]
+
+
+def _ascii_caption(caption: Caption) -> Caption:
+    """Escape the texts of `caption` before they are measured."""
+    event, suffix, *notes = map(in_ascii, (caption.event, caption.suffix, *caption.notes))
+    return replace(caption, event=event, suffix=suffix, notes=(*notes,))

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import zip_longest
 
 from happysim.model.choice import Choice
 from happysim.search.schedule import Run
 from happysim.worlds.world import World
-
-_IN_FLIGHT = "in flight: "
+from happysim.worlds.world_lines import IN_FLIGHT, facts_of
 
 
 @dataclass(frozen=True)
@@ -56,7 +54,7 @@ def parting(one: Run, other: Run) -> Parting | None:
 
 def differences(one: World, other: World) -> tuple[Difference, ...]:
     """What differs between two worlds, in order of their lines, whoever is in them."""
-    facts, others = _facts(one.lines()), _facts(other.lines())
+    facts, others = _facts(one), _facts(other)
     names = dict.fromkeys([*facts, *others])
     return tuple(
         Difference(name, facts.get(name), others.get(name))
@@ -65,12 +63,14 @@ def differences(one: World, other: World) -> tuple[Difference, ...]:
     )
 
 
-def _facts(lines: Sequence[str]) -> dict[str, str]:
-    """The lines of a world by what they are about; of a message in flight, by the message."""
+def _facts(world: World) -> dict[str, str]:
+    """Return the facts of `world` by their subject. That of a message in flight is the message."""
     found = {}
-    for line in lines:
-        name, separator, text = line.partition(" = ")
-        if line.startswith(_IN_FLIGHT) or not separator:
-            name, text = (line, "yes") if line.startswith(_IN_FLIGHT) else line.split(": ", 1)
-        found[name] = text
+    for fact in facts_of(world.tables, world.cells, world.ledger):
+        if fact.node is not None:
+            found[f"{fact.node}.{fact.name}"] = fact.value
+        elif fact.name == IN_FLIGHT:
+            found[str(fact)] = "yes"
+        else:
+            found[fact.name] = fact.value
     return found

@@ -41,10 +41,11 @@ from happysim.model.network import Delivery
 from happysim.search.schedule import Run, follow
 from happysim.spec.property import no_handler_raises
 from happysim.spec.scenario import scenario_of
-from happysim.trace.changes import Change, changes, raised, replaced, sent_at, table
+from happysim.trace.changes import Change, changes, raised, sent_at, table
 from happysim.trace.render.diagram import diagram
 from happysim.worlds.renumber import renumber
 from happysim.worlds.tables import Tables
+from happysim.worlds.world_lines import facts_of
 from properties.support.sizes import sized
 
 GOLDEN = Path(__file__).parent / "golden"
@@ -414,11 +415,25 @@ def test_no_line_is_wider_than_the_page(run: Run, width: int, ascii: bool) -> No
 
 @EXAMPLES
 @given(runs(), st.integers(24, 160))
-def test_every_choice_has_one_numbered_row_and_at_most_one_more(run: Run, width: int) -> None:
+def test_every_choice_has_one_numbered_row(run: Run, width: int) -> None:
     numbers = [number_of(line, run) for line in diagram(run, width=width).split("\n")]
     assert [each for each in numbers if each is not None] == list(range(len(run.schedule) + 1))
-    steps = numbers[numbers.index(0) : numbers.index(len(run.schedule))]
-    assert not any(one is two is None for one, two in pairwise(steps))
+
+
+@EXAMPLES
+@given(runs(), st.sampled_from([40, 60, 80, 120]))
+def test_a_narrow_page_loses_no_text(run: Run, width: int) -> None:
+    def words(width: int) -> list[str]:
+        return sorted(re.sub(r"\W", "", diagram(run, width=width)))
+
+    assert words(width) == words(1000)
+
+
+@EXAMPLES
+@given(runs())
+def test_the_facts_of_a_state_are_its_lines(run: Run) -> None:
+    world = run.world
+    assert [*map(str, facts_of(world.tables, world.cells, world.ledger))] == world.lines()
 
 
 @EXAMPLES
@@ -530,21 +545,6 @@ def test_changes_between_worlds_of_other_nodes_are_refused() -> None:
         changes(two_clients(), splitters())
 
 
-@pytest.mark.parametrize(
-    ("before", "after", "text"),
-    [
-        ("[]", "[Entry(term=1)]", "+ Entry(term=1)"),
-        ("['a', 'b']", "['a', 'b', 'c, d']", "+ 'c, d'"),
-        ("['a', 'b']", "['b']", "- 'a'"),
-        ("{'n1': 1, 'n2': 1}", "{'n1': 1, 'n2': 12}", "...'n2': 1... -> ...'n2': 12..."),
-        ("Vote(term=1, by='n1')", "Vote(term=2, by='n1')", "...term=1... -> ...term=2..."),
-        ("'one'", "'two'", "'one' -> 'two'"),
-    ],
-)
-def test_a_long_change_is_cut_down_to_what_differs(before: str, after: str, text: str) -> None:
-    assert replaced(before, after) == text
-
-
 GREETED = "deliver a -> b Hello(serial=1) choosing "
 FORGOT = ("crash a losing 1", "restart a", "fire a tick")
 
@@ -583,15 +583,3 @@ def test_messages_are_matched_to_the_step_that_sent_them(
 def test_what_a_run_raised_is_known_without_a_property() -> None:
     assert raised(lock_run()) is None
     assert str(raised(follow(splitters(), RAISING))).startswith("Asker.share on a raised Value")
-
-
-@pytest.mark.parametrize(
-    ("before", "after", "text"),
-    [
-        ("{('A',), ('D',)}", "{('A',), ('C',), ('D',)}", "+ ('C',)"),
-        ("[P(n=1), P(n=2), P(n=3)]", "[P(n=1), P(n=3)]", "- P(n=2)"),
-        ("[[1], [3]]", "[[2], [1], [3]]", "+ [2]"),
-    ],
-)
-def test_an_inserted_element_is_shown_whole(before: str, after: str, text: str) -> None:
-    assert replaced(before, after) == text
