@@ -73,14 +73,14 @@ ARROWS = {
 # Inside these layers, each module or sub-package imports only those in earlier rows.
 ORDERS = {
     "sandbox": [
-        "clock_log cpython determinism elf_imports ownership",
+        "clock_log cpython determinism elf_imports log_text ownership",
         "intercept",
         "debugger finalizers",
         "current_handler early_bindings hidden_state reachable_code refusal stacks virtual",
         "type_calls watchdog",
     ],
     "programs": [
-        "config errors frames packets pending",
+        "config errors frames output packets pending",
         "scheduler",
         "blame engine heap tasks",
         "clock misplaced",
@@ -90,6 +90,7 @@ ORDERS = {
         "net",
         "http_clients shims",
         "states",
+        "observing",
         "servers",
         "schedulers",
         "program",

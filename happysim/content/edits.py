@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 import enum
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Hashable, Iterable, Iterator, Sequence
@@ -40,14 +39,14 @@ class Edit(NamedTuple):
     """One change at a `path` such as `votes['n1'].term`.
 
     `before` and `after` are the texts of the values, or of the elements that were removed or added.
-    `index` is the position of those elements in a sequence, unless they are at its end.
+    `position` is the index of those elements in a sequence, unless they are at its end.
     """
 
     path: str
     before: str
     after: str
     how: How = How.REPLACED
-    index: int | None = None
+    position: int | None = None
 
     def text(self, becomes: str = "->", dots: str = "...") -> str:
         """Return the edit as `primary[2]: False -> True` or `log: + [3]`."""
@@ -57,7 +56,7 @@ class Edit(NamedTuple):
         if self.how is How.REPLACED:
             return f"{self.path}: {before} {becomes} {after}"
         elements = f"+ {after}" if self.how is How.ADDED else f"- {before}"
-        return f"{self.path}: {elements}{'' if self.index is None else f' at {self.index}'}"
+        return f"{self.path}: {elements}{'' if self.position is None else f' at {self.position}'}"
 
 
 def edits(path: str, before: Hashable, after: Hashable) -> list[Edit]:
@@ -88,7 +87,8 @@ def _inner_edits(path: str, before: Any, after: Any) -> list[Edit]:
     if hasattr(kind, "__thaw__"):
         is_long = len(text_of(before)) + len(text_of(after)) > 2 * _SHORT
         return _inner_edits(path, before[1], after[1]) if is_long else []
-    names = field_names(kind) if dataclasses.is_dataclass(kind) else getattr(kind, "_fields", ())
+    is_record = hasattr(kind, "__dataclass_fields__")
+    names = field_names(kind) if is_record else getattr(kind, "_fields", ())
     fields = zip(names, before[1:], after[1:], strict=False)
     return [each for name, was, now in fields for each in edits(f"{path}.{name}", was, now)]
 

@@ -42,7 +42,7 @@ def wrapped(text: str, room: int, indent: int = 2) -> list[str]:
     while cells(text) > (left := max(room - len(margin), 1)):
         most = max(_fitting(text, left), 1)
         places = (text.rfind(each, 0, most + 1) + len(each) - 1 for each in _BREAKS)
-        least = (most // 3, most * 2 // 3, most // 3)
+        least = (most // 3, most * 5 // 6, most // 3)
         at = next((at for at, low in zip(places, least, strict=True) if at > low), most)
         lines.append(margin + text[:at])
         text, margin = text[at:].removeprefix(" "), " " * min(indent, room // 2)

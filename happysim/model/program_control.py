@@ -8,6 +8,8 @@ from contextlib import AbstractContextManager
 from typing import Any, Protocol
 
 from happysim.errors import DeterminismError, HappysimError
+from happysim.model.choice import Choice
+from happysim.model.program_step import Observation, ProgramStep
 
 # One outcome of a step of programs: the text of its picks; the frozen fields after it, or what was
 # raised; its records for the history; and the seconds until the next step, if one follows.
@@ -85,3 +87,13 @@ class ProgramControl(Protocol):
 
     def close(self) -> None:
         """Discard the paused runs."""
+
+    def step_of(self, choice: Choice, node: Any, moved: Any, message: Any) -> ProgramStep:
+        """Describe `choice`, which is enabled.
+
+        `node` and `moved` are the views of its node before and after it, if there are any.
+        `message` is what it delivers to a program in a simulation.
+        """
+
+    def observing(self) -> AbstractContextManager[Observation]:
+        """Start to repeat a run on new instances, to learn what each task and thread does."""

@@ -54,17 +54,20 @@ class Packet(NamedTuple):
 
     def text(self, is_alone: bool) -> str:
         """What its arrival is called, where there is one program or more."""
-        end = self.end
-        port = f"port {end.port}" if isinstance(end.port, int) else end.port
-        what = _WORDS.get(self.kind) or _short(self.data, is_alone)
-        if self.kind == DATAGRAM and not self.host:
-            what = f"that port {end.number} is closed"
+        end, port = self.end, _port(self.end)
         if not is_alone:
-            what = f"connects to {port}" if self.kind == CONNECT else what
-            return f"{end.other.owner} -> {end.owner}: {what}"
+            return f"{end.other.owner} -> {end.owner}: {self.content()}"
         if self.kind == CONNECT:
             return f"a connection to {port} is there"
-        return f"{port if end.serves else f'a client of {port}'} hears {what}"
+        return f"{port if end.serves else f'a client of {port}'} hears {self.content(is_alone)}"
+
+    def content(self, is_alone: bool = False) -> str:
+        """Return what it carries, without its sender and its receiver."""
+        if self.kind == CONNECT:
+            return f"connects to {_port(self.end)}"
+        if self.kind == DATAGRAM and not self.host:
+            return f"that port {self.end.number} is closed"
+        return _WORDS.get(self.kind) or _short(self.data, is_alone)
 
     def readable(self, caption: str) -> str:
         """Return `caption` with the whole payload as text in place of its bytes, if it is text."""
@@ -88,6 +91,10 @@ _WORDS = {
     FULL: "that the window is full",
     ROOM: "that the window has room",
 }
+
+
+def _port(end: End) -> str:
+    return f"port {end.port}" if isinstance(end.port, int) else end.port
 
 
 def _short(data: bytes, is_alone: bool) -> str:

@@ -31,6 +31,8 @@ class _Prompt:
     seconds = 0.0
     # Set by a replay: is asked before each stop, and returns whether to stop.
     may_stop: Callable[[], bool] | None = None
+    # Whether a replay has taken over the output of the user's code.
+    is_replay = False
     # Set by a live progress line: its context frees the terminal.
     free_terminal: Callable[[], AbstractContextManager[object]] = nullcontext
 

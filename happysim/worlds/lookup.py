@@ -76,6 +76,15 @@ def run_again(world: World, slot: int, choice: Choice) -> None:
     list(_effects(world.tables, slot, state, inbox, replace(choice, crashing=""), True))
 
 
+def take_again(world: World, choice: Choice) -> None:
+    """Let the program of the enabled `choice` take that step once, even if it is cached."""
+    slot = world.tables.slot_of[choice.node]
+    if getattr(world.tables.fixed_kinds[slot], "happysim_goes_on", ""):
+        find_uncached(world, choice)
+    else:
+        run_again(world, slot, choice)
+
+
 def _find_listed(world: World, wanted: Choice) -> tuple[Choice, int, Move | int] | None:
     text, tables = str(wanted), world.tables
     for slot in tables.joint:

@@ -11,7 +11,8 @@ from importlib import import_module
 from typing import Any, NamedTuple
 
 from happysim.content.plain_text import plain
-from happysim.front.debugging.output_tap import OutputTap, Written
+from happysim.front.debugging.output_tap import OutputTap
+from happysim.model.program_step import Written
 from happysim.sandbox.refusal import judging
 from happysim.search.schedule import Run
 from happysim.spec.property import Property

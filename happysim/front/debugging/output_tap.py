@@ -2,30 +2,23 @@
 
 from __future__ import annotations
 
-import copy
 import logging
 import sys
 import traceback
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager
-from typing import Any, NamedTuple, TextIO
+from typing import Any, TextIO
 
+from happysim.model.program_step import Written
 from happysim.sandbox.debugger import PROMPT
 from happysim.sandbox.intercept import here, surrounded
+from happysim.sandbox.log_text import formatted
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.sandbox.refusal import Refusal
 from happysim.sandbox.virtual import VirtualSystem
 
 _SIMULATION = ("happysim.sim.runtime.", "happysim.sim.replay.")
-_FORMAT = logging.Formatter("%(levelname)s %(name)s: %(message)s")
-
-
-class Written(NamedTuple):
-    """One line of output. `stream` is "stdout", "stderr" or "log"."""
-
-    stream: str
-    text: str
 
 
 class OutputTap:
@@ -53,6 +46,7 @@ class OutputTap:
             (sys, "stderr", _Stream(self, "stderr", sys.stderr)),
             (logging.Logger, "callHandlers", call_handlers),
             (PROMPT, "may_stop", self._may_stop),
+            (PROMPT, "is_replay", True),
             (self, "_is_entered", True),
         ):
             self._undo.enter_context(_replaced(owner, name, value))
@@ -132,7 +126,7 @@ class OutputTap:
             return
         if is_extra and owner_of_file(record.pathname) is not Owner.USER:
             return
-        text = _formatted(record) if self.is_recording else ""
+        text = formatted(record) if self.is_recording else ""
         if self.passes("log", text):
             surrounded(None, sys.stderr.write, text)
         # A log file gets each record once. A program that reads its own log needs all of them.
@@ -158,8 +152,11 @@ class _Stream:
         # pdb announces a stop before it opens its prompt.
         is_debugger = sys._getframe(1).f_globals.get("__name__") == "pdb"
         if is_debugger or not isinstance(text, str) or self._passes(self._name, text):
-            return self._real.write(text)
+            return surrounded(None, self._real.write, text)
         return len(text)
+
+    def flush(self) -> None:
+        surrounded(None, self._real.flush)
 
     def writelines(self, lines: Iterable[str]) -> None:
         for line in lines:
@@ -175,13 +172,6 @@ def _lines(text: str) -> list[str]:
 
 def _follows_root(logger: logging.Logger) -> bool:
     return logger.parent is None or (not logger.level and _follows_root(logger.parent))
-
-
-def _formatted(record: logging.LogRecord) -> str:
-    try:
-        return f"{_FORMAT.format(copy.copy(record))}\n"
-    except Exception as error:  # `logging` does not raise this to its caller either.
-        return f"{record.levelname} {record.name}: cannot format {record.msg!r}: {error}\n"
 
 
 @contextmanager

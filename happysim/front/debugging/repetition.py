@@ -5,13 +5,13 @@ from __future__ import annotations
 import enum
 from contextlib import AbstractContextManager, suppress
 from functools import partial
-from typing import Any, Protocol
+from typing import Any, Protocol, cast
 
 from happysim.content.freeze import Frozen, thaw
 from happysim.errors import HappysimError, ProtocolError
-from happysim.front.debugging.programs import Instances, moves_of
 from happysim.model.choice import Choice, Kind
 from happysim.model.script import LiveScript
+from happysim.programs.observing.instances import Instances, moves_in
 from happysim.programs.states.replay import Diverged
 from happysim.sandbox.refusal import Refusal
 from happysim.search.run_judge import judge_of
@@ -21,7 +21,7 @@ from happysim.step.local_step import NEW, Event, ScriptState
 from happysim.step.process import NodeProcess
 from happysim.step.repeat import repeat_guard, repeat_handler
 from happysim.step.script_process import ScriptProcess
-from happysim.worlds.lookup import event_of
+from happysim.worlds.lookup import event_of, take_again
 from happysim.worlds.world import World
 
 _RUN_CODE = (Kind.DELIVER, Kind.FIRE, Kind.ACT, Kind.START, Kind.RESTART, Kind.INVOKE)
@@ -115,7 +115,8 @@ class Repetition:
                 if has_raised or _has_advanced(state, _state(self.run.worlds[step], slot)):
                     self._answer(step, process, process.answer_in(event))
             elif process.kind.happysim_is_program:
-                for states, move in moves_of(world, choice, event):
+                programs = cast("Any", tables.programs).states.values()
+                for states, move in moves_in(programs, partial(take_again, world, choice)):
                     self.programs.repeat(states, move, self.observer.during(step, Part.PROGRAM))
             else:
                 self._call(step, process, state, event, choice)

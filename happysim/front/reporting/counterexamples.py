@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Container, Sequence
+from collections.abc import Container
 from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path
@@ -11,15 +11,18 @@ from typing import Any
 
 from happysim.content.plain_text import plain
 from happysim.front.reporting.errors_as_text import short_path
-from happysim.model.choice import Choice
 from happysim.model.external_control import children_stopped
 from happysim.search.liveness.lassos import run_of
+from happysim.search.schedule import Run
 from happysim.spec.verdict import Broken, Holds, Verdict
 from happysim.trace.file.format import TraceError
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import save
 from happysim.trace.minimize import is_timed
 from happysim.trace.render.diagram import diagram
+from happysim.trace.render.folding import repetitions
+from happysim.trace.render.program_captions import drawn_as
+from happysim.trace.render.program_steps import steps_of
 
 # A diagram shows no more choices than that.
 _CHOICES_SHOWN_MAX = 200
@@ -41,7 +44,8 @@ def show(verdict: Verdict, *, fold: bool = True, **look: Any) -> str:
 
     Args:
         verdict: The result of `check`.
-        fold: In a simulated run, leave out the middle of each long stretch before a fault.
+        fold: Let the steps of programs share a row if they only continue it. In a simulated run,
+            leave out the middle of each long stretch before a fault.
         **look: `width` is the longest line, in characters; by default that of the terminal.
             `ascii=True` uses only ASCII characters, and `color=True` adds ANSI colors.
     """
@@ -51,7 +55,7 @@ def show(verdict: Verdict, *, fold: bool = True, **look: Any) -> str:
     if isinstance(verdict, Broken) and run.wrong == "":
         # What a demand in time says, it says of all the time in which it did not come true.
         run = replace(run, wrong=verdict.reason)
-    shown, note = _shown(run.schedule, fold and is_timed(verdict))
+    shown, note = _shown(run, fold and is_timed(verdict))
     # The reason stands below the run, in full.
     heading = replace(verdict, reason="") if isinstance(verdict, Broken) else verdict
     start = f", from the initial state {verdict.start!r}" if verdict.start else ""
@@ -59,22 +63,29 @@ def show(verdict: Verdict, *, fold: bool = True, **look: Any) -> str:
         run,
         title=f"{verdict.of.name}: {heading}{start}{note}",
         shown=shown,
+        fold=fold,
         **look,
         ending="broken" if isinstance(verdict, Broken) else "reached",
     )
 
 
-def _shown(schedule: Sequence[Choice], fold: bool) -> tuple[Container[int] | None, str]:
+def _shown(run: Run, fold: bool) -> tuple[Container[int] | None, str]:
     """Return the numbers of the steps to draw, or None for all, and a note for the title."""
-    count = len(schedule)
-    is_fault = [choice.is_fault or choice.kind.is_timed for choice in schedule]
+    count, steps = len(run.schedule), [*steps_of(run)]
+    pairs = zip(run.schedule, steps, strict=True)
+    drawn = (drawn_as(choice, step) if step else choice for choice, step in pairs)
+    is_fault = [choice.is_fault or choice.kind.is_timed for choice in drawn]
     faults = [number for number, each in enumerate(is_fault, 1) if each]
     kept = set(range(1, count + 1))
     for before, after in pairwise([0, *faults]) if fold else ():
         if after - before - 1 > _STRETCH_MAX:
             kept.difference_update(range(before + 1 + _STRETCH_HEAD, after - _STRETCH_TAIL))
+    is_long = len(kept) > _CHOICES_SHOWN_MAX and all(steps)
+    cycles = [*repetitions([each and each[:4] for each in steps])] if is_long else []
+    kept.difference_update(*cycles)
     if len(kept) <= _CHOICES_SHOWN_MAX:
-        return None if len(kept) == count else kept, ""
+        note = " (steps that repeat a cycle are left out)" if cycles else ""
+        return None if len(kept) == count else kept, note
     faults = faults[:_FAULTS_SHOWN_MAX]
     last = range(count - _CHOICES_SHOWN_MAX + 1 + len(faults), count + 1)
     earlier = "the faults, and " if any(number not in last for number in faults) else ""

@@ -30,7 +30,7 @@ from happysim.spec.verdict import Broken, Holds
 from happysim.trace.changes import raised
 from happysim.trace.file.record import home_of, record
 from happysim.trace.file.storage import save
-from happysim.trace.render.captions import captions
+from happysim.trace.render.captions import Detail, Look, captions
 from happysim.worlds.rows import Move, is_ignored
 from happysim.worlds.world import World
 from happysim.worlds.world_lines import IN_FLIGHT, facts_of
@@ -192,7 +192,7 @@ class Explored:
                 continue
             after = world.take(choice, slot, move)
             run = Run((choice,), (world, after))
-            (caption,) = captions(run, world.tables.names, "→", "…")
+            (caption,) = captions(run, world.tables.names, Look(detail=Detail.STATES))
             yield {
                 **shown,
                 "notes": list(caption.notes),

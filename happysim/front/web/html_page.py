@@ -19,9 +19,9 @@ from happysim.front.options import UsageError
 from happysim.model.choice import Choice
 from happysim.search.schedule import Run
 from happysim.trace.changes import raised, sent_at
-from happysim.trace.render.captions import captions, states_of
+from happysim.trace.render.captions import Look, captions, states_of
 from happysim.trace.render.field_edits import field_edits
-from happysim.trace.render.program_captions import columns_of
+from happysim.trace.render.program_steps import columns_of
 from happysim.worlds.world import World
 from happysim.worlds.world_lines import FAULTS_LEFT, facts_of
 
@@ -89,13 +89,13 @@ def page_data(run: Run, title: str, ending: str) -> dict[str, Any]:
             "sent": sent,
             "event": step.event,
             "choice": str(run.schedule[step.number - 1]),
-            "chose": _chose(step.choice),
+            "chose": step.suffix.removeprefix(", ") if step.is_whole else _chose(step.choice),
             "notes": ", ".join(step.notes),
             "details": [plain(text) for text, _ in step.details],
             "edits": _edits(run, step.number),
             "states": step.states,
         }
-        for step, sent in zip(captions(run, columns, "→", "…"), sent_at(run), strict=True)
+        for step, sent in zip(captions(run, columns, Look()), sent_at(run), strict=True)
     ]
     error = raised(run)
     is_wrong = error is not None or (run.wrong is not None and ending != "reached")

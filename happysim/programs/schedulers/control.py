@@ -5,8 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace
+from importlib import import_module
+from typing import Any, cast
 
+from happysim.model.choice import Choice
 from happysim.model.program_control import ProgramControl, ValuesRead, Variety
+from happysim.model.program_step import Observation, ProgramStep
 from happysim.programs.schedulers.picks import Mode
 from happysim.programs.states.audit import audit_merges, confirm
 from happysim.programs.states.read_log import LOG, ReadLog
@@ -73,3 +77,13 @@ class Control(ProgramControl):
 
     def why_unmerged(self) -> str:
         return "; ".join(filter(None, (each.why_unmerged for each in self.states.values())))
+
+    # Only a diagram needs these modules, and `steps` imports the subclasses of this class.
+
+    def step_of(self, choice: Choice, node: Any, moved: Any, message: Any) -> ProgramStep:
+        steps = import_module("happysim.programs.schedulers.steps")
+        return cast("ProgramStep", steps.step_of(self, choice, node, moved, message))
+
+    def observing(self) -> AbstractContextManager[Observation]:
+        module = import_module("happysim.programs.observing.observation")
+        return cast("AbstractContextManager[Observation]", module.observing(self.states.values()))

@@ -43,7 +43,8 @@ def _resume(name: str) -> Packet:
     return Packet(packets.DATAGRAM, End(name, name, _RESUME, 0, True))
 
 
-def _is_resume(packet: Packet | None) -> bool:
+def is_resume(packet: Packet | None) -> bool:
+    """Return whether the arrival of `packet` ends a pause."""
     return packet is not None and packet.end.port == _RESUME
 
 
@@ -119,7 +120,7 @@ class PausingChange(Change):
         self._watch(at, length)
 
     def _is_held(self, each: Event, name: str) -> bool:
-        return _actor(each, self._start) == name and not _is_resume(each.packet)
+        return _actor(each, self._start) == name and not is_resume(each.packet)
 
     def _is_driver_timeout(self, each: Event) -> bool:
         """Such a timer starts only once the request is sent, so a pause does not use it up."""
@@ -153,7 +154,7 @@ class PausingChange(Change):
         return last
 
     def _step(self, name: str, kind: str, what: Any) -> None:
-        if kind != PACKET or not _is_resume(what):
+        if kind != PACKET or not is_resume(what):
             super()._step(name, kind, what)
 
 
@@ -169,7 +170,7 @@ class PausingSystem(System):
 
     def _options(self, moment: Moment) -> list[Any]:
         found = super()._options(moment)
-        paused = {each.owner for each in moment.timeline.events if _is_resume(each.packet)}
+        paused = {each.owner for each in moment.timeline.events if is_resume(each.packet)}
         is_busy = moment.unstarted or any(each.is_busy for each in moment.programs)
         if "pauses" in moment.spent:
             found = [*self._while_paused(moment, found, paused)]
@@ -195,7 +196,7 @@ class PausingSystem(System):
             if not arguments or type(arguments[0]) is not int:
                 if method is not Change.cancel or arguments[0] not in paused:
                     yield option
-            elif not _is_resume((event := moment.timeline.event(arguments[0])).packet):
+            elif not is_resume((event := moment.timeline.event(arguments[0])).packet):
                 if _actor(event, self._world) in paused:
                     continue
                 is_stalled = moment.timeline.bound(arguments[0], 0) > event.most

@@ -100,10 +100,6 @@ class JointProgram(Member):
     options: tuple[str, ...] = ()
     state: str = ""
 
-    def happysim_packet(self, text: str) -> Packet | None:
-        """Return the packet that the choice `text` is about, if any."""
-        return self._system.packet_of(self.state, text)
-
     @classmethod
     def _moment(cls, state: str) -> Moment:
         system = cls._system

@@ -64,10 +64,6 @@ class TimedProgram(Member):
     def happysim_local(self) -> Local:
         return self._states.known.get(self.ended or self.own) or self._states.down(self.disk)
 
-    def happysim_packet(self, text: str) -> Packet | None:
-        """Return the packet that its timer is set for, if any."""
-        return next((each[3] for each in self.agenda[:1] if each[2] == PACKET), None)
-
     def on_start(self, host: Host) -> None:
         host.set_timer("next", BEGINS, seconds=(0, 0.000999))
 
@@ -89,6 +85,11 @@ class TimedProgram(Member):
 
 
 TimedProgram.happysim_hidden = frozenset(TimedProgram.happysim_fields) - {"tasks"}
+
+
+def text_of_entry(kind: str, what: Any) -> str:
+    """Return the text of an entry of an agenda that is neither a packet nor a pending event."""
+    return {_RESEND: f"sends again to {what}", CANCEL: "a task is cancelled"}.get(kind, GOES_ON)
 
 
 class _Turn(Scheduler):
@@ -157,8 +158,7 @@ class _Turn(Scheduler):
             return str(self.local.pending[what].text)
         if kind == PACKET:
             return str(what.text(not self.peers))
-        texts = {_RESEND: f"sends again to {what}", CANCEL: "a task is cancelled"}
-        return texts.get(kind, GOES_ON)
+        return text_of_entry(kind, what)
 
     def plan(self, least_us: int, most_us: int, kind: str, what: Any) -> None:
         """Short delays are the likelier, and end with a millisecond, so that some end together."""

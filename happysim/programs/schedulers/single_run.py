@@ -36,7 +36,10 @@ def run_programs(*programs: Program, seed: int = 0, seconds: float = 86_400) -> 
         raise ScenarioError('run_programs takes programs: run_programs(program("main", main))')
     while True:
         isolations, servers = _isolations(programs)
-        run = ServedRun([Running(each, TURNS_MAX) for each in isolations], seed, servers)
+        instances = [Running(each, TURNS_MAX) for each in isolations]
+        for each in instances:
+            each.surroundings.output.is_shown = True
+        run = ServedRun(instances, seed, servers)
         try:
             return run.to_the_end(seconds * US_PER_S)
         except StartAgain:

@@ -1,7 +1,7 @@
 """Keeps captured logs, output and warnings private to one run.
 
 Otherwise a test would see what other runs wrote. Lines that only go to a terminal or a file are not
-part of the state, and are written once.
+part of the state; see `programs/output.py`.
 """
 
 from __future__ import annotations
@@ -84,6 +84,8 @@ def _log(around: Around, real: Any, logger: Any, record: Any) -> None:
 
 
 def _handle(around: Around, real: Any, handler: Any, record: Any) -> Any:
+    if handler not in around.listeners and around.output.takes(handler, record):
+        return True
     if not around.listeners or handler in around.listeners:
         return real(handler, record)
     # To format a record adds to it.

@@ -15,6 +15,7 @@ from happysim.programs.frames import callers, is_aside, own_caller, package_of, 
 from happysim.programs.heap.patches import Patches
 from happysim.programs.heap.reachable import is_followed
 from happysim.programs.net.network_loop import ProgramLoop
+from happysim.programs.output import Output
 from happysim.programs.shims.accidents import reject_if_accident, watch_accidents
 from happysim.programs.shims.files import Folder
 from happysim.programs.threads.locks import Locks
@@ -52,6 +53,7 @@ class ProgramSurroundings(VirtualSystem, Surroundings):
             self.has_local_zone = True
         self.folder: Folder | None = None
         self.is_replayed = False
+        self.output = Output()
         self.patches = Patches()
         # The handlers of `logging` that keep its lines where it can read them.
         self.listeners: list[Any] = []

@@ -5,15 +5,17 @@ from __future__ import annotations
 import asyncio
 import gc
 from collections.abc import Iterator
+from functools import partial
 from types import AsyncGeneratorType, CoroutineType, FrameType, GeneratorType
 from typing import Any
 
 from happysim.model.raised import Details, Line, Place, Stack
 from happysim.programs.frames import lines_of, name_of, package_of
 from happysim.programs.states.task_text import called_in, shown_frame, task_text
+from happysim.programs.threads.locks import Locks
 from happysim.programs.threads.state import paused
 from happysim.programs.threads.switching import is_own
-from happysim.programs.threads.thread import ProgramThread
+from happysim.programs.threads.thread import ProgramThread, Wait
 from happysim.sandbox.ownership import Ownership
 
 # The prefix of the attributes `_frame` and `_await`.
@@ -36,12 +38,13 @@ def details_of(loop: Any) -> Details:
     return _NOTHING
 
 
-def with_waits(at: str, loop: Any) -> Place:
+def with_waits(at: str, loop: Any, locks: Locks) -> Place:
     """Add the await chains of the blocked tasks and threads, and the logged errors, to `at`."""
     ownership = loop.start.ownership
     tasks = [each for each in loop.tasks if isinstance(each, asyncio.Task) and not each.done()]
     stacks = [_task_stack(each, ownership) for each in tasks]
-    stacks += [_thread_stack(each, ownership) for each in paused(loop.threads) if not each.is_idle]
+    threads = [each for each in paused(loop.threads) if not each.is_idle]
+    stacks += [_thread_stack(each, ownership, locks) for each in threads]
     blocked = [each._replace(is_blocked=True) for each in stacks if each is not None and each.lines]
     # The user's tasks come first, because a long list is cut short.
     blocked.sort(key=lambda each: not any(line.is_own for line in each.lines))
@@ -71,11 +74,11 @@ def _task_stack(task: Any, ownership: Ownership) -> Stack | None:
     ]
     ending = f"waits for {', '.join(others)}" if others else ""
     return Stack(
-        f"{_title(task)} is blocked", _lines([*_chain(task.get_coro())], ownership), ending
+        f"{_title(task)} is blocked", _lines([*chain_of(task.get_coro())], ownership), ending
     )
 
 
-def _chain(awaited: Any) -> Iterator[FrameType]:
+def chain_of(awaited: Any) -> Iterator[FrameType]:
     """Yield the frames of a suspended awaitable, outermost first, also in async generators."""
     while awaited is not None:
         kind = type(awaited)
@@ -91,16 +94,32 @@ def _chain(awaited: Any) -> Iterator[FrameType]:
         awaited = awaited.gi_yieldfrom if prefix == "gi" else getattr(awaited, f"{prefix}_await")
 
 
-def _thread_stack(thread: ProgramThread, ownership: Ownership) -> Stack | None:
+def thread_name(thread: ProgramThread) -> str:
+    """Return the name that the program gave `thread`, or an empty text."""
+    name: str = vars(thread.face).get("_name", "")
+    is_named = thread.number and not name.startswith(("Thread-", "ThreadPoolExecutor-", "asyncio_"))
+    return name if is_named else ""
+
+
+def holder_for(thread: ProgramThread, locks: Locks) -> ProgramThread | None:
+    """Return the thread that holds the lock for which `thread` waits, if it does."""
+    if thread.why is not Wait.LOCK or not isinstance(thread.is_ready, partial):
+        return None
+    lock = thread.is_ready.args[0]
+    number = next((owner for each, (owner, _) in locks.held.items() if each is lock), None)
+    return next((each for each in locks.threads.all if each.number == number), None)
+
+
+def _thread_stack(thread: ProgramThread, ownership: Ownership, locks: Locks) -> Stack | None:
     frames = thread.strand.frames()[::-1]
     if not any(is_own(ownership, each) for each in frames):
         return None
     last = max(at for at, each in enumerate(frames) if package_of(each) != "happysim")
     primitive = next(filter(None, map(called_in, frames[last + 1 :])), "")
-    name = vars(thread.face).get("_name", "")
-    is_named = thread.number and not name.startswith(("Thread-", "ThreadPoolExecutor-", "asyncio_"))
-    title = f"{thread.title} ({name!r})" if is_named else thread.title
-    return Stack(f"{title} is blocked", _lines(frames, ownership), primitive and f"in {primitive}")
+    title = f"{thread.title} ({name!r})" if (name := thread_name(thread)) else thread.title
+    holder = holder_for(thread, locks)
+    ending = primitive and f"in {primitive}" + (f", which {holder.title} holds" if holder else "")
+    return Stack(f"{title} is blocked", _lines(frames, ownership), ending)
 
 
 def _lines(frames: list[FrameType], ownership: Ownership) -> tuple[Line, ...]:

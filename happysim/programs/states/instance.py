@@ -22,6 +22,7 @@ from happysim.programs.frames import name_of, own_frame, place, place_of_error, 
 from happysim.programs.loop import OWN_LOOP, Task
 from happysim.programs.net import server_link
 from happysim.programs.net.network_loop import ProgramLoop
+from happysim.programs.output import mute_streams
 from happysim.programs.pending import Pending
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 from happysim.programs.shims import signals
@@ -108,6 +109,8 @@ class Running:
         self._outer = here.surroundings, events._get_running_loop(), hooks, gc.isenabled()
         # Finalizers would run at moments that differ from run to run.
         gc.disable()
+        if type(here.surroundings) is not ProgramSurroundings:  # which may have redirected them
+            mute_streams(self.isolation.reachable.names)
         self._changed = self.isolation.swap(self._changed)
         self.surroundings.patches.swap()
         sys.set_asyncgen_hooks(None, self._finalizer)

@@ -373,6 +373,8 @@ def stuck(running: Running) -> Exception | None:
     }
     frames = (*(at for at, _ in waits), *(at for _, at, _ in blocked))
     frame = own_frame(running.main) or next(filter(None, frames), None)
-    error = Stuck(with_waits(place(frame), loop), ", ".join(sorted(texts)))
+    error = Stuck(
+        with_waits(place(frame), loop, running.surroundings.locks), ", ".join(sorted(texts))
+    )
     vars(error)["happysim_where"] = f"program {start.name}"
     return error

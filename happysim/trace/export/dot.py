@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from happysim.content.plain_text import plain
 from happysim.spec.property import Sort
 from happysim.trace.export.state_graph import Edge, State, StateGraph
-from happysim.trace.render.program_captions import program_step
+from happysim.trace.render.program_captions import program_caption
 
 _RED, _GREEN = "#ffc9c9", "#b2f2bb"
 # Longer lines are wrapped. That also keeps strings below Graphviz's limit of 16 KiB.
@@ -77,7 +77,7 @@ def _state(state: State, facts: list[str], is_goal: bool) -> str:
 
 def _edge(number: int, edge: Edge, source: State) -> Iterator[str]:
     target, texts = f"s{edge.target}", [str(edge.choice)]
-    if step := program_step(edge.choice, source.world, None):
+    if step := program_caption(edge.choice, source.world, None):
         route = " -> ".join(filter(None, (step.drawn.source, step.drawn.node)))
         texts = [f"{route}: {step.event}" if route else step.event]
     if edge.target is None:

@@ -9,7 +9,7 @@ from happysim.content.plain_text import plain
 from happysim.model.choice import Kind
 from happysim.search.schedule import Run
 from happysim.trace.export.steps import loop_start
-from happysim.trace.render.captions import Caption, captions
+from happysim.trace.render.captions import Caption, Look, captions
 from happysim.trace.render.causes import outcome_of
 from happysim.trace.render.participants import participants_of
 
@@ -35,7 +35,7 @@ def mermaid(run: Run, *, title: str = "", ending: str = "broken") -> str:
     if title:
         lines.append(_note(ids, title))
     start = loop_start(run)
-    steps = [list(_step(each, ids)) for each in captions(run, columns, "->", "...")]
+    steps = [list(_step(each, ids)) for each in captions(run, columns, Look("->", "..."))]
     lines += [line for step in steps[:start] for line in step]
     if start is not None:
         cycle = [line for step in steps[start:] for line in step] or [_note(ids, "stuttering")]
@@ -47,12 +47,13 @@ def mermaid(run: Run, *, title: str = "", ending: str = "broken") -> str:
 
 def _step(caption: Caption, ids: Mapping[str, str]) -> Iterator[str]:
     choice, text = caption.choice, f"{caption.number}. {caption.event}{caption.suffix}"
+    notes = [*caption.notes, *(each.strip() for each, _ in caption.details)]
     if choice.kind in _ARROWS and choice.source in ids and choice.node in ids:
         yield f"{ids[choice.source]}{_ARROWS[choice.kind]}{ids[choice.node]}: {_escaped(text)}"
-        if caption.notes:
-            yield _note(ids, "\n".join(caption.notes), choice.node)
+        if notes:
+            yield _note(ids, "\n".join(notes), choice.node)
     else:
-        yield _note(ids, "\n".join([text, *caption.notes]), choice.node)
+        yield _note(ids, "\n".join([text, *notes]), choice.node)
 
 
 def _note(ids: Mapping[str, str], text: str, name: str = "") -> str:

@@ -6,7 +6,7 @@ from typing import Any
 
 from happysim.search.schedule import Run
 from happysim.trace.changes import changes, raised
-from happysim.trace.render.program_captions import program_step
+from happysim.trace.render.program_captions import program_caption
 
 
 def step_records(run: Run) -> list[dict[str, Any]]:
@@ -16,7 +16,7 @@ def step_records(run: Run) -> list[dict[str, Any]]:
         before = run.worlds[number - 1]
         after = run.worlds[number] if number < len(run.worlds) else None
         # The fields of a program's node are happysim's own; its tasks are what the user knows.
-        program = program_step(choice, before, after)
+        program = program_caption(choice, before, after)
         drawn = choice if program is None else program.drawn
         changed = () if program or after is None else changes(before, after)
         records.append(

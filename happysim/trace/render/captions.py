@@ -2,19 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator, Sequence
-from dataclasses import dataclass
+import enum
+import re
+from collections.abc import Container, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import NamedTuple
 
 from happysim.content.painted_text import Span, cells
 from happysim.model.choice import Choice, Kind
+from happysim.model.program_step import ProgramStep, StepKind
 from happysim.search.schedule import Run
 from happysim.sim.runtime.event_queue import NS
 from happysim.trace.changes import sent_at, set_anew
 from happysim.trace.render.field_edits import field_edits, timers_of
-from happysim.trace.render.program_captions import down_programs, program_step
+from happysim.trace.render.folding import Observed, continues, with_origins
+from happysim.trace.render.narration import Narrator
+from happysim.trace.render.program_captions import (
+    drawn_as,
+    picks_text,
+    program_caption,
+    state_notes,
+)
+from happysim.trace.render.program_steps import activities_of, down_programs, steps_of
 from happysim.trace.render.values_read import changes_read
 from happysim.worlds.world import World
 
+_WORD = re.compile(r"\w+")
 # These happen to a message and not to its receiver.
 STRAY = (Kind.DROP, Kind.DUPLICATE)
 # How a node is: up, on the smaller side of a partition, or down.
@@ -48,40 +61,47 @@ class Caption:
         return cells(self.event + self.suffix), cells(", ".join(self.notes))
 
 
-def captions(
-    run: Run, columns: Sequence[str], becomes: str, dots: str, shown: Container[int] | None = None
-) -> Iterator[Caption]:
-    """The caption of each choice of a run; `becomes` and `dots` are the picture's signs.
+class Detail(enum.Enum):
+    """How much a caption says of the steps of programs."""
 
-    `shown` are the numbers of those that are wanted: by default all.
+    # What the states show. Nothing is run.
+    STATES = enum.auto()
+    # Who did what, for which the run is repeated.
+    ACTIVITY = enum.auto()
+    # The same, but steps in which little happens share a row.
+    FOLDED = enum.auto()
+
+
+class Look(NamedTuple):
+    """The signs of a picture, and the steps that it shows: by default all.
+
+    The steps in `apart` are not folded.
     """
-    read = changes_read(run, shown)
+
+    becomes: str = "→"
+    dots: str = "…"
+    detail: Detail = Detail.ACTIVITY
+    shown: Container[int] | None = None
+    apart: Container[int] = ()
+
+
+def captions(run: Run, columns: Sequence[str], look: Look) -> Iterator[Caption]:
+    """Yield the captions of the steps of `run`."""
+    programs = _Programs(run, columns, look)
     moved: dict[str, int] = {}  # the last step of each process
     for number, (choice, sent) in enumerate(zip(run.schedule, sent_at(run), strict=True), 1):
-        before = run.worlds[number - 1]
-        after = run.worlds[number] if number < len(run.worlds) else None
         # Had neither end moved in between, the message could as well have arrived at once.
         late = sent is not None and sent < max(
             moved.get(choice.source, 0), moved.get(choice.node, 0)
         )
         if choice.kind not in STRAY:
             moved[choice.node] = number
-        if shown is not None and number not in shown:
+        if look.shown is not None and number not in look.shown:
             continue
-        if step := program_step(choice, before, after):
-            is_apart = step.drawn.node in columns or choice.node not in columns
-            time = "" if choice.at is None else f"{choice.at / NS:.6f} "
-            whose = (
-                "" if is_apart or step.drawn.node in (choice.node, "") else f"{step.drawn.node}: "
-            )
-            states = states_of(before, columns), states_of(after or before, columns)
-            values = read.get(number, ())
-            notes = [e if name == step.drawn.node else f"{name}: {e}" for name, e in values]
-            notes += step.notes
-            texts = time + whose + step.event, "", tuple(notes)
-            shown_as = step.drawn if is_apart else choice
-            yield Caption(number, shown_as, *texts, *states, False, is_whole=True)
+        if number in programs.steps:
+            yield from programs.captions(number)
             continue
+        before, after = _around(run, number)
         drawn = f", choosing {choice.choosing}" if choice.choosing else ""
         drawn += f", reading {choice.reading}" if choice.reading else ""
         drawn += f", crashing {choice.crashing}" if choice.crashing else ""
@@ -90,11 +110,121 @@ def captions(
             choice,
             _event(choice),
             f"{drawn}, sent at {sent}" if late else drawn,
-            () if after is None else (*_notes(choice, before, after, becomes, dots),),
+            () if after is None else (*_notes(choice, before, after, look.becomes, look.dots),),
             states_of(before, columns),
             states_of(after or before, columns),
             late,
         )
+
+
+def _around(run: Run, number: int) -> tuple[World, World | None]:
+    """Return the states before and after a step. One that has raised leads to none."""
+    return run.worlds[number - 1], run.worlds[number] if number < len(run.worlds) else None
+
+
+class _Programs:
+    """Makes the captions of the steps of programs. They have to be asked for in order."""
+
+    def __init__(self, run: Run, columns: Sequence[str], look: Look) -> None:
+        self._run, self._columns, self._look = run, columns, look
+        self.steps = {number: each for number, each in enumerate(steps_of(run), 1) if each}
+        self._read = changes_read(run, look.shown)
+        is_repeated = self.steps and look.detail is not Detail.STATES
+        activities, self._failure = activities_of(run, look.shown) if is_repeated else ({}, "")
+        self._observed = with_origins(
+            Observed(number, step, activities[number])
+            for number, step in self.steps.items()
+            if number in activities
+        )
+        self._narrator = Narrator([*self._observed.values()], look.becomes, look.dots)
+        self._programs = {e.actor.program for each in activities.values() for e in each.slices}
+        self._group: list[Observed] = []
+
+    def captions(self, number: int) -> Iterator[Caption]:
+        """Yield the caption that ends with the step `number`, if there is one."""
+        if number not in self._observed:
+            yield self._unobserved(number)
+            return
+        self._group.append(self._observed[number])
+        if self._joins(number + 1):
+            return
+        group, self._group = self._group, []
+        first, text = group[0], self._narrator.narrate(group)
+        notes = [*text.notes]
+        for each in group:
+            notes += self._values_read(each.number, text.paths)
+            before, after = _around(self._run, each.number)
+            found = state_notes(first.step, before, after, self._programs) if after else ()
+            notes += _news(found, f"{text.event} {_lines_of(before, first.step)}")
+        is_empty = first.step.kind is StepKind.REPLY and not (
+            notes or text.details or number in self._look.apart
+        )
+        if is_empty and self._may_fold(number) and not first.step.picks and self._is_told(first):
+            return
+        caption = self._caption(first.number, number, text.event, [*dict.fromkeys(notes)])
+        yield replace(caption, suffix=picks_text(first.step), details=text.details)
+
+    def _is_told(self, reply: Observed) -> bool:
+        """Return whether the row of an earlier step shows this reply."""
+        earlier = (self.steps.get(each) for each in range(reply.number - 1, 0, -1))
+        return any(each and reply.step.detail in each.reply for each in earlier)
+
+    def _may_fold(self, number: int) -> bool:
+        run, look = self._run, self._look
+        is_shown = look.shown is None or number in look.shown
+        is_first_of_cycle = bool(run.cycle) and number == len(run.schedule) - (run.cycle or 0) + 1
+        is_plain = run.schedule[number - 1].at is None
+        return look.detail is Detail.FOLDED and is_shown and is_plain and not is_first_of_cycle
+
+    def _joins(self, number: int) -> bool:
+        if number not in self._observed or number - 1 in self._look.apart:
+            return False
+        # The mark of an exception belongs into the column of the program that has raised it.
+        if (
+            number == len(self._run.worlds)
+            and self.steps[number].program != self._group[0].step.program
+        ):
+            return False
+        return self._may_fold(number) and continues(self._group, self._observed[number])
+
+    def _unobserved(self, number: int) -> Caption:
+        brief = program_caption(self._run.schedule[number - 1], *_around(self._run, number))
+        assert brief is not None
+        notes = [*self._values_read(number, ()), *brief.notes]
+        failure, self._failure = self._failure, ""
+        why = f"note: steps say less from here on, because repeating this one failed: {failure}"
+        caption = self._caption(number, number, brief.event, notes)
+        return replace(caption, details=((why, "dim"),)) if failure else caption
+
+    def _values_read(self, number: int, paths: Sequence[str]) -> Iterator[str]:
+        """Yield the values that the property reads, unless the edits at `paths` show them."""
+        for name, source, text in self._read.get(number, ()):
+            if not any(f"{path}.".startswith((f"{source}.", f"{source}[")) for path in paths):
+                yield (
+                    "" if name == self.steps[number].program else f"{name}: "
+                ) + f"{source} = {text}"
+
+    def _caption(self, first: int, last: int, event: str, notes: Sequence[str]) -> Caption:
+        choice, columns = self._run.schedule[first - 1], self._columns
+        drawn = drawn_as(choice, self.steps[first])
+        if drawn.node not in columns and choice.node in columns:  # The programs share a column.
+            drawn, event = choice, f"{drawn.node}: {event}" if drawn.node else event
+        time = "" if choice.at is None else f"{choice.at / NS:.6f} "
+        before, (latest, after) = self._run.worlds[first - 1], _around(self._run, last)
+        states = states_of(before, columns), states_of(after or latest, columns)
+        texts = time + event, "", tuple(notes)
+        return Caption(last, drawn, *texts, *states, False, is_whole=True, folded=last - first)
+
+
+def _lines_of(world: World, step: ProgramStep) -> str:
+    """Return the data of the server that `step` sends a request to."""
+    return " ".join(world[step.program].tasks) if step.commands else ""
+
+
+def _news(notes: Iterable[str], known: str) -> list[str]:
+    """Return the `notes` that have a word that is not in `known`: `SET a 1` implies `a = 1`."""
+    words = set(_WORD.findall(known))
+    return [each for each in notes if not words.issuperset(_WORD.findall(each))]
 
 
 def _event(choice: Choice) -> str:

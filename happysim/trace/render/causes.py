@@ -12,7 +12,7 @@ from pathlib import Path
 from happysim.model.raised import Line, Stack, stacks_of
 from happysim.search.schedule import Run
 from happysim.trace.changes import raised
-from happysim.trace.render.program_captions import logged_in
+from happysim.trace.render.program_steps import logged_in
 
 _STACKS_MAX = 12
 # Of more frames in a row, the middle is left out. An exception says much by itself, whereas any

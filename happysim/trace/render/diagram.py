@@ -30,7 +30,7 @@ from happysim.content.painted_text import Span, cells, clip, in_ascii, painted, 
 from happysim.model.choice import Kind
 from happysim.search.schedule import Run
 from happysim.trace.changes import raised
-from happysim.trace.render.captions import STRAY, Caption, captions, states_of
+from happysim.trace.render.captions import STRAY, Caption, Detail, Look, captions, states_of
 from happysim.trace.render.causes import cause_lines, outcome_of
 from happysim.trace.render.glyphs import ASCII, UNICODE, Glyphs
 from happysim.trace.render.participants import names_in, participants_of
@@ -55,6 +55,7 @@ def diagram(  # noqa: PLR0913 - each is a keyword that a user sets alone
     ending: str = "broken",
     shown: Container[int] | None = None,
     below: Mapping[int, Sequence[str]] | None = None,
+    fold: bool = True,
 ) -> str:
     """Draw `run` as a space-time diagram: a column for each process, and a row for each step.
 
@@ -67,6 +68,7 @@ def diagram(  # noqa: PLR0913 - each is a keyword that a user sets alone
         ending: What the last step did to the property: "broken", or "reached" for a witness.
         shown: The numbers of the steps to draw, from 1; by default all.
         below: Lines to print in full under a step, by its number. 0 is the initial state.
+        fold: Let the steps of programs share a row if they only continue it.
     """
     if width is None:
         width = shutil.get_terminal_size((_WIDTH, 24)).columns
@@ -74,19 +76,19 @@ def diagram(  # noqa: PLR0913 - each is a keyword that a user sets alone
     below = {number: lines for number, lines in (below or {}).items() if lines}
     if shown is not None:
         shown = {each for each in range(1, len(run.schedule) + 1) if each in shown or each in below}
-    rows = _Picture(run, width, glyphs, ending, shown).rows(title, below)
+    detail = Detail.FOLDED if fold else Detail.ACTIVITY
+    look = Look(glyphs.becomes, glyphs.dots, detail, shown, below)
+    rows = _Picture(run, width, glyphs, ending, look).rows(title, below)
     return painted(rows, width, color=color, ascii=ascii)
 
 
 class _Picture:
     """A run laid out: where the columns stand, where the texts begin, and the rows."""
 
-    def __init__(
-        self, run: Run, width: int, glyphs: Glyphs, ending: str, shown: Container[int] | None
-    ) -> None:
+    def __init__(self, run: Run, width: int, glyphs: Glyphs, ending: str, look: Look) -> None:
         self.run, self.width, self.glyphs, self.ending = run, width, glyphs, ending
         self.columns, self.absent, self.nodes = participants_of(run)
-        found = captions(run, self.columns, glyphs.becomes, glyphs.dots, shown)
+        self.shown, found = look.shown, captions(run, self.columns, look)
         self.captions = tuple(map(_ascii_caption, found) if glyphs is ASCII else found)
         self.lengths = sorted(each.lengths for each in self.captions)
         self.last = len(run.schedule)
@@ -141,7 +143,8 @@ class _Picture:
             rows = [*self._paragraph(title, "title"), [], *rows]
         number, cycle_from = 0, None
         for caption in self.captions:
-            if skipped := caption.number - caption.folded - number - 1:
+            between = range(number + 1, caption.number - caption.folded)
+            if self.shown is not None and (skipped := sum(e not in self.shown for e in between)):
                 left_out = f"{self.glyphs.dots} {skipped:,} steps"
                 rows += self._beside([(left_out, "dim")], caption.before, indent=0)
             if cycle_from is None and caption.number > self.last - (self.run.cycle or 0):

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import Run
-from happysim.trace.render.program_captions import columns_of
+from happysim.trace.render.program_steps import columns_of
 
 
 class Participants(NamedTuple):

@@ -8,13 +8,13 @@ from contextlib import suppress
 from happysim.model.program_control import ValuesRead
 from happysim.search.schedule import Run
 from happysim.spec.property import Property, PropertyError, Sort
-from happysim.trace.render.program_captions import local_of, programs_in
+from happysim.trace.render.program_steps import local_of, programs_in
 
 _OF_ONE_STATE = (Sort.ALWAYS, Sort.REACHABLE, Sort.QUIESCENT, Sort.EVENTUALLY)
 
 
-def changes_read(run: Run, shown: Container[int] | None) -> dict[int, list[tuple[str, str]]]:
-    """Return, for the steps in `shown`, each value that changed: its program, and a note."""
+def changes_read(run: Run, shown: Container[int] | None) -> dict[int, list[tuple[str, str, str]]]:
+    """Return, for the steps in `shown`, each value that changed: its program, source and text."""
     prop, programs = run.judged, run.worlds[0].tables.programs
     if prop is None or programs is None or len(names := programs_in(run.worlds[0])) <= 1:
         return {}
@@ -22,13 +22,12 @@ def changes_read(run: Run, shown: Container[int] | None) -> dict[int, list[tuple
     with programs.reading() as read:
         for number in numbers:
             _evaluate(prop, run, number)
-    found: dict[int, list[tuple[str, str]]] = {}
+    found: dict[int, list[tuple[str, str, str]]] = {}
     last: dict[tuple[str, str], str] = {}
     for number in numbers:
         last |= _values(read, run, number - 1, names)
         now = _values(read, run, number, names)
-        changed = [(key, text) for key, text in now.items() if last.get(key) != text]
-        found[number] = [(name, f"{source} = {text}") for (name, source), text in changed]
+        found[number] = [(*key, text) for key, text in now.items() if last.get(key) != text]
     return found
 
 

@@ -45,7 +45,7 @@ def test_a_test_fails_with_the_run_that_breaks_it(pytester) -> None:
     result.stdout.fnmatch_lines(
         [
             "*__ test_in_order?1? __*",
-            "*1 s are over, in append (2)*",
+            "*append#2 wakes after 1 s*",
             "*broken: program test_in_order raised AssertionError: ?'b', 'a'?*",
         ]
     )
@@ -185,7 +185,7 @@ def test_the_habits_of_pytest_mean_what_they_mean_elsewhere(pytester) -> None:
     result.assert_outcomes(passed=8, skipped=1, xfailed=1, failed=10)
     shown = " ".join(result.stdout.str().split())
     assert shown.count("raised AssertionError: the wrong order") == 10
-    assert "7 s are over" not in shown
+    assert "after 7 s" not in shown
 
 
 OF_OTHERS = """

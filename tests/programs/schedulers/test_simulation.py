@@ -142,7 +142,7 @@ def test_a_swarm_finds_what_needs_the_crash_of_one_and_shrinks_it() -> None:
     by = swarm(1, until=10, workers=1, menu=(("crashes", Crash()),))
     verdict = shrink(check(nothing_is_forgotten, by=by))
     assert "crash store" in map(str, verdict.schedule)
-    assert "2 s are over, in writes_then_reads" in show(verdict, width=160)
+    assert "writes_then_reads wakes after 2 s" in show(verdict, width=160)
     again = replay_trace(trace_of(verdict), Path(__file__).parents[3])
     assert (again.broken, again.exact) == (True, True)
 

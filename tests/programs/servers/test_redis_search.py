@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import os
+import re
 import socket
 import sys
 import threading
@@ -75,7 +76,9 @@ def test_a_lost_update_is_found_and_reads_as_commands_with_their_lines() -> None
     line = adds.__code__.co_firstlineno + 2
     assert verdict.broken
     assert len(verdict.schedule) == 5  # The start, and two commands each: a handshake is no step.
-    assert f"GET n => nil (test_redis_search.py, line {line}" in show(verdict)
+    assert re.search(
+        rf"GET n => nil +by \w+ .*\(test_redis_search.py:{line}\b", show(verdict, width=200)
+    )
 
 
 def test_a_health_check_is_part_of_the_handshake() -> None:
@@ -90,7 +93,7 @@ def test_a_long_command_is_wrapped_and_keeps_its_reply() -> None:
         assert not connect().mset({f"key{each}": "x" * 9 for each in range(4)})
 
     words = show(verdict_on(program("ann", sets)), width=60).split()
-    assert {"key3", "=>", "OK", "sets)"} <= set(words[: words.index("broken:")])
+    assert {"key3", "=>", "OK", "sets"} <= set(words[: words.index("broken:")])
 
 
 def test_a_step_does_not_name_the_address_of_the_main_thread() -> None:

@@ -621,8 +621,8 @@ def test_a_counterexample_shows_each_thread_with_its_variables() -> None:
         return World.of(program("main", count, False))
 
     text = show(check(always(scenario)(lambda world: world["main"].result != 1)))
-    assert "thread 2 begins" in text
-    assert "seen=0" in text
+    assert "thread 2 " in text
+    assert "seen = 0" in text
 
 
 # -- what cannot be checked ----------------------------------------------------------------------

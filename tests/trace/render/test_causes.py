@@ -51,7 +51,7 @@ def test_a_deadlock_shows_each_task_down_to_its_lock() -> None:
     chain = "async with holding(second):", "in holding", "asyncio/locks.py:", "in Lock.acquire"
     assert_in_order(
         verdict_of(locks_crosswise),
-        "task 'ann': take, line",
+        "ann (take) waits at `await asyncio.sleep(1)`",
         "waits for task 'ann', task 'bob'",
         *("task 'ann' is blocked:", *chain, "task 'bob' is blocked:", *chain),
     )
@@ -139,7 +139,7 @@ async def yields_twice():
 
 
 def test_a_step_between_turns_says_which_task_runs() -> None:
-    assert_in_order(verdict_of(yields_twice, cancels=1), "it goes on with ann")
+    assert_in_order(verdict_of(yields_twice, cancels=1), "ann (wait) waits at", "ann is cancelled")
 
 
 REJECTED = """

@@ -12,7 +12,7 @@ from happysim.programs.http_clients import APP, Request
 from happysim.search.schedule import first_world, follow
 from happysim.spec.verdict import Broken
 from happysim.trace.render.causes import stack_lines
-from happysim.trace.render.program_captions import program_step
+from happysim.trace.render.program_captions import program_caption
 
 Step = tuple[str, tuple[str, ...]]
 # Steps that tell a reader nothing, unless they move the app's own code.
@@ -43,7 +43,7 @@ def steps_of(verdict: Broken) -> list[Step]:
     """Return the events of the app in a counterexample, each with its notes."""
     world = first_world(verdict.of.scenario, verdict.start)
     run = follow(world, verdict.schedule or (), verdict.of)
-    steps = map(program_step, run.schedule, run.worlds, [*run.worlds[1:], None])
+    steps = map(program_caption, run.schedule, run.worlds, [*run.worlds[1:], None])
     return [(each.event, each.notes) for each in steps if each and each.drawn.node != "clients"]
 
 

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager
-from typing import Any
 
-from happysim.model.choice import Choice
 from happysim.programs.states.instance import BEGIN, Running
 from happysim.programs.states.local_state import Local
 from happysim.programs.states.replay import (
@@ -19,9 +17,6 @@ from happysim.programs.states.replay import (
     replay,
 )
 from happysim.programs.states.transition_cache import States
-from happysim.step.local_step import Event
-from happysim.worlds.lookup import find_uncached
-from happysim.worlds.world import World
 
 
 class _Taken(list[Recorded]):
@@ -34,33 +29,32 @@ class _Taken(list[Recorded]):
         self.shared.append((self.states, move))
 
 
-def moves_of(world: World, choice: Choice, event: Event) -> list[tuple[States, Recorded]]:
-    """Return what the programs do if `choice` is taken in `world`."""
-    tables: Any = world.tables
-    slot, moves = tables.slot_of[choice.node], list[tuple[States, Recorded]]()
-    for states in tables.programs.states.values():
+def moves_in(
+    programs: Iterable[States], take: Callable[[], object]
+) -> list[tuple[States, Recorded]]:
+    """Return what `programs` do while `take` takes a step."""
+    moves, programs = list[tuple[States, Recorded]](), [*programs]
+    for states in programs:
         states.taken = _Taken(states, moves)
     try:
-        if slot in tables.joint:
-            find_uncached(world, choice)
-        else:
-            with tables.programs.following(choice.choosing):
-                state = tables.states[slot].values[world.state_number(slot)]
-                tables.processes[slot].run(state, event)
+        take()
     finally:
-        for states in tables.programs.states.values():
+        for states in programs:
             states.taken = None
     return moves
 
 
 class Instances:
-    """One running instance of each program. `on_thread` is called in each thread that they start.
+    """One running instance of each program.
 
+    `on_thread` is called in each thread that they start, and `on_instance` with each new instance.
     `latest` is the instance that has run last, and `error` what it has raised.
     """
 
-    def __init__(self, on_thread: Callable[[], None]) -> None:
-        self.on_thread = on_thread
+    def __init__(
+        self, on_thread: Callable[[], None], on_instance: Callable[[Running], object] = id
+    ) -> None:
+        self.on_thread, self.on_instance = on_thread, on_instance
         self.latest: Running | None = None
         self.error: Exception | None = None
         # With the state that it is in, or None if it cannot go on from there.
@@ -75,7 +69,7 @@ class Instances:
             running = self._rebuilt(states, move)
         self.latest = running
         self._running[states] = running, move.after if move.continues else None
-        with observed, running:
+        with running, observed:
             self.error = happen(running, move.happened, recorder(running, move.answers))
             if type(self.error) is not type(move.error):
                 raise Diverged(f"it raised {self.error!r} instead of {move.error!r}")
@@ -97,6 +91,7 @@ class Instances:
             self.on_thread()
 
         running.loop.threads.prepare = prepare_thread
+        self.on_instance(running)
         if move.happened[0] != BEGIN:
             with running:
                 replay(running, move.before.first_way())

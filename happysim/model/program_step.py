@@ -1,0 +1,200 @@
+"""The steps of programs as data: which event each is, and what each task and thread did in it.
+
+None of this is saved or compared. Traces identify a step by its text.
+"""
+
+from __future__ import annotations
+
+import enum
+from ast import literal_eval
+from collections.abc import Callable, Hashable
+from dataclasses import dataclass
+from typing import Any, NamedTuple, Protocol
+
+from happysim.content.edits import Edit
+from happysim.model.choice import Choice
+from happysim.model.raised import Line
+
+
+class StepKind(enum.Enum):
+    """The event that causes a step of programs."""
+
+    START = enum.auto()
+    # The event loop runs callbacks that are ready already.
+    CONTINUE = enum.auto()
+    TIMER = enum.auto()
+    THREAD = enum.auto()
+    # A packet arrives: one that opens or accepts a connection; a request to a real server; its
+    # reply; or any other.
+    CONNECT = enum.auto()
+    REQUEST = enum.auto()
+    REPLY = enum.auto()
+    DELIVER = enum.auto()
+    DROP = enum.auto()
+    DUPLICATE = enum.auto()
+    CANCEL = enum.auto()
+    CRASH = enum.auto()
+    RESTART = enum.auto()
+    PAUSE = enum.auto()
+    RESUME = enum.auto()
+    PARTITION = enum.auto()
+    HEAL = enum.auto()
+    OTHER = enum.auto()
+
+
+class ProgramStep(NamedTuple):
+    """An event at a `program`, or at none if it concerns the whole network.
+
+    Attributes:
+        detail: The event as text, without the names of `program` and `peer`.
+        peer: The sender of its packet.
+        packet: Equal to the `packet` of the `Sent` that it delivers.
+        commands: Each command of a request to a server, in full.
+        reply: What a server answered in this step.
+        line: The line of the user's code that sent the request.
+        picks: The random draws and other decisions in it, without those that are the usual ones.
+    """
+
+    kind: StepKind
+    program: str
+    detail: str
+    peer: str = ""
+    packet: Hashable = None
+    commands: tuple[str, ...] = ()
+    reply: str = ""
+    line: str = ""
+    picks: tuple[Any, ...] = ()
+
+
+def picks_of(choice: Choice, options: tuple[str, ...]) -> tuple[Any, ...]:
+    """Decode the event and the draws of `choice`, which omits the only one of `options`."""
+    picks: tuple[Any, ...] = literal_eval(f"({choice.choosing},)") if choice.choosing else ()
+    return (*options, *picks) if len(options) == 1 else picks
+
+
+class Role(enum.Enum):
+    """What an `Actor` is."""
+
+    TASK = enum.auto()
+    THREAD = enum.auto()
+    CALLBACK = enum.auto()
+
+
+@dataclass(eq=False)
+class Actor:
+    """A task, thread or callback in the life of a program that followed so many `restarts`.
+
+    `number` orders tasks by their creation, and is 0 for the main thread. `name` is the one that
+    the program has given it, if any. `arguments` are those of its `function` that are plain data.
+    `is_own` if that function is the user's, and `is_internal` if it is a framework's.
+    """
+
+    program: str
+    restarts: int
+    role: Role
+    number: int
+    name: str = ""
+    function: str = ""
+    arguments: str = ""
+    is_own: bool = False
+    is_internal: bool = False
+
+
+class Site(NamedTuple):
+    """A stack in short: the user's innermost line, and the library's lines below it.
+
+    `library` is outermost first, and ends above the driver. If the user's code calls the driver
+    itself, those are the driver's lines, and `is_command` says that they only carry out a command.
+    """
+
+    own: Line | None = None
+    library: tuple[Line, ...] = ()
+    is_command: bool = False
+    is_connecting: bool = False
+
+
+class Called(NamedTuple):
+    """A call from the user's code into a library, or a job or callback, which has returned."""
+
+    line: Line
+
+
+class Sent(NamedTuple):
+    """A packet that was sent at `site`. `commands` are those of a request to a server."""
+
+    packet: Hashable
+    site: Site
+    commands: tuple[str, ...] = ()
+
+
+class Executed(NamedTuple):
+    """A statement of SQLite, with its parameters."""
+
+    statement: str
+
+
+class Written(NamedTuple):
+    """One line of output. `stream` is "stdout", "stderr" or "log"."""
+
+    stream: str
+    text: str
+
+
+class Ending(enum.Enum):
+    """Why an actor has stopped running."""
+
+    WAITS = enum.auto()
+    PREEMPTED = enum.auto()
+    RETURNS = enum.auto()
+    RAISES = enum.auto()
+    CANCELLED = enum.auto()
+    # A callback has returned, or a worker has no job.
+    IDLE = enum.auto()
+
+
+class Slice(NamedTuple):
+    """What an actor did without interruption.
+
+    `outcome` is the value that it returned, or the class of its exception. `holder` holds the lock
+    that it waits for. `edits` are of the user's data, and `library_edits` of the library's objects
+    that it leads to, each with the path of its attribute.
+    """
+
+    actor: Actor
+    effects: tuple[Called | Sent | Executed | Written, ...]
+    edits: tuple[Edit, ...]
+    ending: Ending
+    site: Site = Site()
+    outcome: str = ""
+    holder: Actor | None = None
+    library_edits: tuple[tuple[str, Edit], ...] = ()
+
+
+class Cause(NamedTuple):
+    """The actor that a step cancels or resumes, or that has set its timer, and where.
+
+    A timer has a delay in `seconds`, as text. `was_woken` if a cancelled task was about to run.
+    """
+
+    actor: Actor
+    site: Site
+    seconds: str = ""
+    is_sleep: bool = False
+    was_woken: bool = False
+
+
+class Activity(NamedTuple):
+    """What the programs did in one step."""
+
+    cause: Cause | None = None
+    slices: tuple[Slice, ...] = ()
+
+
+class Observation(Protocol):
+    """A repetition of one run, step by step."""
+
+    def step(self, take: Callable[[], object], reads_values: bool) -> Activity:
+        """Repeat what the programs do while `take` takes the next step.
+
+        Raises `HappysimError` if they behave differently, or cannot be observed.
+        """

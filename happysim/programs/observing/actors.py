@@ -1,0 +1,111 @@
+"""Names the tasks, threads and callbacks of one program, and finds their stacks."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import sys
+from types import FrameType
+from typing import Any
+
+from happysim.model.program_step import Actor, Role
+from happysim.programs.frames import name_of, package_of
+from happysim.programs.heap.libraries import is_followed
+from happysim.programs.observing.values import text_of
+from happysim.programs.states.details import chain_of, thread_name
+from happysim.programs.threads.thread import ProgramThread
+from happysim.sandbox.cpython import locals_of
+from happysim.sandbox.ownership import Owner, Ownership
+from happysim.sandbox.stacks import variables_of
+
+# Before Python 3.12 this runs its argument in a task, which is then part of its caller.
+_WAIT_FOR = asyncio.wait_for.__code__
+
+
+class Actors:
+    """The actors of one life of a program. No task is kept, because that would keep it alive."""
+
+    def __init__(self, program: str, restarts: int, ownership: Ownership) -> None:
+        self._life, self._ownership = (program, restarts), ownership
+        self._known: dict[tuple[Role, int], Actor] = {}
+        # The internal tasks that will be named after the first function of the user's they call.
+        self._unnamed: set[Actor] = set()
+
+    def of_thread(self, thread: ProgramThread) -> Actor:
+        """Return the actor of `thread`."""
+        made = Actor(*self._life, Role.THREAD, thread.number, thread_name(thread))
+        known = self._known.setdefault((Role.THREAD, thread.number), made)
+        if known.name != made.name:  # A new thread has taken over the number.
+            known = self._known[Role.THREAD, thread.number] = made
+        return known
+
+    def of_callback(self) -> Actor:
+        """Return a new actor for a callback."""
+        return Actor(*self._life, Role.CALLBACK, 0)
+
+    def of_task(self, task: Any) -> Actor:
+        """Return the actor of `task`, or of the task that awaits it through `wait_for`."""
+        while (caller := _caller_of(task)) is not None:
+            task = caller
+        key = Role.TASK, getattr(task, "_happysim_number", 0) or -id(task)
+        if key not in self._known:
+            coroutine = task.get_coro()
+            frame = getattr(coroutine, "cr_frame", None)
+            function = str(getattr(coroutine, "__qualname__", "a task"))
+            actor = self._known[key] = Actor(*self._life, Role.TASK, max(key[1], 0), "", function)
+            is_own = frame is not None and self._ownership.of_frame(frame) is Owner.USER
+            if frame is not None and (is_own or is_followed(package_of(frame))):
+                _name_after(actor, frame, locals_of(frame), is_own)
+            else:
+                actor.is_internal = True
+                is_library = frame is not None and self._ownership.of_frame(frame) is Owner.LIBRARY
+                # A library names its own workers, whichever of the user's callbacks they run.
+                if not (is_library and name_of(task)):
+                    self._unnamed.add(actor)
+        self._known[key].name = name_of(task)
+        return self._known[key]
+
+    def enters(self, actor: Actor, frame: FrameType) -> None:
+        """Note that `actor` runs the user's code in `frame`. That names an internal task."""
+        if actor in self._unnamed and not frame.f_code.co_name.startswith("<"):
+            self._unnamed.remove(actor)
+            actor.is_internal = False
+            _name_after(actor, frame, variables_of(frame), is_own=True)
+
+
+def _name_after(actor: Actor, frame: FrameType, variables: dict[str, Any], is_own: bool) -> None:
+    code = frame.f_code
+    actor.function, actor.is_own = code.co_name, is_own
+    if code.co_name.endswith("__"):
+        actor.function = code.co_qualname
+    texts = ((name, variables.get(name)) for name in arguments_of(frame))
+    plain = ((name, text_of(value, only_plain=True)) for name, value in texts if value is not None)
+    actor.arguments = ", ".join(f"{name}={text}" for name, text in plain if text not in ("", "{}"))
+
+
+def arguments_of(frame: FrameType) -> tuple[str, ...]:
+    """Return the names of the parameters of the function in `frame`."""
+    code = frame.f_code
+    starred = (code.co_flags & each for each in (inspect.CO_VARARGS, inspect.CO_VARKEYWORDS))
+    return code.co_varnames[: code.co_argcount + code.co_kwonlyargcount + sum(map(bool, starred))]
+
+
+def stack_of(task: Any, running: list[FrameType] | None = None) -> list[FrameType]:
+    """Return the frames of `task`, innermost first, through each `wait_for` that it takes part in.
+
+    `running` are its frames if it is not suspended.
+    """
+    frames = [*chain_of(task.get_coro())][::-1] if running is None else running
+    caller = _caller_of(task)
+    while caller is not None:
+        frames, caller = [*frames, *reversed([*chain_of(caller.get_coro())])], _caller_of(caller)
+    return frames
+
+
+def _caller_of(task: Any) -> Any:
+    for other in task.get_loop().tasks if sys.version_info < (3, 12) else ():
+        if other is not task and isinstance(other, asyncio.Task) and not other.done():
+            frames = [*chain_of(other.get_coro())]
+            if frames and frames[-1].f_code is _WAIT_FOR and locals_of(frames[-1])["fut"] is task:
+                return other
+    return None

@@ -1,0 +1,93 @@
+"""Repeats the steps of a run on new instances, each with an `Observer`."""
+
+from __future__ import annotations
+
+import sys
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from types import FrameType
+from typing import Any
+
+from happysim.errors import HappysimError
+from happysim.model.program_step import Activity, Cause, Observation, Slice
+from happysim.programs.observing.actors import Actors
+from happysim.programs.observing.instances import Instances, moves_in
+from happysim.programs.observing.observer import Observer
+from happysim.programs.states.instance import BEGIN, Running
+from happysim.programs.states.replay import Recorded
+from happysim.programs.states.transition_cache import States
+from happysim.sandbox.debugger import PROMPT
+
+
+@contextmanager
+def observing(programs: Iterable[States]) -> Iterator[Observation]:
+    """Return an observation of `programs`. Their breakpoints are skipped."""
+    observation, may_stop = _Observation([*programs]), PROMPT.may_stop
+    PROMPT.may_stop = lambda: False
+    try:
+        yield observation
+    finally:
+        observation.instances.close()
+        PROMPT.may_stop = may_stop
+
+
+class _Observation:
+    def __init__(self, programs: list[States]) -> None:
+        self._programs = programs
+        self.instances = Instances(partial(sys.setprofile, self._profile), self._attach)
+        self._actors: dict[str, Actors] = {}
+        self._starts = Counter[str]()
+        self._observers: dict[str, Observer] = {}
+        self._current: Observer | None = None
+        self._slices: list[Slice] = []
+
+    def step(self, take: Callable[[], object], reads_values: bool) -> Activity:
+        causes: list[Cause | None] = []
+        slices: list[Slice] = []
+        for states, move in moves_in(self._programs, take):
+            name = states.start.name
+            if move.happened[0] == BEGIN or name not in self._actors:
+                self._actors[name] = Actors(name, self._starts[name], states.start.ownership)
+                self._starts[name] += 1
+            with self._profiled():
+                observed = self._observed(name, move, reads_values, causes)
+                self.instances.repeat(states, move, observed)
+            if (failure := self._observers[name].failure) is not None:
+                raise HappysimError(f"happysim could not observe it: {failure!r}") from failure
+            slices += self._slices
+        return Activity(next(iter(causes), None), tuple(slices))
+
+    def _attach(self, running: Running) -> None:
+        name = running.start.name
+        self._current = self._observers[name] = Observer(running, self._actors[name], self._slices)
+
+    def _profile(self, frame: FrameType, event: str, argument: Any) -> None:
+        if self._current is not None:
+            self._current.profile(frame, event, argument)
+
+    @contextmanager
+    def _profiled(self) -> Iterator[None]:
+        other: Any = sys.getprofile()
+        sys.setprofile(self._profile)
+        try:
+            yield
+        finally:
+            self._current = None
+            sys.setprofile(other if callable(other) else None)
+            if hasattr(other, "enable"):  # cProfile
+                other.enable()
+
+    @contextmanager
+    def _observed(
+        self, name: str, move: Recorded, reads_values: bool, causes: list[Cause | None]
+    ) -> Iterator[None]:
+        """Observe `move`. It is entered inside the program, after any replay that leads to it."""
+        observer = self._current = self._observers[name]
+        self._slices.clear()
+        observer.read_values(reads_values)
+        causes.append(observer.cause(*move.happened[:2]))
+        yield
+        observer.flush()
+        self._current = None

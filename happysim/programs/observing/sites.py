@@ -1,0 +1,67 @@
+"""Reduces a stack to a `Site`: the user's line, and the library's functions above the driver."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from types import FrameType
+from typing import Any
+
+from happysim.model.program_step import Site
+from happysim.model.raised import Line
+from happysim.programs.frames import package_of
+from happysim.programs.heap.libraries import APART
+from happysim.programs.net.server_link import unpacked
+from happysim.programs.packets import Packet
+from happysim.programs.threads.thread import without_address
+from happysim.sandbox.ownership import Owner, Ownership
+
+# These only carry out the I/O or the waits of their callers.
+DRIVERS = frozenset(
+    {"aioredis", "aiosqlite", "anyio", "async_timeout", "asyncpg", "coredis", "pg8000", "psycopg"}
+    | {"psycopg2", "redis", "sqlalchemy", "valkey"}
+)
+_FILES_OF_COMMANDS = tuple(
+    f"/{each}.py"
+    for each in ("client", "core", "connection", "connection_async", "cursor", "cursor_async")
+)
+# The functions in which libraries shake hands with a server.
+_CONNECTS = re.compile(r"_*(on_|first_)?(connect|handshake|start_tls)(_check_health)?")
+
+
+def site_of(inner_first: Sequence[FrameType], ownership: Ownership) -> Site:
+    """Return the site of a stack."""
+    owners = [ownership.of_frame(each) for each in inner_first]
+    depth = owners.index(Owner.USER) if Owner.USER in owners else len(owners)
+    own = line_of(inner_first[depth], is_own=True) if depth < len(owners) else None
+    called = [*zip(inner_first[:depth], owners, strict=False)][::-1]
+    installed = [frame for frame, owner in called if is_library(frame, owner)]
+    library = [each for each in installed if package_of(each) not in DRIVERS]
+    if installed and not library:
+        # The driver is the library. Its logic is in the file that was called, as that of a lock is.
+        entry = installed[0].f_code.co_filename
+        library = [each for each in installed if each.f_code.co_filename == entry]
+    # A decorator's wrapper is a nested function, and its name says nothing.
+    library = [each for each in library if "<" not in each.f_code.co_qualname] or library
+    is_driver = bool(library) and package_of(library[0]) in DRIVERS
+    return Site(
+        own,
+        tuple(line_of(each, is_own=False) for each in library),
+        is_driver and library[0].f_code.co_filename.endswith(_FILES_OF_COMMANDS),
+        any(_CONNECTS.fullmatch(each.f_code.co_name) for each in installed),
+    )
+
+
+def is_library(frame: FrameType, owner: Owner) -> bool:
+    """Return whether `frame` of `owner` runs a library that is not for tests or logs."""
+    return owner is Owner.LIBRARY and package_of(frame) not in APART
+
+
+def commands_in(request: Packet, machine: Any) -> tuple[str, ...]:
+    """Return the commands of a `request` to the server `machine`."""
+    return tuple(map(without_address, machine.kind.commands(unpacked(request.data)[1])))
+
+
+def line_of(frame: FrameType, is_own: bool) -> Line:
+    """Return the line at which `frame` is."""
+    return Line(frame.f_code.co_filename, frame.f_lineno, frame.f_code.co_qualname, is_own)

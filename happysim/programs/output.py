@@ -1,0 +1,93 @@
+"""Mutes the prints and logs of programs, which would otherwise appear once for each branch.
+
+`write` is replaced on the stream objects themselves, so it also covers a reference that was taken
+earlier, such as that of a log handler. Outside of a program the streams work as before.
+"""
+
+from __future__ import annotations
+
+import copy
+import io
+import logging
+import sys
+from collections.abc import Callable, Container
+from typing import Any
+
+from happysim.sandbox.cpython import dict_of
+from happysim.sandbox.debugger import PROMPT
+from happysim.sandbox.intercept import here
+from happysim.sandbox.log_text import formatted
+
+_STREAMS = {"stdout": "stdout", "__stdout__": "stdout", "stderr": "stderr", "__stderr__": "stderr"}
+
+
+class Output:
+    """What becomes of the output of one run. It is discarded, unless one of these is set."""
+
+    is_shown = False
+    # Is called with the name of a stream, or "log", and a text.
+    collect: Callable[[str, str], None] | None = None
+    _last_record: logging.LogRecord | None = None
+
+    def takes(self, handler: logging.Handler, record: logging.LogRecord) -> bool:
+        """Capture `record` if `handler` would write it out. Return whether it was captured."""
+        if self.is_shown or PROMPT.is_replay or not _writes_out(handler) or _is_debugged():
+            return False
+        if self.collect and record is not self._last_record and handler.filter(copy.copy(record)):
+            self._last_record = record
+            self.collect("log", formatted(record))
+        return True
+
+
+def mute_streams(known: Container[int]) -> None:
+    """Intercept the standard streams. `known` has the `id` of each object that a program holds."""
+    for attribute, name in _STREAMS.items():
+        stream = getattr(sys, attribute)
+        if "happysim_mutes" in dict_of(stream) or not isinstance(stream, io.TextIOBase):
+            continue
+        if type(stream) is io.StringIO and id(stream) in known:
+            continue  # A fixture has redirected the stream, and the test will read it.
+        for each in (stream, stream.buffer) if isinstance(stream, io.TextIOWrapper) else (stream,):
+            _intercept(each, name)
+
+
+def _intercept(stream: Any, name: str) -> None:
+    real_write, real_flush = stream.write, stream.flush
+
+    def write(data: Any) -> Any:
+        output = _muted()
+        if output is None or not isinstance(data, kinds):
+            return real_write(data)
+        if output.collect is not None:
+            output.collect(name, data if isinstance(data, str) else data.decode(errors="replace"))
+        return len(data)
+
+    def flush() -> None:
+        # The buffered text of others would reach the intercepted `buffer`, and be lost.
+        if _muted() is None:
+            real_flush()
+
+    kinds: Any = str if isinstance(stream, io.TextIOBase) else bytes | bytearray
+    stream.write, stream.flush, stream.happysim_mutes = write, flush, True
+
+
+def _muted() -> Output | None:
+    output: Output | None = getattr(here.surroundings, "output", None)
+    return None if output is None or output.is_shown or _is_debugged() else output
+
+
+def _is_debugged() -> bool:
+    """Return whether someone steps through this code, or pdb announces a stop."""
+    if getattr(sys.gettrace(), "__qualname__", "") == "Bdb.trace_dispatch":
+        return True
+    return sys._getframe(3).f_globals.get("__name__") == "pdb"
+
+
+def _writes_out(handler: logging.Handler) -> bool:
+    """Return False for a handler that may keep records for the program to read."""
+    if not isinstance(handler, logging.StreamHandler):
+        return type(handler).__module__ == "logging.handlers" and not hasattr(handler, "queue")
+    is_private = type(handler.stream) is io.StringIO and "happysim_mutes" not in vars(
+        handler.stream
+    )
+    return not is_private or type(handler).__module__ == "_pytest.logging"

@@ -1,0 +1,16 @@
+"""A log record as a line under a step."""
+
+from __future__ import annotations
+
+import copy
+import logging
+
+_FORMAT = logging.Formatter("%(levelname)s %(name)s: %(message)s")
+
+
+def formatted(record: logging.LogRecord) -> str:
+    """Return `record` as a line, without its time."""
+    try:
+        return f"{_FORMAT.format(copy.copy(record))}\n"
+    except Exception as error:  # `logging` does not raise this to its caller either.
+        return f"{record.levelname} {record.name}: cannot format {record.msg!r}: {error}\n"

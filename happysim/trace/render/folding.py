@@ -1,0 +1,108 @@
+"""Decides which consecutive steps of programs share one row of a diagram, or are left out."""
+
+from __future__ import annotations
+
+from collections import defaultdict, deque
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from happysim.model.program_step import Activity, Actor, ProgramStep, Sent, Site, StepKind
+
+# After these the same program cannot merely continue.
+_STOPS = (StepKind.CRASH, StepKind.PAUSE, StepKind.DROP, StepKind.REQUEST)
+_PACKETS = (StepKind.CONNECT, StepKind.DELIVER, StepKind.REQUEST, StepKind.REPLY)
+# A cycle of up to so many steps is folded if it repeats at least so often.
+_PERIOD_MAX, _REPEATS_MIN = 40, 5
+
+
+class Origin(NamedTuple):
+    """Who has sent a packet, and where."""
+
+    actor: Actor
+    site: Site
+
+
+class Observed(NamedTuple):
+    """The step with this `number`, what the programs did in it, and who has sent its packet.
+
+    `unserved` are the requests that it sent, and that never reach their server.
+    """
+
+    number: int
+    step: ProgramStep
+    activity: Activity
+    origin: Origin | None = None
+    unserved: tuple[Sent, ...] = ()
+
+
+def with_origins(steps: Iterable[Observed]) -> dict[int, Observed]:
+    """Match each packet that arrives to the step that sent it. Return the steps by number."""
+    found: dict[int, Observed] = {}
+    flying: dict[Hashable, deque[tuple[int, Actor, Sent]]] = defaultdict(deque)
+    lost: list[tuple[int, Actor, Sent]] = []
+    for each in steps:
+        found[each.number] = each
+        if each.step.kind is StepKind.CRASH:
+            for waiting in flying.values():
+                if (
+                    waiting
+                    and waiting[0][1].program == each.step.program
+                    and waiting[0][2].commands
+                ):
+                    lost += waiting
+                    waiting.clear()
+        elif each.step.packet is not None and (waiting := flying[each.step.packet]):
+            _, actor, sent = (
+                waiting[0] if each.step.kind is StepKind.DUPLICATE else waiting.popleft()
+            )
+            found[each.number] = each._replace(origin=Origin(actor, sent.site))
+        for part in each.activity.slices:
+            for sent in (effect for effect in part.effects if type(effect) is Sent):
+                flying[sent.packet].append((each.number, part.actor, sent))
+    for number, _, sent in (*lost, *(each for waiting in flying.values() for each in waiting)):
+        # The queries by which a driver gets to know its server are served without a step.
+        if sent.commands and not sent.site.is_connecting:
+            found[number] = found[number]._replace(unserved=(*found[number].unserved, sent))
+    return found
+
+
+def is_setup(first: Observed) -> bool:
+    """Return whether a step opens a connection, or is part of a driver's handshake."""
+    is_handshake = first.step.kind in _PACKETS and first.origin and first.origin.site.is_connecting
+    return first.step.kind is StepKind.CONNECT or bool(is_handshake)
+
+
+def continues(group: Sequence[Observed], following: Observed) -> bool:
+    """Return whether `following` can share the row of the steps in `group`, which precede it."""
+    first, last, step = group[0], group[-1], following.step
+    if step.picks:
+        return False
+    is_answer = (step.program, step.peer) == (last.step.peer, last.step.program)
+    if is_setup(first) and step.kind in _PACKETS:
+        is_same_link = {step.program, step.peer} == {first.step.program, first.step.peer}
+        answers_handshake = is_answer and is_setup(last) and last.step.kind is not StepKind.CONNECT
+        return is_same_link and (is_setup(following) or answers_handshake)
+    if step.kind is StepKind.REPLY:
+        return is_answer and last.step.kind is StepKind.REQUEST and step.detail in last.step.reply
+    if step.program != last.step.program or last.step.kind in _STOPS:
+        return False
+    if step.kind is StepKind.THREAD and following.activity.cause:
+        actors = [each.actor for each in last.activity.slices]
+        return actors[-1:] == [following.activity.cause.actor]
+    return step.kind is StepKind.CONTINUE
+
+
+def repetitions(keys: Sequence[Hashable]) -> Iterator[range]:
+    """Yield the numbers of the steps between the second and the last round of each long cycle."""
+    start = 0
+    while start < len(keys):
+        for period in range(1, _PERIOD_MAX + 1):
+            end = start + period
+            while end < len(keys) and keys[end] == keys[end - period]:
+                end += 1
+            if end - start >= max(_REPEATS_MIN * period, _PERIOD_MAX):
+                rounds = (end - start) // period
+                yield range(start + 2 * period + 1, start + (rounds - 1) * period + 1)
+                start = end - 1
+                break
+        start += 1

@@ -1,0 +1,233 @@
+"""Sentences that say who did what in a step of programs, or in several that share a row."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import groupby, islice
+from typing import NamedTuple
+
+from happysim.content.painted_text import Span
+from happysim.model.program_step import (
+    Actor,
+    Called,
+    Cause,
+    Ending,
+    Executed,
+    Role,
+    Sent,
+    Site,
+    Slice,
+    StepKind,
+    Written,
+)
+from happysim.trace.render.folding import Observed, is_setup
+from happysim.trace.render.site_text import Names, function_of
+from happysim.trace.render.slices import Selection, has_place
+
+_CALLS_MAX, _EDITS_MAX, _OUTPUT_LINES_MAX, _SLICES_MAX = 5, 8, 20, 16
+# A command of more characters than these is only written out the first time.
+_LONG_COMMAND = 300
+# Where a task is cancelled is often the bug, so more of its stack is shown.
+_CANCEL_DEPTH = 3
+
+
+class Narrated(NamedTuple):
+    """The `event` of a row, the `notes` beside it, and the lines below it.
+
+    `paths` are those of the variables whose changes it shows.
+    """
+
+    event: str
+    notes: tuple[str, ...]
+    details: tuple[Span, ...]
+    paths: tuple[str, ...]
+
+
+class Narrator:
+    """Describes the groups of steps of one run, in order. It does not repeat what it has said."""
+
+    def __init__(self, steps: Sequence[Observed], becomes: str, dots: str) -> None:
+        slices = [each for step in steps for each in step.activity.slices]
+        self._signs = becomes, dots
+        self._names = Names((each.actor for each in slices), dots)
+        self._selection = Selection(steps)
+        self._commands: dict[str, int] = {}
+        self._home: tuple[str, ...] = ()
+
+    def narrate(self, group: Sequence[Observed]) -> Narrated:
+        """Describe the consecutive steps in `group`."""
+        first, cause = group[0], group[0].activity.cause
+        step = first.step
+        self._home = (step.program, step.peer) if step.commands else (step.program,)
+        event, notes = self._event(group), [] if is_setup(first) else self._origin(first)
+        details = self._interrupted(step.program) if step.kind is StepKind.CRASH else []
+        slices = self._selection.of(group)
+        paths = tuple(edit.path for part in slices for edit in part.edits)
+        # The first slice goes into the row itself if its actor is what the step is about.
+        is_resumed = (
+            cause
+            and step.kind is not StepKind.CANCEL
+            and slices[:1]
+            and slices[0].actor is cause.actor
+        )
+        if slices and (is_resumed or step.kind is StepKind.CONTINUE):
+            event = self._with_slice(event, first, slices[0])
+            below = [*self._below(slices.pop(0))]
+            if all(style == "note" for _, style in below):
+                notes += [text for text, _ in below]
+            else:
+                details += [(f"  {text}", style) for text, style in below]
+        return Narrated(event, tuple(notes), (*details, *self._lines(slices)), paths)
+
+    def _with_slice(self, event: str, first: Observed, part: Slice) -> str:
+        cause = first.activity.cause
+        if first.step.kind is not StepKind.TIMER:
+            return f"{self._actor(part.actor)} {_listed(self._clauses(part) or ['runs'])}"
+        clauses = self._clauses(part)
+        if cause is not None and cause.is_sleep:
+            return _listed([event, *clauses])
+        return f"{event}; it {_listed(clauses)}" if clauses else event
+
+    def _lines(self, slices: Sequence[Slice]) -> Iterator[Span]:
+        """Yield a sentence for each slice, with its effects. Equal ones in a row share one."""
+        groups = [[*same] for _, same in groupby(slices, lambda each: each[1:])]
+        for first, *others in groups[:_SLICES_MAX]:
+            name, clauses = self._actor(first.actor), self._clauses(first)
+            alike = [self._actor(each.actor) for each in others]
+            too = f"; so {'do' if alike[1:] else 'does'} {_listed(alike)}" if alike else ""
+            below = [*self._below(first)]
+            if (
+                clauses
+                or not self._names.is_alone(first.actor)
+                or first.actor.program not in self._home
+            ):
+                yield f"{name} {_listed(clauses or ['runs'])}{too}", ""
+            yield from ((f"  {text}", style) for text, style in below)
+        if len(groups) > _SLICES_MAX:
+            yield f"(+{len(groups) - _SLICES_MAX} more switches between tasks)", "dim"
+
+    def _interrupted(self, program: str) -> list[Span]:
+        """Return where the tasks and threads of `program` were when it crashed."""
+        sites = self._selection.sites
+        lost = [(each, sites.pop(each)) for each in [*sites] if each.program == program]
+        texts = (f"{self._actor(e)} was {self._names.site(at, e)}" for e, at in lost if at.own)
+        return [(each, "") for each in islice(texts, _SLICES_MAX)]
+
+    # -- the event -------------------------------------------------------------------------------
+
+    def _event(self, group: Sequence[Observed]) -> str:
+        number, step, activity, *_ = group[0]
+        if is_setup(group[0]) and any(each.step.kind is not StepKind.CONNECT for each in group):
+            return "connection set-up"
+        if step.kind is StepKind.REQUEST:
+            commands = "; ".join(self._command(each, number) for each in step.commands)
+            return commands + (step.reply and f" => {step.reply}")
+        if step.kind is StepKind.START:
+            return "start"
+        if step.kind is StepKind.CONTINUE:
+            return "the event loop runs"
+        if activity.cause is not None and step.kind is StepKind.THREAD:
+            return f"{self._names.peek(activity.cause.actor)} runs"
+        if activity.cause is None or step.kind not in (StepKind.CANCEL, StepKind.TIMER):
+            return step.detail + (step.reply and f" => {step.reply}")
+        if step.kind is StepKind.CANCEL:
+            return self._cancellation(activity.cause)
+        return self._timer(activity.cause)
+
+    def _command(self, text: str, number: int) -> str:
+        earlier = self._commands.setdefault(text, number)
+        if earlier == number or len(text) <= _LONG_COMMAND:
+            return text
+        return f"{text[: _LONG_COMMAND // 5]}{self._signs[1]} (as in step {earlier})"
+
+    def _cancellation(self, cause: Cause) -> str:
+        actor, site = (
+            self._actor(cause.actor),
+            self._names.site(cause.site, cause.actor, _CANCEL_DEPTH),
+        )
+        woken = ", after it was woken and before it could run" * cause.was_woken
+        return f"{actor} is cancelled {site}".rstrip() + woken
+
+    def _timer(self, cause: Cause) -> str:
+        actor = self._actor(cause.actor)
+        if cause.is_sleep:
+            return f"{actor} wakes after {cause.seconds}"
+        if cause.actor.role is Role.THREAD:
+            return f"the {cause.seconds} timeout of {actor} expires"
+        site = self._names.site(cause.site, cause.actor, depth=1, has_source=not cause.site.library)
+        return f"a {cause.seconds} timer fires, which {actor} set {site}".rstrip()
+
+    def _origin(self, first: Observed) -> list[str]:
+        """Return who has sent the packet of a step, and where."""
+        if first.origin is None:
+            return [f"({first.step.line})"] if first.step.line else []
+        actor, site = first.origin
+        if not (site.library or (site.own and first.step.commands)):
+            return []  # The sender's own step has said where it is.
+        return [f"by {self._names.actor(actor)} {self._sending(site, actor)}"]
+
+    def _sending(self, site: Site, actor: Actor) -> str:
+        if site.is_command and site.own:
+            return self._names.site(site._replace(library=()), actor, has_source=False)
+        return self._names.site(site, actor, has_source=False)
+
+    def _actor(self, actor: Actor) -> str:
+        name = self._names.actor(actor)
+        return name if actor.program in (*self._home, name) else f"{actor.program}: {name}"
+
+    # -- slices ----------------------------------------------------------------------------------
+
+    def _clauses(self, part: Slice) -> list[str]:
+        calls = [*dict.fromkeys(function_of(e.line) for e in part.effects if type(e) is Called)]
+        here = {*map(function_of, part.site.library)}
+        calls = [each for each in calls if each not in here]
+        if len(calls) > _CALLS_MAX:
+            calls[2 : 3 - _CALLS_MAX] = [self._signs[1]]
+        verb = (
+            "calls" if part.actor.role is Role.TASK or self._names.is_alone(part.actor) else "runs"
+        )
+        clauses = [f"{verb} {', '.join(calls)}"] if calls else []
+        if part.ending is Ending.RETURNS:
+            is_thread = part.actor.role is Role.THREAD
+            return [*clauses, "ends" if is_thread else f"returns {part.outcome}".rstrip()]
+        if part.ending is Ending.CANCELLED:
+            return [*clauses, "ends with CancelledError"]
+        if part.ending is Ending.RAISES:
+            return [*clauses, f"raises {part.outcome}"]
+        if not has_place(part.site):
+            return clauses
+        site = self._names.site(part.site, part.actor)
+        if part.holder is not None:
+            return [*clauses, f"waits for a lock that {self._actor(part.holder)} holds, {site}"]
+        return [*clauses, f"{'waits' if part.ending is Ending.WAITS else 'pauses'} {site}"]
+
+    def _below(self, part: Slice) -> Iterator[Span]:
+        """Yield the statements, the output and the edits of a slice."""
+        written = 0
+        for each in part.effects:
+            if isinstance(each, Executed):
+                yield f"SQL: {each.statement}", ""
+            elif isinstance(each, Sent):
+                commands, site = "; ".join(each.commands), self._sending(each.site, part.actor)
+                yield (
+                    f"never reaches the server: {commands}, sent {site}",
+                    "fault",
+                )
+            elif isinstance(each, Written):
+                lines = each.text.removesuffix("\n").expandtabs().split("\n")
+                room = max(_OUTPUT_LINES_MAX - written, 0)
+                yield from ((f"{each.stream}: {line}", "") for line in lines[:room])
+                written += len(lines)
+        if written > _OUTPUT_LINES_MAX:
+            yield f"(+{written - _OUTPUT_LINES_MAX} more lines; happysim replay shows all)", "dim"
+        yield from ((each.text(*self._signs), "note") for each in part.edits[:_EDITS_MAX])
+        if len(part.edits) > _EDITS_MAX:
+            yield f"(+{len(part.edits) - _EDITS_MAX} more changes)", "note"
+
+
+def _listed(clauses: Sequence[str]) -> str:
+    return (
+        " and ".join(clauses)
+        if len(clauses) < 3
+        else f"{', '.join(clauses[:-1])} and {clauses[-1]}"
+    )

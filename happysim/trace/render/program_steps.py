@@ -1,0 +1,108 @@
+"""Reads the steps of a run's programs as data: the event of each, and who did what in it."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterator
+from functools import partial
+from typing import Any
+
+from happysim.content.freeze import thaw
+from happysim.errors import HappysimError
+from happysim.model.choice import Choice, Kind
+from happysim.model.program_step import Activity, ProgramStep
+from happysim.model.raised import Details, Stack
+from happysim.search.schedule import Run
+from happysim.worlds.lookup import take_again
+from happysim.worlds.world import World
+
+_RUN_CODE = (Kind.FIRE, Kind.DELIVER, Kind.RESTART, Kind.START)
+
+
+def step_of(choice: Choice, before: World, after: World | None) -> ProgramStep | None:
+    """Return `choice` as a step of programs, or None if it is not one."""
+    tables = before.tables
+    if tables.programs is None:
+        return None
+    node, moved = (_node(each, choice.node) for each in (before, after))
+    is_between = choice.kind in (Kind.PARTITION, Kind.HEAL) and tables.joint
+    if not is_between and (
+        node is None or (choice.kind is not Kind.FIRE and node.happysim_members)
+    ):
+        return None
+    message = None
+    if choice.source and not node.happysim_goes_on:
+        ends = tables.slot_of[choice.source], tables.slot_of[choice.node]
+        message = thaw(tables.envelopes.values[tables.envelopes.with_text(*ends, choice.what)][2])
+    return tables.programs.step_of(choice, node, moved, message)
+
+
+def steps_of(run: Run) -> Iterator[ProgramStep | None]:
+    """Yield `step_of` for each choice of `run`."""
+    return map(step_of, run.schedule, run.worlds, [*run.worlds[1:], None])
+
+
+def _node(world: World | None, name: str) -> Any:
+    nodes = () if world is None else world.own_nodes()
+    return next((each for each in nodes if each.name == name and each.happysim_is_program), None)
+
+
+def activities_of(run: Run, shown: Container[int] | None) -> tuple[dict[int, Activity], str]:
+    """Repeat `run`, and return what its programs did in each step, by number.
+
+    Only the steps in `shown` have the changes of variables. If the repetition fails, the later
+    steps are missing, and the second result says why.
+    """
+    tables, found = run.worlds[0].tables, dict[int, Activity]()
+    if tables.programs is None:
+        return found, ""
+    nodes = {each.name for each in run.worlds[0].own_nodes() if each.happysim_is_program}
+    with tables.programs.observing() as observation:
+        for number, (choice, world) in enumerate(zip(run.schedule, run.worlds, strict=False), 1):
+            if choice.node not in nodes or choice.kind not in _RUN_CODE:
+                found[number] = Activity()
+                continue
+            try:
+                take = partial(take_again, world, choice)
+                found[number] = observation.step(take, shown is None or number in shown)
+            except HappysimError as error:
+                # A step that was rejected is rejected again, and the run's conclusion says why.
+                return found, "" if number == len(run.worlds) else str(error) or repr(error)
+    return found, ""
+
+
+def columns_of(world: World) -> tuple[str, ...]:
+    """Return the names of all processes, with the programs of a node in its place."""
+    members = {node.name: node.happysim_members for node in world.own_nodes()}
+    return tuple(each for name in world.tables.names for each in members.get(name) or (name,))
+
+
+def down_programs(world: World) -> set[str]:
+    """Return those of several programs that have crashed."""
+    begun = [node for node in world.own_nodes() if node.happysim_members and node.state]
+    views = [world[name] for node in begun for name in node.happysim_members]
+    return {each.name for each in views if not each.is_up and not each.is_done}
+
+
+def logged_in(world: World) -> list[Stack]:
+    """Return the errors that the programs of `world` have logged."""
+    return [each for name in programs_in(world) for each in details_of(world, name).logged]
+
+
+def programs_in(world: World) -> list[str]:
+    """Return the names of the programs of `world`."""
+    programs = [each for each in world.own_nodes() if each.happysim_is_program]
+    return [name for each in programs for name in each.happysim_members or [each.name]]
+
+
+def local_of(world: World, name: str) -> Any:
+    """Return the local state of the program `name`."""
+    program: Any = world[name]
+    if not hasattr(program, "happysim_local"):  # The only program is its own node.
+        program = program.happysim_member(name)
+    return program.happysim_local()
+
+
+def details_of(world: World, name: str) -> Details:
+    """Return what is only displayed of the program `name`."""
+    details: Details = local_of(world, name).details
+    return details

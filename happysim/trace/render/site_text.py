@@ -1,0 +1,129 @@
+"""Names for the actors of a run and for the places in its code. Each says more the first time."""
+
+from __future__ import annotations
+
+import linecache
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from itertools import groupby
+from pathlib import PurePath
+
+from happysim.content.painted_text import clip
+from happysim.model.program_step import Actor, Role, Site
+from happysim.model.raised import Line
+
+_SOURCE_MAX, _SOURCE_LINES_MAX = 110, 6
+
+
+class Names:
+    """Names `actors`. Tasks that would have one name are numbered by their creation."""
+
+    def __init__(self, actors: Iterable[Actor], dots: str) -> None:
+        self._dots = dots
+        alike: dict[tuple[str, int, str], list[Actor]] = defaultdict(list)
+        self._counts: dict[str, set[tuple[Role, int]]] = defaultdict(set)
+        for each in dict.fromkeys(actors):
+            if each.role is not Role.CALLBACK:
+                self._counts[each.program].add((each.role, each.number))
+            if each.role is Role.TASK:
+                alike[each.program, each.restarts, each.name or short(each.function)].append(each)
+        self._names = {
+            actor: f"{name}#{number}" if group[1:] else name
+            for (_, _, name), group in alike.items()
+            for number, actor in enumerate(sorted(group, key=lambda each: each.number), 1)
+        }
+        self._mentioned: set[object] = set()
+
+    def peek(self, actor: Actor) -> str:
+        """Return the name of `actor`. This does not count as a mention."""
+        if actor.role is Role.CALLBACK:
+            return "a callback"
+        if actor.role is Role.TASK:
+            return self._names.get(actor) or actor.name or short(actor.function)
+        if self.is_alone(actor):
+            return actor.program
+        return f"thread {actor.name or actor.number}" if actor.number else "the main thread"
+
+    def actor(self, actor: Actor) -> str:
+        """Return the name of `actor`, the first time with its function and its arguments."""
+        name = self.peek(actor)
+        if actor.role is not Role.TASK or not self._is_first(actor):
+            return name
+        if actor.name:
+            arguments = actor.arguments and f": {actor.arguments}"
+            return f"{name} ({short(actor.function)}{arguments})"
+        return f"{name}({actor.arguments})" if actor.arguments else name
+
+    def is_alone(self, actor: Actor) -> bool:
+        """Return whether the program of `actor` has no other task or thread."""
+        return len(self._counts[actor.program]) <= 1
+
+    def site(self, site: Site, actor: Actor, depth: int = 2, has_source: bool = True) -> str:
+        """Return `in Queue.enqueue > Job.save (shop.py:12)`, with the `depth` innermost classes.
+
+        With `has_source`, the first mention of the innermost line quotes it.
+        """
+        functions = _by_class(site.library)
+        if len(functions) > depth + 1:
+            functions[1:-depth] = [self._dots]
+        own = site.own
+        is_elsewhere = own is not None and _name(own) != actor.function
+        words = [f"in {' > '.join(functions)}"] if functions else []
+        if own is not None and is_elsewhere and not functions:
+            words.append(f"in {short(own.function)}")
+        line = site.library[-1] if site.library else own
+        if line and has_source and (not functions or self._is_first(line)):
+            words += [f"at `{text}`" for text in filter(None, [self._source(line)])]
+        if own is not None:
+            place = f"{PurePath(own.file).name}:{own.number}"
+            is_new = bool(functions) and self._is_first(own)
+            source = self._source(own) if is_new else ""
+            words.append(f"({place}: `{source}`)" if source else f"({place})")
+        return " ".join(words)
+
+    def _is_first(self, subject: object) -> bool:
+        is_first = subject not in self._mentioned
+        self._mentioned.add(subject)
+        return is_first
+
+    def _source(self, line: Line) -> str:
+        """Return the statement that starts at `line`, on one line."""
+        text = ""
+        for number in range(line.number, line.number + _SOURCE_LINES_MAX):
+            part = linecache.getline(line.file, number).partition("  #")[0].strip()
+            text += part if text[-1:] in "([{" or part[:1] in ")]}" else f" {part}"
+            if sum(map(text.count, "([{")) <= sum(map(text.count, ")]}")):
+                break
+        return clip(text.removesuffix(":"), _SOURCE_MAX, self._dots)
+
+
+def short(function: str) -> str:
+    """Return a qualified name without the functions that it is nested in."""
+    return function.rpartition("<locals>.")[2]
+
+
+def function_of(line: Line) -> str:
+    """Return the function of `line`. One of a library that is not a method has its module."""
+    name = short(line.function)
+    if line.is_own or "." in name:
+        return name
+    path = PurePath(line.file)
+    outer = line.function.replace("<locals>.", "")
+    module = path.parent.name if path.stem.startswith("_") else path.stem
+    return outer if outer.lstrip("_")[:1].isupper() else f"{module}.{outer}"
+
+
+def _by_class(lines: Sequence[Line]) -> list[str]:
+    """Return the first and the last method of each class that a stack passes through."""
+    names = [*dict.fromkeys(map(function_of, lines))]
+    if names[1:] and names[0].startswith("_") and names[0].endswith(("__aenter__", "__await__")):
+        del names[0]  # a private helper that makes the call awaitable
+    found = []
+    for _, same in groupby(names, lambda each: each.partition(".")[0]):
+        first, *others = same
+        found.append(f"{first} > {others[-1].partition('.')[2]}" if others else first)
+    return found
+
+
+def _name(line: Line) -> str:
+    return line.function.rpartition(".")[2]

@@ -1,0 +1,122 @@
+"""Selects the slices of tasks and threads that tell a reader something new."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+
+from happysim.content.edits import Edit, How
+from happysim.model.program_step import Actor, Called, Ending, Role, Sent, Site, Slice, StepKind
+from happysim.trace.render.folding import Observed
+
+# If a row has more edits of a library's objects than these, only the contested ones are shown.
+_FEW_EDITS = 6
+# So many are shown of one slice, the nearest to the user's variables.
+_LIBRARY_EDITS_MAX = 4
+_ENDED = (Ending.RETURNS, Ending.RAISES, Ending.CANCELLED)
+
+
+class Selection:
+    """Selects from `steps`, which it has to be given in order. `sites` says where each actor is."""
+
+    def __init__(self, steps: Sequence[Observed]) -> None:
+        self.sites: dict[Actor, Site] = {}
+        self._endings: dict[Actor, Ending] = {}
+        slices = [each for step in steps for each in step.activity.slices]
+        slices = [each for each in slices if each.actor.role is not Role.CALLBACK]
+        self._writers: dict[tuple[str, int, str], set[Actor]] = defaultdict(set)
+        for each in slices:
+            for path, _ in each.library_edits if not each.actor.is_internal else ():
+                self._writers[each.actor.program, each.actor.restarts, path].add(each.actor)
+        causes = (each.activity.cause for each in steps if each.step.kind is StepKind.CANCEL)
+        self._cancelled = {each.actor for each in causes if each}
+        # The shared state of these programs is in a server.
+        self._clients = {each.actor.program for each in slices if _requests(each)}
+
+    def of(self, group: Sequence[Observed]) -> list[Slice]:
+        """Return the slices of `group` that show something. Those of one actor are joined."""
+        parts = [part for each in group for part in each.activity.slices]
+        unserved = [sent for each in group for sent in each.unserved]
+        has_room = sum(len(each.library_edits) for each in parts) <= _FEW_EDITS
+        last_of = {each.actor: each for each in parts}
+        found: list[Slice] = []
+        moved: set[Actor] = set()
+        for part in parts:
+            moved |= {part.actor} if self._moves(part) else set()
+            is_news = part.actor in moved and (last_of[part.actor] is part or _is_thread(part))
+            # The row of a request says where its sender waits.
+            is_told = _requests(part) and part.ending not in _ENDED
+            shown = part._replace(
+                effects=tuple(each for each in part.effects if _is_shown(each, part, unserved)),
+                edits=(*part.edits, *self._library_edits(part, has_room)),
+                site=Site() if is_told else part.site,
+            )
+            if found and found[-1].actor is part.actor:
+                found[-1] = _joined(found[-1], shown)
+            elif shown.effects or shown.edits or shown.holder or (is_news and not is_told):
+                found.append(shown)
+            else:
+                continue
+            moved.discard(part.actor)
+        return [e for e in found if e.effects or e.edits or e.ending in _ENDED or has_place(e.site)]
+
+    def _moves(self, part: Slice) -> bool:
+        """Note where the actor of `part` has stopped. Return whether that is worth a line."""
+        actor, before = part.actor, (self.sites.get(part.actor), self._endings.get(part.actor))
+        if part.ending in _ENDED:
+            self.sites.pop(actor, None)
+            is_known = actor.is_own or (before[0] is not None and not actor.is_internal)
+            return is_known or (part.ending is Ending.RAISES and not actor.is_internal)
+        if not has_place(part.site):
+            return False
+        self.sites[actor], self._endings[actor] = part.site, part.ending
+        return before != (part.site, part.ending) and not actor.is_internal
+
+    def _library_edits(self, part: Slice, has_room: bool) -> list[Edit]:
+        actor = part.actor
+        if part.ending is Ending.RAISES and actor.is_own:
+            return []  # They are its clean-up.
+        shows_all = has_room and (actor in self._cancelled or actor.program not in self._clients)
+        return [
+            edit
+            for path, edit in part.library_edits
+            if shows_all or len(self._writers[actor.program, actor.restarts, path]) > 1
+        ][:_LIBRARY_EDITS_MAX]
+
+
+def has_place(site: Site) -> bool:
+    """Return whether `site` is in the user's code or in a library's."""
+    return bool(site.own or site.library)
+
+
+def _is_shown(effect: object, part: Slice, unserved: Sequence[Sent]) -> bool:
+    if isinstance(effect, Called):
+        return effect.line.is_own or part.actor.role is not Role.CALLBACK or bool(part.edits)
+    return type(effect) is not Sent or effect in unserved
+
+
+def _is_thread(part: Slice) -> bool:
+    return part.actor.role is Role.THREAD
+
+
+def _requests(part: Slice) -> bool:
+    return any(type(each) is Sent and each.commands for each in part.effects)
+
+
+def _joined(first: Slice, second: Slice) -> Slice:
+    """Return one slice for two of one actor. A function in which a thread paused counts as run."""
+    line = first.site.library[-1] if first.site.library else None
+    passed = (Called(line),) if line and first.ending is Ending.PREEMPTED else ()
+    edits = [*first.edits]
+    for edit in second.edits:
+        earlier = next((each for each in edits if _is_followed_by(each, edit)), None)
+        if earlier is None:
+            edits.append(edit)
+        else:
+            edits[edits.index(earlier)] = earlier._replace(after=edit.after)
+    kept = tuple(each for each in edits if each.before != each.after)
+    return second._replace(effects=(*first.effects, *passed, *second.effects), edits=kept)
+
+
+def _is_followed_by(one: Edit, other: Edit) -> bool:
+    return other.how is How.REPLACED and (one.path, one.after) == (other.path, other.before)
