@@ -105,7 +105,7 @@ def stack_of(task: Any, running: list[FrameType] | None = None) -> list[FrameTyp
 def _caller_of(task: Any) -> Any:
     for other in task.get_loop().tasks if sys.version_info < (3, 12) else ():
         if other is not task and isinstance(other, asyncio.Task) and not other.done():
-            frames = [*chain_of(other.get_coro())]
-            if frames and frames[-1].f_code is _WAIT_FOR and locals_of(frames[-1])["fut"] is task:
+            frames = (each for each in chain_of(other.get_coro()) if each.f_code is _WAIT_FOR)
+            if any(locals_of(each)["fut"] is task for each in frames):
                 return other
     return None

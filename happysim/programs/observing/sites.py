@@ -36,13 +36,12 @@ def site_of(inner_first: Sequence[FrameType], ownership: Ownership) -> Site:
     own = line_of(inner_first[depth], is_own=True) if depth < len(owners) else None
     called = [*zip(inner_first[:depth], owners, strict=False)][::-1]
     installed = [frame for frame, owner in called if is_library(frame, owner)]
-    library = [each for each in installed if package_of(each) not in DRIVERS]
-    if installed and not library:
-        # The driver is the library. Its logic is in the file that was called, as that of a lock is.
-        entry = installed[0].f_code.co_filename
-        library = [each for each in installed if each.f_code.co_filename == entry]
     # A decorator's wrapper is a nested function, and its name says nothing.
-    library = [each for each in library if "<" not in each.f_code.co_qualname] or library
+    named = [each for each in installed if "<" not in each.f_code.co_qualname] or installed
+    library = [each for each in named if package_of(each) not in DRIVERS]
+    if named and not library:
+        # The driver is the library. Its logic is in the file that was called, as that of a lock is.
+        library = [e for e in named if e.f_code.co_filename == named[0].f_code.co_filename]
     is_driver = bool(library) and package_of(library[0]) in DRIVERS
     return Site(
         own,

@@ -31,6 +31,17 @@ def run_programs(*programs: Program, seed: int = 0, seconds: float = 86_400) -> 
         TimeoutError: If the programs are still running after `seconds`.
         ScenarioError: If `programs` is empty or invalid.
     """
+    return _run(programs, seed, seconds, shows_output=True)
+
+
+def run_muted(*programs: Program, seed: int, seconds: float = 86_400) -> dict[str, Any]:
+    """Like `run_programs`, for one of the many runs of a check, whose output is discarded."""
+    return _run(programs, seed, seconds, shows_output=False)
+
+
+def _run(
+    programs: tuple[Program, ...], seed: int, seconds: float, shows_output: bool
+) -> dict[str, Any]:
     is_valid = all(isinstance(each, Program) for each in programs)
     if not is_valid or all(each.happysim_start.server for each in programs):
         raise ScenarioError('run_programs takes programs: run_programs(program("main", main))')
@@ -38,7 +49,7 @@ def run_programs(*programs: Program, seed: int = 0, seconds: float = 86_400) -> 
         isolations, servers = _isolations(programs)
         instances = [Running(each, TURNS_MAX) for each in isolations]
         for each in instances:
-            each.surroundings.output.is_shown = True
+            each.surroundings.output.is_shown = shows_output
         run = ServedRun(instances, seed, servers)
         try:
             return run.to_the_end(seconds * US_PER_S)

@@ -82,9 +82,9 @@ def oversold():
 def test_a_step_names_its_task_and_gives_each_changed_value_once(oversold):
     text = steps_in(oversold)
     assert "sell#2 wakes after 0.01 s" in text
-    assert re.search(r"sell#1 waits .*; so does sell#2.*\n.* left = 1", text)
+    assert re.search(r"sell#1.* waits .*; so does sell#2.*\n.* left = 1", text)
     assert text.count("['pear'] → ['pear', 'pear']") == 1
-    assert "shop.sold: [] → ['pear']" in text
+    assert text.count("sold: [] → ['pear']") == 1
 
 
 @pytest.mark.parametrize("width", [40, 80, 120])
@@ -110,7 +110,7 @@ def test_a_cancellation_names_the_one_of_several_like_tasks():
         assert not tasks[1].cancelled()
 
     verdict = verdict_of(program("app", main, cancels=1, cancellable=["bob"]))
-    assert "bob is cancelled" in steps_in(verdict)
+    assert "bob (sell: sold=[]) is cancelled" in steps_in(verdict)
 
 
 def test_threads_are_named_and_placed_in_the_library_and_their_stretches_are_folded(ledger):
