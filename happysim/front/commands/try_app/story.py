@@ -17,7 +17,8 @@ from happysim.trace.render.program_captions import program_caption
 Step = tuple[str, tuple[str, ...]]
 # Steps that tell a reader nothing, unless they move the app's own code.
 _PLAIN = re.compile(
-    r"^(connects to|it goes on|it begins|the end|end of stream|closes the connection|(the main )?thread )| in its thread"
+    r"^(connects to|it goes on|it begins|the end|end of stream|closes the connection|"
+    r"(the main )?thread )| in its thread"
 )
 
 
