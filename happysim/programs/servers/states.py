@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from happysim.model.note import NoteKind, kind_of
+from happysim.model.program_control import QUERIED
 from happysim.programs import packets
 from happysim.programs.config import Start, whole_milliseconds
 from happysim.programs.engine import Event
@@ -19,6 +20,7 @@ from happysim.programs.servers.machine import Input, Machine, Move, State
 from happysim.programs.shims.files import Disk
 from happysim.programs.states.instance import BEGIN, DUE
 from happysim.programs.states.local_state import Local
+from happysim.programs.states.read_log import LOG, Source
 from happysim.programs.states.replay import Recorded
 from happysim.programs.states.transition_cache import States, Step
 from happysim.sandbox.intercept import surrounded
@@ -156,7 +158,11 @@ class ServerView:
     def query(self, *arguments: Any, **options: Any) -> Any:
         """Run one command or statement in this state, and return its result. Nothing changes."""
         machine = self._states.machine
-        return copy.deepcopy(surrounded(None, machine.query, self._state, arguments, options))
+        result = copy.deepcopy(surrounded(None, machine.query, self._state, arguments, options))
+        if (log := LOG.get()) is not None:
+            text = f"query({', '.join(map(repr, arguments))})"
+            log.note(Source(self.name, QUERIED, text), result)
+        return result
 
     def run(self, function: Callable[..., Any], *arguments: Any) -> Any:
         """Run `function` as a program against this state, and return its result.

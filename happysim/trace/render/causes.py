@@ -13,6 +13,7 @@ from happysim.model.raised import Line, Stack, stacks_of
 from happysim.search.schedule import Run
 from happysim.trace.changes import raised
 from happysim.trace.render.program_steps import logged_in
+from happysim.trace.render.values_read import last_queries
 
 _STACKS_MAX = 12
 # Of more frames in a row, the middle is left out. An exception says much by itself, whereas any
@@ -36,7 +37,8 @@ def outcome_of(run: Run, ending: str = "broken") -> tuple[str, str] | None:
 def cause_lines(run: Run, reason: str) -> list[str]:
     """Return what explains `reason`, the failure that ends `run`. It is empty without programs."""
     stacks = stacks_of(reason)
-    return stack_lines([*stacks, *(each for each in logged_in(run.world) if each not in stacks)])
+    logged = (each for each in logged_in(run.world) if each not in stacks)
+    return [*(() if stacks else last_queries(run)), *stack_lines([*stacks, *logged])]
 
 
 def stack_lines(stacks: Sequence[Stack]) -> list[str]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import linecache
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from itertools import groupby
+from itertools import accumulate, groupby
 from pathlib import PurePath
 
 from happysim.content.painted_text import clip
@@ -87,14 +87,26 @@ class Names:
         return is_first
 
     def _source(self, line: Line) -> str:
-        """Return the statement that starts at `line`, on one line."""
-        text = ""
-        for number in range(line.number, line.number + _SOURCE_LINES_MAX):
-            part = linecache.getline(line.file, number).partition("  #")[0].strip()
-            text += part if text[-1:] in "([{" or part[:1] in ")]}" else f" {part}"
-            if sum(map(text.count, "([{")) <= sum(map(text.count, ")]}")):
-                break
+        """Return the source of `line`, with the lines around it that its brackets need."""
+        first = last = line.number
+        text = _code(line.file, first)
+        for _ in range(_SOURCE_LINES_MAX):
+            depths = [0, *accumulate((each in "([{") - (each in ")]}") for each in text)]
+            if min(depths) < 0:
+                first -= 1
+                text = _joined(_code(line.file, first), text)
+            elif depths[-1] > 0:
+                last += 1
+                text = _joined(text, _code(line.file, last))
         return clip(text.removesuffix(":"), _SOURCE_MAX, self._dots)
+
+
+def _code(file: str, number: int) -> str:
+    return linecache.getline(file, number).partition("  #")[0].strip()
+
+
+def _joined(one: str, other: str) -> str:
+    return one + other if one[-1:] in "([{" or other[:1] in ")]}" else f"{one} {other}"
 
 
 def short(function: str) -> str:

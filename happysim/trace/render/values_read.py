@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Container
 from contextlib import suppress
 
-from happysim.model.program_control import ValuesRead
+from happysim.content.painted_text import clip
+from happysim.model.program_control import QUERIED, ValuesRead
 from happysim.search.schedule import Run
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.trace.render.program_steps import local_of, programs_in
 
 _OF_ONE_STATE = (Sort.ALWAYS, Sort.REACHABLE, Sort.QUIESCENT, Sort.EVENTUALLY)
+_QUERY_MAX, _QUERIES_MAX = 300, 10
 
 
 def changes_read(run: Run, shown: Container[int] | None) -> dict[int, list[tuple[str, str, str]]]:
@@ -29,6 +31,23 @@ def changes_read(run: Run, shown: Container[int] | None) -> dict[int, list[tuple
         now = _values(read, run, number, names)
         found[number] = [(*key, text) for key, text in now.items() if last.get(key) != text]
     return found
+
+
+def last_queries(run: Run) -> list[str]:
+    """Return each query that the property makes in the last state of `run`, with its result."""
+    prop, programs = run.judged, run.worlds[0].tables.programs
+    if prop is None or programs is None or prop.sort not in _OF_ONE_STATE:
+        return []
+    if len(run.worlds) == len(run.schedule):  # A program has raised.
+        return []
+    with programs.reading() as read, suppress(PropertyError):
+        prop.judge(run.world)
+    return [
+        clip(f"{name}.{source} = {text}", _QUERY_MAX, "...")
+        for (name, state), values in read.items()
+        for source, text in values.items()
+        if state == QUERIED
+    ][:_QUERIES_MAX]
 
 
 def _evaluate(prop: Property, run: Run, number: int) -> None:
