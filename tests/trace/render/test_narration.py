@@ -58,7 +58,7 @@ def verdict_of(*programs, is_fine=lambda world: True, faults=None):
 
 
 def steps_in(verdict, width=200, **look) -> str:
-    return show(verdict, width=width, **look).partition("broken:")[0]
+    return show(verdict, width=width, **look).partition("× broken")[0]  # noqa: RUF001
 
 
 async def sell(sold):
