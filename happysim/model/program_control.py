@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import enum
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import Any, Protocol
 
 from happysim.errors import DeterminismError, HappysimError
 from happysim.model.choice import Choice
+from happysim.model.program_runs import Decisions, Guide, GuidedRun, PickKind
 from happysim.model.program_step import Observation, ProgramStep
 
 # One outcome of a step of programs: the text of its picks; the frozen fields after it, or what was
@@ -37,17 +37,16 @@ class WrongMerge(HappysimError):
         )
 
 
-class Variety(enum.Enum):
-    """A kind of nondeterminism that a narrowed search can leave out."""
-
-    # More than one value for a random draw or a clock read.
-    VALUES = enum.auto()
-    # Events that arrive while a program still handles another.
-    OVERLAPS = enum.auto()
-
-
 class ProgramControl(Protocol):
     """All programs of one world."""
+
+    @property
+    def is_cluster(self) -> bool:
+        """True if there are several programs, and no real server."""
+
+    @property
+    def is_alone(self) -> bool:
+        """True if there is one program, and no real server."""
 
     def sampling(self, number: int) -> AbstractContextManager[None]:
         """Give large draws the values of sample `number`, which is at least 1."""
@@ -55,8 +54,8 @@ class ProgramControl(Protocol):
     def following(self, choosing: str) -> AbstractContextManager[None]:
         """Give a step the one outcome that `choosing`, the text of its picks, describes."""
 
-    def narrowed(self, without: Collection[Variety]) -> AbstractContextManager[set[Variety]]:
-        """Leave out the outcomes of the kinds in `without`, and collect the kinds that had any.
+    def narrowed(self) -> AbstractContextManager[set[PickKind]]:
+        """Give each draw and clock read one value, let nothing overlap, and collect what that hit.
 
         The steps are incomplete, so they must be cached in tables of their own.
         """
@@ -68,6 +67,27 @@ class ProgramControl(Protocol):
 
         If a fault is possible, it happens one time in `fault_rarity`.
         """
+
+    def running(
+        self, guide: Guide, sample: int, stabilizes: bool, shows_tasks: bool
+    ) -> AbstractContextManager[GuidedRun]:
+        """Start a run on live instances, whose states are not fingerprinted and end with it.
+
+        Args:
+            guide: Makes its choices.
+            sample: As for `sampling`, or 0.
+            stabilizes: Whether to look for objects that need stable hashes, which is slow.
+            shows_tasks: Whether its states have the `tasks` that a property may read.
+        """
+
+    def repeating(self, decisions: Decisions) -> GuidedRun:
+        """Start a run of the state search that repeats a run of `running`."""
+
+    def learned(self) -> object:
+        """Return what the steps so far add to the notes of a verdict, for another process."""
+
+    def learn(self, learned: Any) -> None:
+        """Add what the programs of another process have `learned`."""
 
     def confirming(self) -> AbstractContextManager[None]:
         """Record the steps of one run, and on exit repeat them on new instances.

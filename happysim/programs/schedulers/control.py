@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
 from dataclasses import replace
 from importlib import import_module
 from typing import Any, cast
 
 from happysim.model.choice import Choice
-from happysim.model.program_control import ProgramControl, ValuesRead, Variety
+from happysim.model.program_control import ProgramControl, ValuesRead
+from happysim.model.program_runs import Decisions, Guide, GuidedRun, PickKind
 from happysim.model.program_step import Observation, ProgramStep
+from happysim.programs.schedulers.journal import Journal, Recording, Repeating
 from happysim.programs.schedulers.picks import Mode
 from happysim.programs.states.audit import audit_merges, confirm
+from happysim.programs.states.live import LiveSteps
 from happysim.programs.states.read_log import LOG, ReadLog
 from happysim.programs.states.transition_cache import States
 
@@ -23,6 +26,14 @@ class Control(ProgramControl):
     def __init__(self, states: dict[str, States]) -> None:
         self.states, self.mode = states, Mode()
 
+    @property
+    def is_cluster(self) -> bool:
+        return not self.is_alone and all(e.start.server is None for e in self.states.values())
+
+    @property
+    def is_alone(self) -> bool:
+        return len(self.states) == 1
+
     def sampling(self, number: int) -> AbstractContextManager[None]:
         return self._in_mode(Mode(sample=number))
 
@@ -30,14 +41,45 @@ class Control(ProgramControl):
         return self._in_mode(replace(self.mode, given=choosing))
 
     @contextmanager
-    def narrowed(self, without: Collection[Variety]) -> Iterator[set[Variety]]:
-        with self._in_mode(Mode(without=without)):
+    def narrowed(self) -> Iterator[set[PickKind]]:
+        with self._in_mode(Mode(is_narrowed=True)):
             yield self.mode.left_out
 
     def drawing(
         self, below: Callable[[int], int], fault_rarity: int
     ) -> AbstractContextManager[None]:
         return self._in_mode(Mode(self.mode.sample, below=below, fault_rarity=fault_rarity))
+
+    @contextmanager
+    def running(
+        self, guide: Guide, sample: int, stabilizes: bool, shows_tasks: bool
+    ) -> Iterator[GuidedRun]:
+        starts = {name: each.start for name, each in self.states.items()}
+        with ExitStack() as stack:
+            for each in self.states.values():
+                if each.start.server is None:
+                    each.live = stack.enter_context(
+                        closing(LiveSteps(each, stabilizes, shows_tasks))
+                    )
+            yield Recording(guide, sample, starts, self._guided_by)
+
+    def repeating(self, decisions: Decisions) -> GuidedRun:
+        return Repeating(decisions, self._guided_by)
+
+    def _guided_by(self, journal: Journal) -> AbstractContextManager[None]:
+        return self._in_mode(Mode(journal.decisions.sample, journal=journal))
+
+    def _gathered(self) -> list[set[Any]]:
+        """Return the sets from which the notes of a verdict are made."""
+        remarks = next(iter(self.states.values())).start.remarks
+        return [remarks.fixed, remarks.gaps, remarks.facts]
+
+    def learned(self) -> object:
+        return [set(each) for each in self._gathered()]
+
+    def learn(self, learned: Any) -> None:
+        for mine, theirs in zip(self._gathered(), learned, strict=True):
+            mine.update(theirs)
 
     @contextmanager
     def _in_mode(self, mode: Mode) -> Iterator[None]:

@@ -30,7 +30,6 @@ from happysim.programs.schedulers.search import BEGINS, Reached, System
 from happysim.programs.schedulers.transition import Change
 from happysim.programs.schedulers.with_servers import ServedSystem, faults_with_servers
 from happysim.programs.servers.states import ServerStates
-from happysim.programs.states.local_state import Local
 from happysim.programs.states.view import ProgramView
 
 # The name of the node of several programs.
@@ -67,8 +66,6 @@ class Program(Node):
     happysim_is_costly: ClassVar[bool] = True
     happysim_start: ClassVar[Start]
     _system: ClassVar[System]
-    # Of each local state: its frozen tasks, its name, and the name of its disk.
-    _parts: ClassVar[dict[Local, tuple[Frozen, str, str]]]
 
     tasks: tuple[str, ...] = ()
     state: str = ""
@@ -117,17 +114,18 @@ class Program(Node):
     @classmethod
     def _fields(cls, reached: Reached) -> tuple[Frozen, ...]:
         """Return the frozen fields in a state, in their order of declaration."""
-        parts, programs = cls._parts, reached.moment.programs
+        parts, programs = [], reached.moment.programs
         options = (tuple, *reached.options)
         if not cls.happysim_members:
             return freeze(programs[0].tasks), reached.name, options
         found: list[Frozen] = [(tuple,), reached.name, options]
         for states, local in zip(cls._system.states.values(), programs):  # noqa: B905
-            if local not in parts:
-                parts[local] = freeze(local.tasks), local.name, states.down(local.disk).name
-            found += parts[local][:2]
+            if local.frozen is None:
+                local.frozen = freeze(local.tasks), local.name, states.down(local.disk).name
+            parts.append(local.frozen)
+            found += local.frozen[:2]
         if len(found) < len(cls.happysim_fields):
-            found.append((tuple, *[parts[local][2] for local in programs]))
+            found.append((tuple, *[each[2] for each in parts]))
         return tuple(found)
 
     def happysim_member(self, name: str) -> Any:
@@ -270,7 +268,7 @@ def _node(starts: Sequence[Start], is_node: bool) -> Program:
         fields |= {f"{field}_tasks": (), f"{field}_state": ""}
     if any(each.folder for each in starts):
         fields["disks"] = durable(())
-    held = {"_system": system, "_parts": {}, "happysim_members": members, "__module__": __name__}
+    held = {"_system": system, "happysim_members": members, "__module__": __name__}
     held["happysim_control"] = system
     held["happysim_hidden"] = frozenset(
         {"state", "disks", *(f"{field}_state" for field in members.values())}

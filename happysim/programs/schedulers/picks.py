@@ -11,13 +11,14 @@ alike. So each of their runs is a run of the full search.
 from __future__ import annotations
 
 from ast import literal_eval
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from hashlib import shake_128
 from typing import Any, Protocol, TypeVar
 
-from happysim.model.program_control import Variety
+from happysim.model.program_runs import PickKind
 from happysim.programs.schedulers.branches import text_of
+from happysim.programs.schedulers.journal import Journal
 from happysim.sandbox.virtual import FLOAT_OUTCOMES, OUTCOMES_MAX
 
 _T = TypeVar("_T")
@@ -31,6 +32,8 @@ _PERIOD, _SAMPLE_PERIOD = 16, 64
 # A streak of least or of greatest values goes on for so many draws of a step.
 _STREAK_MAX = 64
 _SEED = "seed "
+# The picks of which a narrowed search takes only the usual outcome.
+_NARROWED = PickKind.OVERLAP, PickKind.CLOCK, PickKind.VALUE
 
 
 @dataclass
@@ -40,11 +43,13 @@ class Mode:
     sample: int = 0
     given: str | None = None
     # See `ProgramControl.narrowed`.
-    without: Collection[Variety] = ()
-    left_out: set[Variety] = field(default_factory=set)
+    is_narrowed: bool = False
+    left_out: set[PickKind] = field(default_factory=set)
     # See `ProgramControl.drawing`.
     below: Callable[[int], int] | None = None
     fault_rarity: int = 1
+    # See `ProgramControl.running` and `repeating`.
+    journal: Journal | None = None
 
 
 class Chooser(Protocol):
@@ -63,6 +68,7 @@ class Picks:
 
     drawn: tuple[int, ...] = ()
     drawer = 0
+    journal: Journal | None = None
     # Whether a pick was made; whether some outcomes were left out, and whether a small draw of the
     # first search was.
     has_picked = is_partial = has_too_many = False
@@ -70,6 +76,7 @@ class Picks:
 
     def __init__(self, host: Chooser, mode: Mode) -> None:
         self._host, self._mode, self._sample = host, mode, mode.sample
+        self.journal = mode.journal
         self._rest = None if mode.given is None else f"{mode.given}, "
         # The extremes that all draws of this step have taken so far.
         self._streaks: Sequence[str] = () if mode.sample else ("least", "greatest")
@@ -92,27 +99,23 @@ class Picks:
             options = options[:-faults] if below(self._mode.fault_rarity) else options[-faults:]
         return self._take(options[below(len(options))])
 
-    def leaves_out(self, variety: Variety) -> bool:
-        """Return whether this is a search without `variety`."""
-        return self._rest is None and variety in self._mode.without
+    def decided(self, option: str, count: int) -> str:
+        """Take the `option` that the journal has chosen among `count`."""
+        return option if count == 1 else self._take(option)
 
-    def event_among(self, some: Sequence[str], variety: Variety) -> str:
-        """Branch on only `some` of several events, because the search `leaves_out` the others."""
-        self._mode.left_out.add(variety)
-        self.is_partial = True
-        return self._host.choose(some) if some[1:] else self._take(some[0])
-
-    def choose(self, options: Sequence[_T], variety: Variety | None = None) -> _T:
-        """Branch on `options`. A search without `variety` takes the first."""
+    def choose(self, options: Sequence[_T], kind: PickKind = PickKind.OTHER) -> _T:
+        """Branch on `options`. The first is the usual one."""
         if len(set(options)) == 1:
             return self._host.choose(options)
         self.has_picked = True
-        return self._branch(options, variety, 0) if self._rest is None else self._given(options)
+        return self._branch(options, kind, 0) if self._rest is None else self._given(options)
 
-    def _branch(self, options: Sequence[_T], variety: Variety | None, usual: int) -> _T:
+    def _branch(self, options: Sequence[_T], kind: PickKind, usual: int) -> _T:
         mode = self._mode
-        if variety is not None and variety in mode.without:
-            mode.left_out.add(variety)
+        if mode.is_narrowed and kind in _NARROWED:
+            mode.left_out.add(kind)
+        elif mode.journal is not None:
+            usual = mode.journal.pick(self.drawer, kind, len(options))
         elif mode.below is not None:
             usual = mode.below(len(options))
         else:
@@ -141,7 +144,7 @@ class Picks:
             options = self._some(outcomes, named, not self._sample and self._branches * 3 <= most)
         self._branches *= len(options)
         if self._rest is None and options[1:]:
-            pick = self._branch(options, Variety.VALUES, len(options) // 2)
+            pick = self._branch(options, PickKind.VALUE, len(options) // 2)
         elif self._rest is None:
             pick = self._take(options[0])
         else:

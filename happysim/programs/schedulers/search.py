@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from itertools import combinations, compress
 from operator import attrgetter
 from typing import Any, NamedTuple
 
 from happysim.model.choice import DISK_BUDGETS
 from happysim.model.note import assumption, unexplored
+from happysim.model.program_runs import Guide, GuidedRun
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, Start, seconds
 from happysim.programs.errors import ProgramError
@@ -59,7 +61,6 @@ class System(Control):
         """`renumbers` is for those whose steps are all taken by a `Change`; see `connections`."""
         super().__init__({each.name: self._states_of(each, renumbers) for each in starts})
         self.faults, self.remarks = starts[0].faults, starts[0].remarks
-        self.is_alone = len(starts) == 1
         self.first = tuple(
             self.states[each.name].down(first_disk(each.folder) if each.folder else ())
             for each in starts
@@ -89,7 +90,24 @@ class System(Control):
                 "search of programs runs in a single process and cannot resume from a checkpoint"
             )
         reached = self.known[name]
+        if picks.journal is not None:
+            return picks.decided(picks.journal.decide(*reached[1:3]), len(reached.options))
         return picks.event(tuple(reached.options), reached.faults)
+
+    @contextmanager
+    def running(
+        self, guide: Guide, sample: int, stabilizes: bool, shows_tasks: bool
+    ) -> Iterator[GuidedRun]:
+        searched = self.known, self._steps
+        self.known, self._steps = {}, {}
+        try:
+            with super().running(guide, sample, stabilizes, shows_tasks) as run:
+                yield run
+        finally:
+            self.known, self._steps = searched
+
+    def _gathered(self) -> list[set[Any]]:
+        return [*super()._gathered(), self._arrivals, self._spent]
 
     def after(self, name: str, text: str, picks: Picks) -> tuple[Reached, Change]:
         """What a choice leads to. Raises what a program raises, or `Stuck`."""
@@ -304,7 +322,9 @@ class System(Control):
                         "tied timers in order",
                     )
                 )
-        if not (self.mode.sample or self.mode.without):  # Only the full search reports its notes.
+        if not (
+            self.mode.sample or self.mode.is_narrowed
+        ):  # Only the full search reports its notes.
             found += unending([*map(self._start, self.states)], self.known, self._steps)
         return [*found, *sorted(self.remarks.fixed), _SHARED]
 

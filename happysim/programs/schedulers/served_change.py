@@ -196,6 +196,8 @@ class ServedChange(PausingChange):
         flying = [e for e in self._packets() if e.end.client == name and e.end != reply.end.other]
         if not rivals == flying == [reply]:
             return False
+        if local.is_live:  # A trial would use up the instance. This is one of the possible orders.
+            return True
         at = [each.packet for each in self.timeline.events].index(reply)
         return not (_has_several_clients(start) and self._trial(name, lambda each: each.happen(at)))
 

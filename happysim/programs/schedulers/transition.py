@@ -12,7 +12,7 @@ from operator import attrgetter
 from typing import Any, Self, TypeVar
 
 from happysim.model.note import assumption, sampled
-from happysim.model.program_control import Variety
+from happysim.model.program_runs import PickKind
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, seconds
 from happysim.programs.net import rules
@@ -25,13 +25,19 @@ from happysim.programs.schedulers.picks import BRANCHES_MAX, Mode, Picks
 from happysim.programs.schedulers.timeline import EPOCH, NOW, Event, arrival, dues
 from happysim.programs.shims.files import File, after_crash
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
-from happysim.programs.states.transition_cache import States, Step
+from happysim.programs.states.replay import Step
+from happysim.programs.states.transition_cache import States
+from happysim.programs.threads.switching import NEXT_LINE, PREEMPTED
 
 _T = TypeVar("_T")
 # A segment of no more bytes than these is cut at every place.
 CUT_EVERYWHERE_MAX = 32
 # How long it was, where a clock is read after a fault that may last for ever.
 _LONG_US = 3600 * US_PER_S
+_PICK_KINDS: dict[tuple[Any, ...], PickKind] = {
+    PACES: PickKind.OVERLAP,
+    (NEXT_LINE, PREEMPTED): PickKind.PREEMPTION,
+}
 
 
 class Change(Scheduler):
@@ -109,6 +115,8 @@ class Change(Scheduler):
     def happen(self, at: int) -> None:
         event, is_busy = self.timeline.event(at), self._is_busy
         name, packet = event.owner, event.packet
+        if self.picks.journal is not None:
+            self.picks.journal.happened(event)
         self.timeline.pass_until(at, is_busy)
         if self.burst.has_arrival or not event.is_timer:
             counts = is_busy and self.states[name].start.overlaps != math.inf
@@ -212,7 +220,10 @@ class Change(Scheduler):
             if self._inject("wipes", "the disk is there", "the disk is wiped"):
                 disk = tuple(each for each in disk[:1] if not each.contents)
             disk = tuple(self._left_of(each) if each.contents else each for each in disk)
-        self.programs[name] = self.states[name].down(disk)
+        states, journal = self.states[name], self.picks.journal
+        self.programs[name] = states.down(disk)
+        if journal is not None and journal.is_live and states.live is not None:
+            self.programs[name] = states.live.before_start(self.programs[name])
         self._step(name, BEGIN, disk)
 
     def _left_of(self, file: File) -> File:
@@ -258,7 +269,7 @@ class Change(Scheduler):
                 or (may_arrive and not after.has_rung)
                 or (may_cancel and after.cancellable)
             ):
-                if self.burst.is_stepwise or self.picks.choose(PACES, Variety.OVERLAPS) == STEPWISE:
+                if self.burst.is_stepwise or self.picks.choose(PACES, PickKind.OVERLAP) == STEPWISE:
                     self.burst = Burst(*self.burst[:2], True)
                     return
                 may_overlap = may_cancel = False
@@ -270,6 +281,8 @@ class Change(Scheduler):
         before = self.programs[name]
         after = self.programs[name] = step.after
         self.records += step.records
+        if self.picks.journal is not None:
+            self.picks.journal.stepped(name, step)
         if step.origins or before.keys:
             pending = dues(name, after.pending, len(self.states) == 1)
             self.timeline.reschedule(name, step.origins, pending)
@@ -348,14 +361,16 @@ class Change(Scheduler):
 
     def _inject(self, budget: str, without: str, text: str) -> bool:
         """Choose whether a fault happens now. The two texts name the choices in traces."""
-        happens = self._has(budget) and self.choose((without, text)) == text
+        happens = self._has(budget) and self.picks.choose((without, text), PickKind.FAULT) == text
         self.spent += [budget] * happens
         return bool(happens)
 
     # -- Scheduler -------------------------------------------------------------------------------
 
     def choose(self, options: Sequence[_T]) -> _T:
-        return self.picks.choose(options)
+        if self.picks.journal is None:
+            return self.picks.choose(options)
+        return self.picks.choose(options, _PICK_KINDS.get(tuple(options), PickKind.OTHER))
 
     def is_disk_full(self) -> bool:
         return self._inject("fills", "the disk has room", "the disk is full")
@@ -403,7 +418,7 @@ class Change(Scheduler):
         times = {f"early, at {seconds(early)}": early}
         times |= {f"{seconds(each - early)} after the earliest time": each for each in between}
         times[f"late, at {seconds(late)}"] = late
-        now, at = times[self.picks.choose(list(times), Variety.VALUES)], self._epoch()
+        now, at = times[self.picks.choose(list(times), PickKind.CLOCK)], self._epoch()
         self.timeline.limit(0, at, now)
         self.timeline.limit(at, 0, -now)
         return now
@@ -420,6 +435,8 @@ class Change(Scheduler):
         taken = {each.number for each in ends if each[:3] == (client, server, port)}
         number = next(each for each in count() if each not in taken)
         self._dialled.append(End(client, server, port, number, serves=False))
+        if self.picks.journal is not None:
+            self.picks.journal.dialled(self._dialled[-1])
         return number
 
     def is_window_full(self, end: End, room: int) -> bool:

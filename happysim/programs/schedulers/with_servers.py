@@ -12,13 +12,12 @@ from typing import Any
 
 from happysim.errors import ScenarioError
 from happysim.model.choice import Faults
-from happysim.model.program_control import Variety
 from happysim.programs import packets
 from happysim.programs.config import Start, seconds
 from happysim.programs.net.server_link import unpacked
 from happysim.programs.packets import Packet
 from happysim.programs.schedulers.global_state import Moment
-from happysim.programs.schedulers.pauses import PausingChange, PausingSystem
+from happysim.programs.schedulers.pauses import PausingSystem
 from happysim.programs.schedulers.picks import Picks
 from happysim.programs.schedulers.search import BEGINS, ENDS, Reached
 from happysim.programs.schedulers.served_change import ServedChange, is_request, is_start
@@ -70,42 +69,6 @@ class ServedSystem(PausingSystem):
             return super()._states_of(start, renumbers)
         return ServerStates(start, self._origin)
 
-    def event(self, name: str, picks: Picks) -> str:
-        """Without overlaps, threads run on to their next request, and a pause ends in a lull."""
-        if not picks.leaves_out(Variety.OVERLAPS):
-            return super().event(name, picks)
-        moment, options = self.known[name][1:3]
-        if usual := self._first_local(name):
-            drop = Change.drop, options[usual][2]
-            some = [usual, *(text for text, each in options.items() if each[1:] == drop)]
-            some += [text for text, each in options.items() if each[1] is ServedChange.crash_client]
-        else:
-            due = [moment.timeline.event(e[2]) for e in options.values() if e[1] is Change.happen]
-            is_lull = not any(is_request(each.packet, self._world) for each in due)
-            left_out: list[object] = [] if is_lull else [PausingChange.resume]
-            # If the only client stalls as a whole, nobody is left to overtake it.
-            has_one_client = len(self.states) == len(self._servers) + 1
-            if has_one_client and any(e[1] is PausingChange.delay for e in options.values()):
-                left_out.append(PausingChange.pause)
-            some = [text for text, each in options.items() if each[1] not in left_out]
-        if len(some) == len(options):
-            return super().event(name, picks)
-        return picks.event_among(some, Variety.OVERLAPS)
-
-    def _first_local(self, name: str) -> str:
-        """Return the first choice in the state `name` that delivers a reply or runs a thread."""
-        moment, options = self.known[name][1:3]
-        programs = dict(zip(self.states, moment.programs, strict=True))
-        for text, (_, method, *arguments) in options.items():
-            event = moment.timeline.event(arguments[0]) if method is Change.happen else None
-            if event is None or event.owner in self._servers:
-                continue
-            if event.packet and event.packet.end.server in self._servers:
-                return text
-            if not event.packet and programs[event.owner].pending[event.place].is_thread:
-                return text
-        return ""
-
     def after(self, name: str, text: str, picks: Picks) -> tuple[Reached, Change]:
         for each in self._servers.values():
             each.last = None
@@ -113,12 +76,12 @@ class ServedSystem(PausingSystem):
         try:
             found = super().after(name, text, picks)
             reached = found[0].name
-            if self.mode.below is None and self.mode.given is None:
+            if self.mode.below is None and self.mode.given is None and picks.journal is None:
                 self._compute_ahead(found[0])
             return found
         finally:
             for each in self._servers.values():
-                if each.last is not None:
+                if each.last is not None and not (picks.journal and picks.journal.is_live):
                     replies = each.machine.replies_text(each.last.given, each.last.effect)
                     self._replies[name, text, reached] = replies
 

@@ -21,8 +21,8 @@ from happysim.programs.shims.files import Disk
 from happysim.programs.states.instance import BEGIN, DUE
 from happysim.programs.states.local_state import Local
 from happysim.programs.states.read_log import LOG, Source
-from happysim.programs.states.replay import Recorded
-from happysim.programs.states.transition_cache import States, Step
+from happysim.programs.states.replay import Recorded, Step
+from happysim.programs.states.transition_cache import States
 from happysim.sandbox.intercept import surrounded
 from happysim.sandbox.virtual import WALL_START_NS
 

@@ -13,8 +13,8 @@ from happysim.programs.heap.difference import first_difference
 from happysim.programs.heap.fingerprint import hashed
 from happysim.programs.states.instance import BEGIN
 from happysim.programs.states.local_state import Local, Move
-from happysim.programs.states.replay import Recorded
-from happysim.programs.states.transition_cache import States, Step
+from happysim.programs.states.replay import Recorded, Step
+from happysim.programs.states.transition_cache import States
 
 # How far both paths are continued.
 _TAIL_MAX = 24

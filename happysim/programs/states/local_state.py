@@ -7,7 +7,7 @@ import gc
 from collections import OrderedDict, deque
 from dataclasses import dataclass, field
 from itertools import groupby
-from typing import Any, NamedTuple
+from typing import Any, ClassVar, NamedTuple
 from weakref import ref
 
 from happysim.model.note import assumption
@@ -84,6 +84,9 @@ class Local:
     `keys` name what is `pending`, to let it happen.
     """
 
+    # True for a state of a random run; see `live.py`.
+    is_live: ClassVar[bool] = False
+
     name: str
     moves_here: list[Move] = field(default_factory=list, repr=False)
     accidents: Any = None
@@ -115,6 +118,8 @@ class Local:
     # See `reads.py` and `shown.py`.
     results: dict[Any, Any] = field(default_factory=dict)
     was_shown: bool = False
+    # For the node of several programs: its frozen tasks, its name, and the name of its disk.
+    frozen: tuple[Any, str, str] | None = None
 
     def first_way(self) -> list[Move]:
         """From the beginning of the program."""

@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from functools import partial
 from hashlib import blake2b
 from itertools import zip_longest
-from typing import Any, NoReturn, cast
+from typing import Any, NamedTuple, NoReturn, cast
 
 from happysim.errors import HappysimError
 from happysim.programs.blame import own_error, rejection
-from happysim.programs.net.connections import renumber
+from happysim.programs.net.connections import Numbering, renumber
 from happysim.programs.packets import Packet
 from happysim.programs.scheduler import Scheduler
 from happysim.programs.states.instance import DUE, Running
@@ -30,6 +30,20 @@ class Recorded(Move):
     error: Exception | None = None
     # False if the run differed from its state's first one, such as in the order of a set.
     continues = True
+
+
+class Step(NamedTuple):
+    """`origins` says of all that is pending after it which place it had before, or -1."""
+
+    after: Local
+    move: Recorded
+    origins: tuple[int, ...] = ()
+    sent: Sequence[Packet] = ()
+    records: Sequence[tuple[str, str, Any]] = ()
+    error: Exception | None = None
+    is_polling: bool = False
+    # For all that is on its way, with what was `sent`.
+    numbering: Numbering | None = None
 
 
 def happen(running: Running, happened: tuple[Any, ...], scheduler: Scheduler) -> Exception | None:

@@ -18,17 +18,17 @@ from happysim.programs.config import Start
 from happysim.programs.errors import StartAgain
 from happysim.programs.heap.difference import first_difference
 from happysim.programs.heap.fingerprint import Opaque, digest, hashed
-from happysim.programs.net.connections import Numbering
-from happysim.programs.packets import Packet
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 from happysim.programs.shims.files import Disk
 from happysim.programs.states.instance import Running
 from happysim.programs.states.isolation import Isolation
+from happysim.programs.states.live import LiveSteps
 from happysim.programs.states.local_state import Content, Local, Move
 from happysim.programs.states.questions import Answer, Question, ask
 from happysim.programs.states.replay import (
     Diverged,
     Recorded,
+    Step,
     by_history,
     happen,
     mark_threads,
@@ -53,20 +53,6 @@ _CHECKED_FIRST, _CHECKED_EVERY = 8, 61
 _AUDITED_FIRST, _AUDITED_EVERY = 8, 61
 
 
-class Step(NamedTuple):
-    """`origins` says of all that is pending after it which place it had before, or -1."""
-
-    after: Local
-    move: Recorded
-    origins: tuple[int, ...] = ()
-    sent: Sequence[Packet] = ()
-    records: Sequence[tuple[str, str, Any]] = ()
-    error: Exception | None = None
-    is_polling: bool = False
-    # For all that is on its way, with what was `sent`.
-    numbering: Numbering | None = None
-
-
 class _Asked(NamedTuple):
     question: Question
     by_answer: dict[Any, Any]
@@ -87,6 +73,9 @@ class States:
         self._may_merge, self._has_ended = True, False
         self._named = self._merge_count = 0
         self.has_threads = False
+        # The steps of the latest random run, and how many states all such runs have had.
+        self.live: LiveSteps | None = None
+        self.live_count = 0
         self._paused = Instances(_LIVE_SMALL_MAX, _LIVE_MAX, self._mark)
 
     @cached_property
@@ -100,6 +89,8 @@ class States:
 
     def step(self, local: Local, happened: tuple[Any, ...], scheduler: Scheduler) -> Step:
         """What follows where something happens; see `Running.happen`."""
+        if local.is_live and self.live is not None:
+            return self.live.step(local, happened, scheduler)
         answers: list[Answer] = []
         found = local.steps.get(happened)
         while type(found) is _Asked:
@@ -260,14 +251,15 @@ class States:
                     found = []
                     for move in way[len(way) - last :]:
                         replay(running, [move])
-                        found.append(surrounded(None, self._encoding, running))
+                        found.append(surrounded(None, self.encoding, running))
                     return found
                 except Diverged as error:
                     raise self.divergence(str(error)) from None
                 finally:
                     running.close()
 
-    def _encoding(self, running: Running) -> bytes | None:
+    def encoding(self, running: Running) -> bytes | None:
+        """Return the bytes that the fingerprint of `running` hashes. Raises `StartAgain`."""
         self.isolation.check()
         content = Content(running, self.renumbers)
         try:
@@ -298,6 +290,8 @@ class States:
 
     def shown(self, local: Local) -> Running:
         """Return an instance in the state `local`, for a property to look at."""
+        if local.is_live and self.live is not None:
+            return self.live.shown(local)
         while (running := self._paused.shown(local)) is None:
             spare, way = self._paused.nearest(local, is_for_look=True)
             running = spare or Running(self.isolation)

@@ -1,23 +1,29 @@
-"""The portfolio for programs: the search widens step by step, from the simplest runs to all.
+"""The portfolio for programs: rounds of a growing state search, with random runs in between.
 
-Most states differ only in the value of a draw, or in how two events overlap, and most bugs need
-neither. So each round has a full search, narrowed searches without these, and random runs. Local
-steps are computed once for all of them, so little is lost if nothing is found. Only a full search
-gives `Holds`.
+Most bugs of programs show at the end of a run, which a breadth-first search reaches last. So the
+further the search still is from the end of a run, the more work the runs get. Each round starts the
+search again, which costs little because the programs' steps are cached. Only it gives `Holds`.
+
+A cluster also gets a *narrowed* search, with one value for each draw and without overlapping
+events. Most of its states combine known local states, so it is far cheaper than a run per step.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Sequence
+from dataclasses import replace
 from functools import cached_property, partial
+from typing import Any
 
+from happysim.kernel.contract import Exploration
 from happysim.model.note import NoteKind, info, kind_of
-from happysim.model.program_control import Variety
+from happysim.model.program_runs import PickKind
 from happysim.sandbox.watchdog import ended_by_the_watch
 from happysim.search.judge import is_decided
 from happysim.search.judged_search import JudgedSearch, Progress
+from happysim.search.programs.complete_runs import CompleteRuns
+from happysim.search.programs.live_walk import PATIENCE_SECONDS, has_live_runs
 from happysim.search.programs.sampling import EARLY, Samples
 from happysim.search.runs.mixed_runs import MixedRuns
 from happysim.search.strategies.bfs import Bfs
@@ -27,40 +33,44 @@ from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken, Unknown, Verdict
 from happysim.step.process import NodeProcess
 
-# The states of the full search, those of the narrowest, and the work of all random runs so far.
-_ROUNDS = ((128, 512, 1024), (1024, 2048, 4096), (4096, 8192, 16_384))
-# Further rounds grow by this factor, for as long as a narrowed search goes on.
-_GROWTH = 3
-# Most states of a cluster combine known local states, unless draws keep making new ones. So its
-# narrowest search can visit so many times more states in the same time.
-_CLUSTER_FACTOR = 8
-# To one world without overlaps there are about so many in all. Where that makes few, all are
-# searched up to what was found, so that it is known to be shortest.
-_ALL_TO_ONE, _PROOF_WORLDS = 7, 1024
+# The states of the first two searches. Each later one has `_GROWTH` times as many as the last.
+_FIRST_WORLDS, _SECOND_WORLDS, _GROWTH = 16, 128, 4
+# The steps of all runs for each state of the search. A new state costs 2 to 10 steps.
+_STEPS_MIN, _STEPS_MAX = 0.5, 14
+# The work of `MixedRuns` for each state, in a world with both programs and nodes.
+_MIXED_WORK = 8
+# A search that has used up `max_worlds` is followed by one complete run for so many of its states,
+# up to `_LAST_RUNS_MAX`. Each may take `_LAST_STEPS` to end.
+_WORLDS_A_LAST_RUN, _LAST_RUNS_MAX, _LAST_STEPS = 4, 32, 4096
+# The states of a narrowed search for each of the full one: if it leaves out values, and if not.
+_NARROWED_FACTORS = {True: 32, False: 4}
+# A counterexample of a run waits for a search of up to so many states, which may find a shorter.
+_PROOF_WORLDS = 512
+_CUT_SHORT = "seconds", "memory", "interrupt"
 _NO_TIME = 1e-9
-# Seconds by which a random run may overrun the time.
-_PATIENCE = 0.5
 _SAMPLE_STEPS = 200
 _DECIDED = "the search ended when every other property was decided"
 _NO_SHORTER = "found by the portfolio, and shortest among the runs in which {}"
+_ONE_VALUE = "each draw and clock read has one value"
 _RUNS_WITHOUT = {
-    Variety.VALUES: "each draw and clock read has one value",
-    Variety.OVERLAPS: "nothing overlaps",
+    PickKind.VALUE: _ONE_VALUE,
+    PickKind.CLOCK: _ONE_VALUE,
+    PickKind.OVERLAP: "nothing overlaps",
 }
 
 
-@dataclass
-class _Narrowed:
-    """A search `without` some kinds of outcomes. `left_out` are those that it has come across."""
+def has_programs(scenario: Scenario) -> bool:
+    """Return whether `ProgramRounds` can search `scenario`."""
+    return any(each.kind.happysim_goes_on for each in _nodes(scenario))
 
-    without: frozenset[Variety]
-    scenario: Scenario | None = None
-    left_out: set[Variety] = field(default_factory=set)
-    is_over: bool = False
+
+def _nodes(scenario: Scenario) -> list[NodeProcess]:
+    processes = next(iter(scenario.worlds.values())).tables.processes
+    return [each for each in processes if isinstance(each, NodeProcess)]
 
 
 class ProgramRounds:
-    """`found` is what the rounds have broken or reached."""
+    """`found` is what the rounds have broken or reached. `places` are for `CompleteRuns`."""
 
     def __init__(
         self,
@@ -69,84 +79,69 @@ class ProgramRounds:
         bounds: Bounds,
         progress: Progress | None,
         seed: int,
+        **places: Any,
     ) -> None:
-        self.scenario, self.properties, self.bounds, self.seed = scenario, properties, bounds, seed
+        self.scenario, self.properties, self.bounds = scenario, properties, bounds
+        self.seed, self.places = seed, places
         # Without its `found`: a search would call shortest what is so only within its bound.
         self.progress = progress and partial(progress)
         self.tell = getattr(progress, "found", None)
         self.found: dict[Property, Verdict] = {}
         self.tables = next(iter(scenario.worlds.values())).tables
-        nodes = [each for each in self.tables.processes if isinstance(each, NodeProcess)]
-        self.programs = [each.name for each in nodes if each.kind.happysim_goes_on]
-        self.is_cluster = bool(self.programs[1:]) or any(e.kind.happysim_members for e in nodes)
+        assert self.tables.programs is not None
+        self.programs = self.tables.programs
         self.began, self.misses = time.perf_counter(), self.tables.misses
-        self.runs, self.told = 0, set[Property]()
-        self.narrowest = _Narrowed(frozenset(Variety))
-        self.wider = _Narrowed(frozenset({Variety.OVERLAPS}))
+        self.told = set[Property]()
+        self.sampler: CompleteRuns | MixedRuns | None = None
+        self.left_out: set[PickKind] = set()
+        self.narrows = self.programs.is_cluster
 
-    def report(self) -> Report | None:
-        """None where something is left to the search that follows."""
-        for worlds, narrow_worlds, work in self._rounds():
-            if worlds >= (self.bounds.max_worlds or worlds + 1):
-                break
-            report = self._search(worlds)
-            if report.stopped != "worlds" or self._is_decided:
-                return report
-            if self._is_narrowing_over:
-                continue
+    def report(self) -> Report:
+        """Search until all is decided or a budget is used up."""
+        worlds, most = _FIRST_WORLDS, self.bounds.max_worlds
+        report = self._search(worlds)
+        while report.stopped == "worlds" and not self._is_decided:
+            is_last = most is not None and worlds >= most
             if worlds > _PROOF_WORLDS:
                 self._tell()
-            last = report
-            for level, budget in self._levels(worlds, narrow_worlds):
-                last = self._search_narrowed(level, budget)
-                if last.stopped == "interrupt":
-                    return report.stopped_by("interrupt")
-                if self._is_decided:  # Only its counts: what holds in it says nothing.
-                    report = replace(report, worlds=last.worlds, steps=last.steps, depth=last.depth)
-                    break
             try:
-                with ended_by_the_watch(_PATIENCE):
-                    self._sample(worlds)
-                    self._run(work)
+                with ended_by_the_watch(PATIENCE_SECONDS):
+                    report = self._between(report, min(worlds, most or worlds), is_last)
             except KeyboardInterrupt:
-                return report.stopped_by("interrupt")
-            if self._is_decided:
-                is_proof_cheap = last.worlds * _ALL_TO_ONE <= _PROOF_WORLDS
-                return self._search(_PROOF_WORLDS) if is_proof_cheap else report
-        self._tell()
-        return None
+                return self._joined(report.stopped_by("interrupt"))
+            if is_last or (self._is_decided and not self._may_be_shorter(report, worlds)):
+                break
+            worlds = _SECOND_WORLDS if worlds == _FIRST_WORLDS else _GROWTH * worlds
+            last, report = report, self._search(worlds)
+            if report.stopped in _CUT_SHORT and report.worlds < last.worlds:
+                report = last.stopped_by(str(report.stopped))
+        return self._joined(report)
 
-    def _rounds(self) -> Iterator[tuple[int, ...]]:
-        yield from _ROUNDS
-        budgets: tuple[int, ...] = _ROUNDS[-1]
-        while not self._is_narrowing_over and self.narrowest.left_out:
-            yield (budgets := tuple(_GROWTH * each for each in budgets))
+    def _between(self, report: Report, worlds: int, is_last: bool) -> Report:
+        """Take the turn after a search of so many `worlds`, and return the `report` to keep."""
+        if has_live_runs(self.tables):
+            self._complete_runs(report, worlds, is_last)
+        elif worlds >= _SECOND_WORLDS and not is_last:
+            self._sample(worlds)
+            self.sampler = self.sampler or MixedRuns(self._side_search(), self.seed)
+            self._advance(_MIXED_WORK * worlds)
+        if self.narrows and worlds >= _SECOND_WORLDS and not is_last and self._goes_on:
+            last = self._search_narrowed(worlds)
+            if self._is_decided:  # Only its counts: what holds in it says nothing.
+                return replace(report, worlds=last.worlds, steps=last.steps, depth=last.depth)
+        return report
 
-    @property
-    def _has_wider(self) -> bool:
-        """False while the wider search would repeat the narrowest or the full one."""
-        return self.narrowest.left_out == self.narrowest.without and not self.wider.is_over
+    def _may_be_shorter(self, report: Report, worlds: int) -> bool:
+        """Return whether the next search is small, and likely to be as deep as what was found."""
+        reach = 3 * report.depth if worlds == _FIRST_WORLDS else report.depth + 2
+        lengths = [len(getattr(each, "schedule", ())) for each in self.found.values()]
+        is_small = _GROWTH * max(worlds, report.worlds) <= _PROOF_WORLDS
+        return is_small and min(lengths) <= reach
 
-    @property
-    def _is_narrowing_over(self) -> bool:
-        return self.narrowest.is_over and not self._has_wider
-
-    @property
-    def _is_narrowest_cheap(self) -> bool:
-        return self.is_cluster and Variety.VALUES in self.narrowest.left_out
-
-    def _levels(self, worlds: int, narrow_worlds: int) -> Iterator[tuple[_Narrowed, int]]:
-        """Yield the narrowed searches of a round, each with its budget of states."""
-        if not self.narrowest.is_over and not self._is_narrowest_cheap:
-            yield self.narrowest, narrow_worlds
-        if not self.narrowest.is_over and self._is_narrowest_cheap:
-            yield self.narrowest, _CLUSTER_FACTOR * narrow_worlds
-        if self._has_wider:
-            yield self.wider, narrow_worlds if self.narrowest.is_over else worlds
-
-    def joined(self, report: Report) -> Report:
-        """The last report, with what was found before it."""
+    def _joined(self, report: Report) -> Report:
+        """Return the last `report`, with what was found before it."""
         verdicts = dict(report.verdicts)
+        is_done = self._is_decided and report.stopped == "worlds"
         # Each search has its own property for this.
         raised = [each for prop, each in self.found.items() if prop.sort is Sort.NO_RAISE]
         for prop, verdict in verdicts.items():
@@ -154,20 +149,22 @@ class ProgramRounds:
                 self.found.setdefault(prop, replace(raised[0], of=prop))
             if prop in self.found and getattr(verdict, "schedule", None) is None:
                 verdicts[prop] = self.found[prop]
-            elif self._is_decided and report.stopped == "worlds" and prop not in self.found:
+            elif is_done and prop not in self.found:
                 verdicts[prop] = Unknown(prop, reason=_DECIDED)
+        sampler = self.sampler
         return replace(
             report,
             verdicts=verdicts,
-            stopped="done" if self._is_decided and report.stopped == "worlds" else report.stopped,
+            stopped="done" if is_done else report.stopped,
             seconds=time.perf_counter() - self.began,
             handler_calls=self.tables.misses - self.misses,
-            runs=report.runs + self.runs,
+            runs=sampler.runs if sampler else 0,
+            warnings=(*report.warnings, *getattr(sampler, "warnings", ())),
             held_fixed=self.tables.held_fixed,
         )
 
-    def left(self) -> Bounds:
-        """The bounds, with the time that is left."""
+    def _left(self) -> Bounds:
+        """Return the bounds, with the time that is left."""
         seconds, lasted = self.bounds.seconds, time.perf_counter() - self.began
         return replace(self.bounds, seconds=seconds and max(_NO_TIME, seconds - lasted))
 
@@ -175,9 +172,22 @@ class ProgramRounds:
     def _is_decided(self) -> bool:
         return is_decided(self.properties, self.found, self.tables)
 
+    @property
+    def _goes_on(self) -> bool:
+        return not self._is_decided and self._left().seconds != _NO_TIME
+
+    def _tell(self) -> None:
+        """Announce what is found already, before a long search for the rest."""
+        if self.tell is not None:
+            for prop in [each for each in self.found if each not in self.told]:
+                self.told.add(prop)
+                self.tell(prop, partial(self.found.__getitem__, prop))
+
+    # -- state searches ----------------------------------------------------------------------------
+
     def _bfs(self, scenario: Scenario, worlds: int) -> tuple[Report, dict[Property, Verdict]]:
         """Return the report of a search, and its verdicts that have a schedule."""
-        bounds = replace(self.left(), max_worlds=min(worlds, self.bounds.max_worlds or worlds))
+        bounds = replace(self._left(), max_worlds=min(worlds, self.bounds.max_worlds or worlds))
         report = Bfs().explore(scenario, self.properties, bounds, self.progress)
         verdicts = report.verdicts.items()
         return report, {p: v for p, v in verdicts if getattr(v, "schedule", None) is not None}
@@ -187,38 +197,76 @@ class ProgramRounds:
         self.found |= found
         return report
 
-    def _search_narrowed(self, level: _Narrowed, worlds: int) -> Report:
-        assert self.tables.programs is not None
-        level.scenario = level.scenario or self.scenario.with_new_tables()
-        with self.tables.programs.narrowed(level.without) as left_out:
-            report, found = self._bfs(level.scenario, worlds)
-        level.left_out |= left_out
-        level.is_over = report.stopped != "worlds"
-        runs = " and ".join(text for each, text in _RUNS_WITHOUT.items() if each in level.left_out)
+    @cached_property
+    def _narrowed(self) -> Scenario:
+        return self.scenario.with_new_tables()
+
+    def _search_narrowed(self, worlds: int) -> Report:
+        """Raises `KeyboardInterrupt` if it is interrupted."""
+        for has_one_value, factor in sorted(_NARROWED_FACTORS.items()):
+            if has_one_value != (_ONE_VALUE in self._restrictions):
+                continue
+            with self.programs.narrowed() as left_out:
+                report, found = self._bfs(self._narrowed, factor * worlds)
+            self.left_out |= left_out
+            self._note_narrowed(found)
+            if report.stopped == "interrupt":
+                raise KeyboardInterrupt
+            self.narrows = report.stopped == "worlds" and bool(self.left_out)
+            if not self.narrows or self._is_decided:
+                break
+        return report
+
+    @property
+    def _restrictions(self) -> list[str]:
+        return sorted({_RUNS_WITHOUT[each] for each in self.left_out})
+
+    def _note_narrowed(self, found: dict[Property, Verdict]) -> None:
+        runs = " and ".join(self._restrictions)
         for prop, verdict in found.items():
             key, own = prop, verdict
-            if prop.scenario is level.scenario:  # Nobody else may use its incomplete tables.
+            if prop.scenario is self._narrowed:  # Nobody else may use its incomplete tables.
                 key = no_handler_raises(self.scenario)
                 own = replace(own, of=key)
             if isinstance(own, Broken) and runs:
                 own = replace(own, shortest=False, notes=(info(_NO_SHORTER.format(runs)),))
             if not getattr(self.found.get(key), "shortest", False):
                 self.found[key] = own
-        return report
 
-    @cached_property
-    def _mixed(self) -> MixedRuns:
-        bounds = replace(self.bounds, max_worlds=None)
-        return MixedRuns(JudgedSearch(self.scenario, self.properties, bounds), self.seed)
+    # -- random runs -------------------------------------------------------------------------------
 
-    def _run(self, work: int) -> None:
-        while not self._is_decided and self.left().seconds != _NO_TIME:
-            if (mixed := self._mixed).work >= work:
+    def _side_search(self) -> JudgedSearch:
+        return JudgedSearch(self.scenario, self.properties, replace(self.bounds, max_worlds=None))
+
+    def _complete_runs(self, report: Report, worlds: int, is_last: bool) -> None:
+        if not isinstance(runs := self.sampler, CompleteRuns):
+            runs = self.sampler = CompleteRuns(self._side_search(), self.seed, **self.places)
+        runs.decided |= self.found.keys()
+        self._advance(1, report)
+        if runs.length:
+            steps = 2 * (runs.length / report.depth - 1)
+        else:  # No run has ended so far.
+            steps = _STEPS_MIN if self.narrows else _STEPS_MAX
+        self._advance(int(worlds * min(_STEPS_MAX, max(_STEPS_MIN, steps))), report)
+        count = min(_LAST_RUNS_MAX, worlds // _WORLDS_A_LAST_RUN)
+        if is_last and (runs.length or self.programs.is_alone):
+            runs.patience_min = _LAST_STEPS
+            while runs.runs < count and self._goes_on and not runs.is_exhausted:
+                self._advance(runs.work + 1, report)
+                if not runs.has_last_ended:
+                    break
+
+    def _advance(self, work: int, report: Report | None = None) -> None:
+        """Let the runs go on to a total of `work`. `report` has the counts to show meanwhile."""
+        assert self.sampler is not None
+        if not self._goes_on:
+            return
+        for _ in self.sampler.advance(work):
+            self.found = self.sampler.found | self.found
+            if not self._goes_on:
                 return
-            mixed.run()
-            self.runs = mixed.runs
-            for prop, verdict in mixed.found.items():
-                self.found.setdefault(prop, verdict)
+            if self.progress is not None and report is not None:
+                self.progress(Exploration(report.worlds, report.steps, report.depth))
 
     @cached_property
     def _samples(self) -> Samples:
@@ -231,14 +279,7 @@ class ProgramRounds:
         if kind_of(self.tables.gap) is not NoteKind.SAMPLED or self.bounds.samples == 0:
             return
         samples = self._samples
-        while samples.steps < steps and not self._is_decided and self.left().seconds != _NO_TIME:
-            if samples.take(_SAMPLE_STEPS, self.left().seconds) == "interrupt":
+        while samples.steps < steps and self._goes_on:
+            if samples.take(_SAMPLE_STEPS, self._left().seconds) == "interrupt":
                 raise KeyboardInterrupt
             self.found = samples.found | self.found
-
-    def _tell(self) -> None:
-        """What is found already, before a long search for the rest."""
-        if self.tell is not None:
-            for prop in [each for each in self.found if each not in self.told]:
-                self.told.add(prop)
-                self.tell(prop, partial(self.found.__getitem__, prop))

@@ -73,7 +73,7 @@ class LazyWalks(PlainWalks):
         """Yield the events that `picker` picks, each with one of its outcomes."""
         first: list[Enabled] = []
         last: list[Enabled] = []
-        for each in _events(world):
+        for each in events_in(world):
             if self._uses_up or not is_ignored(each[2]):
                 waits = each[0] in self._ignored and self._random.below(_RETRY_RARITY)
                 (last if waits else first).append(each)
@@ -110,13 +110,20 @@ class LazyWalks(PlainWalks):
         return 1
 
 
+def moves_of(event: Enabled) -> list[Move]:
+    """Return the outcomes of one of `events_in`, of a process. Its handler runs now."""
+    move = event[2]
+    assert isinstance(move, Move)
+    return move.compute() if type(move) is _Planned else [move]
+
+
 def _is_free(move: Move | int) -> bool:
     return isinstance(move, Move) and not move.cost
 
 
 def _is_at_rest(world: World) -> bool:
     """Return whether only faults are enabled. Stop at the first step that shows otherwise."""
-    for _, _, move in _events(world):
+    for _, _, move in events_in(world):
         if type(move) is not _Planned:
             if _is_free(move):
                 return False
@@ -125,7 +132,7 @@ def _is_at_rest(world: World) -> bool:
     return True
 
 
-def _events(world: World) -> Iterator[Enabled]:
+def events_in(world: World) -> Iterator[Enabled]:
     """Yield what `World.enabled` does, but the steps of costly processes as `_Planned`."""
     tables = world.tables
     for slot, cell in enumerate(world.cells):

@@ -16,8 +16,10 @@ from happysim.errors import ScenarioError
 from happysim.kernel.contract import Exploration
 from happysim.kernel.switch import kernel
 from happysim.model.choice import Choice
+from happysim.model.program_runs import Guide
 from happysim.search.delegated import also_of_runs
 from happysim.search.judged_search import JudgedSearch, Progress
+from happysim.search.programs.live_walk import LiveWalks, has_live_runs
 from happysim.search.runs.lazy_walk import LazyWalks
 from happysim.search.runs.walk import Picker, PlainWalks, Walks, choices_at
 from happysim.spec.policy import LivenessSearch
@@ -56,6 +58,10 @@ class RandomRuns:
     def picker(self, random: Random, steps: int) -> Picker:
         """What picks the choices of one run of at most so many steps, by this stream alone."""
         raise NotImplementedError
+
+    def guide(self, random: Random) -> Guide | None:
+        """Return what schedules one live run of programs, or None to use `picker` for them too."""
+        return None
 
     @property
     def native_picker(self) -> tuple[str, int] | None:
@@ -110,6 +116,8 @@ class RandomRuns:
                 note(start, choices_at(worlds[start], places))
 
         if judge.tables.costly_slots and not search.needs_all_steps:
+            if has_live_runs(judge.tables) and self.guide(Random(self.seed)) is not None:
+                return LiveWalks(search, note, self.seed)
             return LazyWalks(search, note, self.seed)
         native = getattr(kernel(), "Walks", None)
         if native is None or self.native_picker is None or judge.tables.joint:

@@ -14,6 +14,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from happysim.content.prng import Random
+from happysim.model.program_runs import Guide
+from happysim.search.programs.guides import StrandDelays
 from happysim.search.runs.random_runs import RandomRuns, check_counts, check_seed
 from happysim.search.runs.walk import Enabled, Picker
 from happysim.spec.policy import register_policy
@@ -42,6 +44,10 @@ class Delays(RandomRuns):
     def picker(self, random: Random, steps: int) -> Picker:
         """See `RandomRuns`."""
         return _Oldest(random, self.depth, steps)
+
+    def guide(self, random: Random) -> Guide:
+        """See `RandomRuns`."""
+        return StrandDelays(random, self.depth, self.steps)
 
 
 class _Oldest(Picker):

@@ -10,6 +10,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from happysim.content.prng import Random
+from happysim.model.program_runs import Guide
+from happysim.search.programs.guides import StrandPriorities
 from happysim.search.runs.random_runs import RandomRuns, check_counts, check_seed
 from happysim.search.runs.walk import Enabled, Picker
 from happysim.spec.policy import register_policy
@@ -34,6 +36,10 @@ class Pct(RandomRuns):
     def picker(self, random: Random, steps: int) -> Picker:
         """See `RandomRuns`."""
         return Priorities(random, self.depth, steps)
+
+    def guide(self, random: Random) -> Guide:
+        """See `RandomRuns`."""
+        return StrandPriorities(random, self.depth, self.steps)
 
 
 def strand(slot: int, move: Move | int) -> Strand:

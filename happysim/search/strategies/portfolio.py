@@ -17,6 +17,7 @@ from functools import partial
 from itertools import chain
 from typing import Any
 
+from happysim.cluster.executors import check_executor
 from happysim.errors import ScenarioError
 from happysim.kernel.contract import Exploration, Plan, Search
 from happysim.model.note import info
@@ -27,7 +28,7 @@ from happysim.search.guided.episode import Limits
 from happysim.search.guided.sampler import GuidedSearch, Options
 from happysim.search.judge import OF_WORLDS
 from happysim.search.judged_search import JudgedSearch
-from happysim.search.programs.rounds import ProgramRounds
+from happysim.search.programs.rounds import ProgramRounds, has_programs
 from happysim.search.runs.mixed_runs import MixedRuns
 from happysim.search.runs.random_runs import check_counts, check_seed
 from happysim.search.runs.sampler import HEAD_START, Sampler
@@ -81,16 +82,23 @@ class Portfolio(Bfs):
         bounds = self.limited(bounds)
         if not properties:
             return super().explore(scenario, properties, bounds, progress)
-        rounds = ProgramRounds(scenario, properties, bounds, progress, self.seed)
-        if not rounds.programs or self.checkpoint or self.resume:
+        if not has_programs(scenario) or self.checkpoint or self.resume:
             return super().explore(scenario, properties, bounds, progress)
-        return rounds.joined(
-            rounds.report() or super().explore(scenario, properties, rounds.left(), progress)
-        )
+        places = {"workers": self.workers, "executor": self.executor}
+        rounds = ProgramRounds(scenario, properties, bounds, progress, self.seed, **places)
+        report = rounds.report()
+        if rounds.sampler is None or report.stopped not in STOPPED:
+            return report
+        verdicts = {
+            prop: _with_what_was_covered(each, report, bounds, [rounds.sampler])
+            for prop, each in report.verdicts.items()
+            if isinstance(each, Unknown)
+        }
+        return replace(report, verdicts={**report.verdicts, **verdicts})
 
     def in_one_process(self) -> Portfolio:
         """See `Capabilities`."""
-        return replace(self, workers=1)
+        return replace(self, workers=1, executor=None)
 
     def _report(self, search: Exhaustive, saved: Checkpoint | None) -> Report:
         has_properties = len(search.properties) > 1  # The last one is `no_handler_raises`.
@@ -313,7 +321,11 @@ def _with_what_was_covered(
 
 @register_policy
 def portfolio(
-    seconds: float | None = None, seed: int = 1, *, workers: int | None = None
+    seconds: float | None = None,
+    seed: int = 1,
+    *,
+    workers: int | None = None,
+    executor: Any = None,
 ) -> Portfolio:
     """Return the default strategy: breadth-first search, interleaved with guided and random runs.
 
@@ -327,10 +339,12 @@ def portfolio(
     1,000 to 16,000 events get a share too. They use only the faults that the scenario declares, and
     a violation counts only after an untimed replay.
 
-    Programs get no guided runs. Their search widens step by step after 128 states. It takes turns
-    with random runs, with a search that has one value for each random draw and clock read and no
-    overlapping events, and with one that has all values and no overlaps. Random runs of programs
-    and external nodes compute only the step that they take.
+    Programs get complete random runs instead, as soon as their search has 16 states. The runs keep
+    no states. They schedule threads, tasks, connections and programs by a mix of stalls, priorities
+    and uniform draws, with all fault budgets. They get up to half of the time, and more while the
+    search is far from the end of a run. Several programs without a real server also get a search
+    that has one value for each random draw and clock read, and no overlapping events. Random runs
+    of external nodes, and of programs beside nodes, compute only the step that they take.
 
     `Holds` always comes from the exhaustive search, with its counts. A counterexample from a
     run has a note that says so. It respects `within`, but need not be shortest and may be deeper
@@ -342,8 +356,11 @@ def portfolio(
         seconds: A wall-clock limit. When it is reached, the verdict is `Unknown` and says what was
             covered.
         seed: Seeds the guided and the random runs.
-        workers: The number of processes for guided runs; by default one per CPU. They start only
-            in searches of several million states.
+        workers: The number of processes for guided runs and for the runs of programs; by default
+            one per CPU. They start only in searches of several million states, or once the runs of
+            programs take seconds.
+        executor: Makes the runs of programs, as for `swarm`. A scenario without programs is
+            searched as by `bfs(executor=...)`.
 
     Raises:
         ScenarioError: If `seconds` or `workers` is not positive, or the seed is not an integer.
@@ -353,4 +370,5 @@ def portfolio(
         raise ScenarioError(f"portfolio(seconds={seconds!r}): give a number above 0, or None")
     check_seed("portfolio", seed)
     check_counts("portfolio", workers=1 if workers is None else workers)
-    return Portfolio(seconds=seconds, seed=seed, workers=workers)
+    check_executor(executor, workers)
+    return Portfolio(seconds=seconds, seed=seed, workers=workers, executor=executor)

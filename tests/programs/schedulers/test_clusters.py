@@ -9,8 +9,8 @@ from itertools import product
 import pytest
 
 from happysim import Faults, Node, World, always, bfs, check, explore, program, replay, shrink
-from happysim.model.program_control import Variety
-from happysim.search import program_rounds
+from happysim.model.program_runs import PickKind
+from happysim.search.programs import rounds
 from happysim.spec.scenario import scenario_of
 from happysim.step.local_step import Event
 from tests.support.programs import arrival
@@ -123,9 +123,9 @@ def test_a_narrowed_search_has_only_steps_of_the_full_one():
             (str(each), str(c), str(to)) for each in states_from(world) for c, to in each.steps()
         }
 
-    with full.tables.programs.narrowed({*Variety}) as left_out:
+    with full.tables.programs.narrowed() as left_out:
         few = steps(narrow)
-    assert left_out == {*Variety}
+    assert left_out == {PickKind.OVERLAP, PickKind.VALUE}
     assert few < steps(full)
 
 
@@ -137,14 +137,21 @@ async def jitters(fails_for=None):
     assert fails_for is None or drawn != [fails_for] * 3
 
 
+def jittering(fails_for=None):
+    return World.of(program("p", jitters, fails_for), program("q", rolls, 1))
+
+
 def never_raises(fails_for):
-    return always(lambda: World.of(program("p", jitters, fails_for)))(lambda world: True)
+    return always(jittering, fails_for=fails_for)(lambda world: True)
 
 
 @pytest.fixture
 def _small_rounds(monkeypatch):
-    monkeypatch.setattr(program_rounds, "_ROUNDS", ((4, 2, 0),))
-    monkeypatch.setattr(program_rounds, "_PROOF_WORLDS", 4)
+    """The narrowed search comes after four states, and no random run before it."""
+    for name in "_SECOND_WORLDS", "_PROOF_WORLDS":
+        monkeypatch.setattr(rounds, name, 4)
+    monkeypatch.setattr(rounds.ProgramRounds, "_complete_runs", lambda *_: None)
+    monkeypatch.setattr(rounds, "_FIRST_WORLDS", 2)
 
 
 @pytest.mark.usefixtures("_small_rounds")
@@ -154,14 +161,14 @@ def test_the_rounds_find_a_bug_of_the_simplest_runs_first():
 
     assert (verdict.broken, verdict.shortest) == (True, False)
     assert "one value" in verdict.notes[0]
-    assert explore(prop.scenario, prop).worlds < 10
+    assert explore(prop.scenario, prop).worlds < 20
     assert check(prop, by=replay(shrink(verdict).schedule)).broken
     assert len(next(iter(verdict.of.scenario.worlds.values())).choices()) == 3
 
 
 @pytest.mark.usefixtures("_small_rounds")
 def test_the_rounds_also_decide_a_scenario_that_collects_errors_as_commands_do():
-    prop = always(lambda: World.of(program("p", jitters)))(lambda world: not world["p"].is_done)
+    prop = always(jittering)(lambda world: not world["p"].is_done)
     assert "one value" in explore(replace(prop.scenario, errors={}), prop)[prop].notes[0]
 
 

@@ -12,8 +12,7 @@ from happysim.programs.heap.fingerprint import Opaque
 from happysim.programs.heap.fingerprint_rules import tell_by
 from happysim.programs.states.instance import Running
 from happysim.sandbox import watchdog
-from happysim.search import program_rounds
-from happysim.search.runs.mixed_runs import MixedRuns
+from happysim.search.programs.complete_runs import CompleteRuns
 from happysim.spec.stopped import stop_in
 from tests.support.programs import arrival, verdict_on
 
@@ -142,10 +141,10 @@ def test_a_search_ends_when_a_program_raises():
 
 @pytest.mark.slow
 def test_an_interrupt_between_searches_is_called_one(monkeypatch):
-    def interrupt(self):
+    def interrupt(self, work):
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(MixedRuns, "run", interrupt)
+    monkeypatch.setattr(CompleteRuns, "advance", interrupt)
     assert stop_in(check(fine(program("p", counts))).reason).cause == "interrupt"
 
 
@@ -158,10 +157,8 @@ async def fails_late():
     raise ValueError
 
 
-def test_an_error_that_a_partial_search_finds_is_kept(monkeypatch):
-    monkeypatch.setattr(program_rounds, "_ROUNDS", ((4, 512, 1),))
-    monkeypatch.setattr(program_rounds, "_PROOF_WORLDS", 1)
-    verdict = check(fine(program("p", fails_late)))
+def test_an_error_that_a_partial_search_finds_is_kept():
+    verdict = check(fine(program("p", fails_late)), max_worlds=4)
     assert "ValueError" in str(verdict)
 
 

@@ -13,7 +13,6 @@ from happysim.programs.states import instance_pool as spare_runs
 from happysim.programs.states import local_state as local
 from happysim.programs.states import transition_cache as states
 from happysim.programs.states.instance import Running
-from happysim.search import program_rounds
 from happysim.search.programs.until_raised import until_raised
 from tests.support.programs import arrival, assert_holds, verdict_on
 
@@ -192,39 +191,24 @@ def test_most_steps_go_on_with_a_run_that_is_alive(monkeypatch):
     assert len(made) < report.steps / 5
 
 
-@pytest.fixture
-def small_rounds(monkeypatch):
-    monkeypatch.setattr(program_rounds, "_ROUNDS", ((4, 64, 100),))
-    monkeypatch.setattr(program_rounds, "_PROOF_WORLDS", 4)
-
-
 def working(rounds=3, is_wrong=True):
     return World.of(program("p", jobs, rounds, is_wrong))
 
 
-def test_what_is_found_without_overlaps_is_shortest_only_once_that_is_proved(small_rounds):
-    (found, report), (nearest, whole) = until_raised(working), until_raised(working, by=bfs())
-
-    assert (found.shortest, found.within, report.stopped) == (False, None, "done")
-    assert "nothing overlaps" in found.notes[0]
-    assert report.worlds < whole.worlds / 2
-    assert len(found.schedule) == len(nearest.schedule)
-    assert shrink(found).shortest
+def test_what_a_run_has_found_is_made_shortest_at_once_where_that_is_cheap():
+    found, report = until_raised(working)
+    assert found.shortest
+    assert report.runs
 
 
-def test_it_is_proved_at_once_where_that_is_cheap(small_rounds, monkeypatch):
-    monkeypatch.setattr(program_rounds, "_PROOF_WORLDS", 1024)
-    assert until_raised(working)[0].shortest
-
-
-def test_a_random_run_finds_what_lies_too_far_for_a_round(small_rounds):
-    found, report = until_raised(lambda: working(8))
+def test_a_random_run_finds_what_lies_too_far_for_a_round():
+    found, report = until_raised(lambda: working(8), max_worlds=16)
     assert (found.broken, found.shortest, report.stopped) == (True, False, "done")
     assert report.runs
-    assert len(found.schedule) > len(shrink(found).schedule) == 1 + 2 * 8
+    assert len(shrink(found, prove_worlds=0).schedule) == 1 + 2 * 8
 
 
-def test_what_holds_does_so_in_all_worlds(small_rounds):
+def test_what_holds_does_so_in_all_worlds():
     def right():
         return working(is_wrong=False)
 
@@ -240,13 +224,12 @@ async def takes_the_first():
     assert len(done) == 1
 
 
-def test_a_mistake_that_needs_an_overlap_is_found_after_the_rounds(monkeypatch):
-    monkeypatch.setattr(program_rounds, "_ROUNDS", ((4, 64, 0),))
+def test_a_mistake_that_needs_an_overlap_is_found_after_the_rounds():
     assert verdict_on(program("p", takes_the_first, overlaps=0)).holds
     assert verdict_on(program("p", takes_the_first)).shortest
 
 
-def test_what_a_round_has_found_outlasts_a_budget(small_rounds):
+def test_what_a_round_has_found_outlasts_a_budget():
     def right():
         return working(is_wrong=False)
 

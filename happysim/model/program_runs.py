@@ -1,0 +1,89 @@
+"""The interface between a random run of programs and the scheduler that guides it."""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Hashable, Sequence
+from contextlib import AbstractContextManager
+from typing import NamedTuple, Protocol
+
+
+class OfferKind(enum.Enum):
+    """What kind of thing may happen next."""
+
+    # A thread goes on, a packet arrives, or an event loop takes a turn.
+    EVENT = enum.auto()
+    # A sleep or a timeout ends.
+    TIMER = enum.auto()
+    FAULT = enum.auto()
+    # A restart, or the end of a partition or of a pause.
+    REPAIR = enum.auto()
+
+
+class Offer(NamedTuple):
+    """Something that may happen next.
+
+    Attributes:
+        kind: See `OfferKind`.
+        key: Identifies it for as long as it is pending.
+        program: The program that is held back if it does not happen.
+        strand: The thread, task or connection that waits for it. For a fault, its type.
+        site: The line of code that waits for it, or the shape of its message. It is the same in
+            every run and process.
+    """
+
+    kind: OfferKind
+    key: Hashable
+    program: str
+    strand: Hashable
+    site: Hashable = None
+
+
+class PickKind(enum.Enum):
+    """What a pick inside a step decides."""
+
+    # Whether other events may come before the program is at rest again: no or yes.
+    OVERLAP = enum.auto()
+    # Whether a thread is preempted before a line: no or yes.
+    PREEMPTION = enum.auto()
+    # Whether a fault of the disk happens: no or yes.
+    FAULT = enum.auto()
+    # The time that a clock shows, from the earliest to the latest.
+    CLOCK = enum.auto()
+    # The value of a random draw, from the least to the greatest.
+    VALUE = enum.auto()
+    OTHER = enum.auto()
+
+
+class Guide(Protocol):
+    """Makes the choices of one run."""
+
+    def event(self, offers: Sequence[Offer]) -> int:
+        """Return the index of the offer that happens next."""
+
+    def pick(self, kind: PickKind, count: int, site: Hashable) -> int:
+        """Return a number in `range(count)`. `site` is the line of a preemption."""
+
+
+class Decisions(NamedTuple):
+    """The choices of a run, in terms that do not depend on fingerprints."""
+
+    sample: int
+    events: list[Hashable]
+    # By the index of the program that made them.
+    picks: dict[int, list[int]]
+
+
+class GuidedRun(Protocol):
+    """One run of the programs of a world."""
+
+    @property
+    def decisions(self) -> Decisions:
+        """The choices that were made so far, or that are still to be repeated."""
+
+    @property
+    def is_over(self) -> bool:
+        """True if a repetition has no decision left, or cannot follow the next one."""
+
+    def stepping(self) -> AbstractContextManager[object]:
+        """Give a step the one outcome that this run takes. It must not be cached."""

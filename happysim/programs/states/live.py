@@ -1,0 +1,208 @@
+"""Steps of a random run: one instance of the program goes on, and no state is fingerprinted.
+
+Each step is still recorded, so an earlier state can be rebuilt by a replay if a property asks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from functools import cached_property
+from typing import Any, Protocol
+
+from happysim.errors import HappysimError
+from happysim.programs.errors import StartAgain
+from happysim.programs.scheduler import Scheduler
+from happysim.programs.states.cancellation import cancel_text
+from happysim.programs.states.instance import Running
+from happysim.programs.states.isolation import Isolation
+from happysim.programs.states.local_state import Local, Move, stuck
+from happysim.programs.states.questions import Answer
+from happysim.programs.states.replay import Diverged, Recorded, Step, happen, recorder, replay
+from happysim.programs.states.strands import waiter_of
+from happysim.programs.states.task_text import task_texts, thread_texts
+from happysim.programs.states.waits import waits_of
+from happysim.programs.threads.reductions import twins
+from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.watchdog import end_if_late
+
+# One instance runs, and the others trail it for properties that compare two states.
+_INSTANCES_MAX = 3
+
+
+class _States(Protocol):
+    """What is needed here of `States`."""
+
+    known: dict[str, Local]
+    live_count: int
+
+    @property
+    def isolation(self) -> Isolation: ...
+    def divergence(self, how: str) -> HappysimError: ...
+    def encoding(self, running: Running) -> bytes | None: ...
+
+
+class LiveLocal(Local):
+    """A state that only one run visits. `waiters` has the strand and the site of each `pending`."""
+
+    is_live = True
+    waiters: tuple[tuple[Hashable, Hashable], ...] = ()
+
+    def __init__(self, name: str, steps: LiveSteps) -> None:
+        super().__init__(name)
+        self._steps = steps
+        del vars(self)["stuck"]
+
+    @cached_property
+    def stuck(self) -> Exception | None:  # type: ignore[override]
+        """Computed on demand, because it takes the stacks of all threads and tasks."""
+        if not self.is_up or self.is_busy or self.pending:
+            return None
+        running = self._steps.shown(self)
+        found: Exception | None = running.look(surrounded, None, stuck, running)
+        return found
+
+
+class LiveSteps:
+    """The states of one program in one run.
+
+    Only a fingerprint notices objects that need stable hashes, so with `stabilizes` a few states
+    get one. `Local.tasks` is filled only with `shows_tasks`.
+    """
+
+    def __init__(self, states: _States, stabilizes: bool, shows_tasks: bool) -> None:
+        self._states, self._stabilizes, self._shows_tasks = states, stabilizes, shows_tasks
+        self._instances: dict[Local, Running] = {}
+        self._names: list[str] = []
+
+    def before_start(self, down: Local) -> Local:
+        """Return a copy of the state `down` whose steps are live."""
+        made = LiveLocal(down.name, self)
+        made.disk = down.disk
+        return made
+
+    def step(self, local: Local, happened: tuple[Any, ...], scheduler: Scheduler) -> Step:
+        """See `States.step`."""
+        end_if_late()
+        answers: list[Answer] = []
+        while True:
+            try:
+                return surrounded(None, self._attempt, local, happened, answers, scheduler)
+            except StartAgain:
+                continue
+            except Diverged as error:
+                raise self._states.divergence(str(error)) from None
+
+    def shown(self, local: Local) -> Running:
+        """See `States.shown`."""
+        while local not in self._instances:
+            running, way = self._nearest(local)
+            try:
+                with running:
+                    replay(running, way)
+            except (StartAgain, Diverged) as error:
+                _close(running)
+                if type(error) is Diverged:
+                    raise self._states.divergence(str(error)) from None
+            else:
+                self._keep(local, running)
+        return self._instances[local]
+
+    def close(self) -> None:
+        """Discard the instances and the states."""
+        for name in self._names:
+            del self._states.known[name]
+        while self._instances:
+            _close(self._instances.popitem()[1])
+
+    def _nearest(self, local: Local) -> tuple[Running, list[Move]]:
+        """Take the latest instance on the path to `local`, and return the rest of that path."""
+        way = []
+        while local not in self._instances and local.moves_here:
+            way.append(local.moves_here[0])
+            local = way[-1].before
+        return self._instances.pop(local, None) or Running(self._states.isolation), way[::-1]
+
+    def _keep(self, local: Local, running: Running) -> None:
+        self._instances[local] = running
+        if len(self._instances) > _INSTANCES_MAX:
+            _close(self._instances.pop(next(iter(self._instances))))
+
+    def _attempt(
+        self, local: Local, happened: tuple[Any, ...], answers: list[Answer], live: Scheduler
+    ) -> Step:
+        running, way = self._nearest(local)
+        step = None
+        with running:
+            try:
+                replay(running, way)
+                keys, scheduler = running.keys, recorder(running, answers, live)
+                try:
+                    error = happen(running, happened, scheduler)
+                finally:
+                    answers[:] = scheduler.answers
+                surrounded(None, self._states.isolation.check)
+                if error is not None:
+                    move = Recorded(local, local, happened, tuple(answers), [], {})
+                    return Step(local, move, error=error)
+                step = surrounded(None, self._arrive, running, keys, local, happened, answers)
+            finally:
+                if step is None:
+                    running.close()
+        self._keep(step.after, running)
+        return step
+
+    def _arrive(
+        self,
+        running: Running,
+        keys: list[int],
+        before: Any,
+        happened: tuple[Any, ...],
+        answers: list[Answer],
+    ) -> Step:
+        """Return the step that `running` has just taken. It had `keys` pending before."""
+        states, count = self._states, len(self._names) + 1
+        if self._stabilizes and running.has_turned and not count & (count - 1):
+            states.encoding(running)
+        states.live_count += 1
+        after = LiveLocal(f"live {states.live_count}", self)
+        self._fill(after, running)
+        places = {key: at for at, key in enumerate(keys)}
+        origins = tuple([places.get(key, -1) for key in running.keys])
+        after.waiters = tuple(
+            [
+                before.waiters[at] if at >= 0 else waiter_of(running.loop, key)
+                for at, key in zip(origins, running.keys, strict=True)
+            ]
+        )
+        move = Recorded(before, after, happened, tuple(answers), [*range(len(origins))], {})
+        move.sent, move.records = (*running.loop.network.sent,), (*running.surroundings.records,)
+        after.moves_here.append(move)
+        states.known[after.name] = after
+        self._names.append(after.name)
+        return Step(after, move, origins, move.sent, move.records, None, running.is_polling)
+
+    def _fill(self, local: Local, running: Running) -> None:
+        """Set the fields of `local` that the scheduler reads, as `Content.fill` does."""
+        loop, around, start, keys = running.loop, running.surroundings, running.start, running.keys
+        local.is_done, local.calls = running.is_done, tuple(sorted(around.calls))
+        local.disk = () if around.folder is None else around.folder.disk()
+        if local.is_done:
+            return
+        local.is_up, local.is_busy, local.has_rung = True, running.is_busy, loop.has_rung
+        local.keys = tuple(range(len(keys)))
+        local.pending = tuple([loop.pending[key][0] for key in keys])
+        local.twins = tuple(twins(loop, keys)) if loop.threads.all else ()
+        local.ends = {end: len(sock.buffer) for end, sock in loop.network.ends.items()}
+        local.ports = frozenset(loop.network.bound)
+        if start.servers or start.faults.pauses:
+            local.waits = waits_of(loop, keys)
+        if self._shows_tasks:
+            local.tasks = (*task_texts(loop.tasks), *thread_texts(loop.threads))
+        if start.cancels and (running.has_turned or not local.is_busy):
+            tasks = running.cancellable()
+            local.cancellable = tuple((cancel_text(each), each._happysim_number) for each in tasks)
+
+
+def _close(running: Running) -> None:
+    with running:
+        running.close()

@@ -1,0 +1,193 @@
+"""The random runs of the default strategy for programs: one endless, numbered series.
+
+Runs are made in batches. A run depends only on the seed, on its number, and on what the batches
+before its own have seen. Results are read in order, and work is counted in steps. So the series is
+the same in one process, on forked workers, and on an executor.
+
+A run goes on to its end. It is cut short only if it has long stopped coming to new lines of code,
+and is far longer than any run that has ended. That patience varies as in Luby's restart strategy.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Iterator
+from contextlib import AbstractContextManager
+from dataclasses import dataclass, replace
+from functools import cached_property, partial
+from typing import Any, NamedTuple
+
+from happysim.cluster.runs import results_on
+from happysim.cluster.workers import processors, results
+from happysim.content.prng import Random
+from happysim.kernel.contract import Exploration
+from happysim.model.choice import Choice
+from happysim.model.note import Note, info
+from happysim.search.judged_search import JudgedSearch
+from happysim.search.programs.live_walk import LiveWalker, Walked
+from happysim.search.programs.mix import Mix, Profile
+from happysim.spec.property import Property
+from happysim.spec.report import Report
+from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.verdict import Verdict
+
+# Starting and closing the programs costs about so many steps.
+_START_WORK = 4
+# The least patience, in steps.
+_PATIENCE = 16
+# Other processes make a batch only if it would take so many seconds here. Each has to start its
+# own servers. This decides only where runs are made, so it may depend on a clock.
+_WORTHWHILE_SECONDS = 4.0
+
+
+class _Batch(NamedTuple):
+    """What the runs from the number `first` on know. `longest` is in steps of a `Mix`."""
+
+    first: int
+    profile: Profile
+    longest: int
+    patience_min: int
+    skip: tuple[int, ...]
+
+
+class _Result(NamedTuple):
+    walked: Walked
+    seen: Profile
+    # See `ProgramControl.learned`; None for a run that was made in the search's process.
+    learned: object
+
+
+@dataclass
+class _Plan:
+    """All that determines the runs. It can be sent to the workers of an executor."""
+
+    scenario: Scenario
+    properties: list[Property]
+    bounds: Bounds
+    seed: int
+    home: int | None
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {name: each for name, each in vars(self).items() if name != "walker"} | {
+            "home": None
+        }
+
+    @cached_property
+    def walker(self) -> LiveWalker:
+        return LiveWalker(JudgedSearch(self.scenario, self.properties, self.bounds))
+
+    def result(self, batch: _Batch, offset: int) -> _Result:
+        """Make the run numbered `batch.first + offset`."""
+        number = batch.first + offset
+        random = Random(self.seed, f"complete run {number}")
+        mix = Mix(random, batch.profile, number)
+        patience = max(batch.patience_min, _PATIENCE * _luby(number + 1))
+
+        def goes_on(steps: int) -> bool:
+            return mix.seen.steps < patience + 2 * max(mix.last_novelty, batch.longest)
+
+        walked = self.walker.walk(mix, random, goes_on, batch.skip)
+        is_home = self.home == os.getpid()
+        return _Result(walked, mix.seen, None if is_home else self.walker.programs.learned())
+
+
+class CompleteRuns:
+    """A `Sampler` for a world that `has_live_runs`.
+
+    Attributes:
+        decided: Properties that the runs need not check.
+        length: The most steps of a run that has ended, or 0.
+        patience_min: No later run is cut short before so many steps.
+        is_exhausted: Whether a run has ended without any choice, so that there is no other.
+    """
+
+    outlook, notes = "", tuple[str, ...]()
+
+    def __init__(
+        self, search: JudgedSearch, seed: int, workers: int | None = None, executor: Any = None
+    ) -> None:
+        self.search, self._workers, self._executor = search, workers, executor
+        self.found: dict[Property, Verdict] = {}
+        self.handlers: dict[str, bool] = {}
+        self.decided: set[Property] = set()
+        self.runs = self.work = self.length = self.patience_min = 0
+        self.is_exhausted = self.has_last_ended = False
+        self.explored = Exploration(stopped="done")
+        bounds = replace(search.bounds, by=None)
+        self._plan = _Plan(search.scenario, search.properties[:-1], bounds, seed, os.getpid())
+        self._plan.walker = LiveWalker(search)
+        self._profile, self._longest = Profile(), 0
+        self._batch, self._batch_end = _Batch(0, Profile(), 0, 0, ()), 0
+        self._seconds_a_run = 0.0
+
+    @property
+    def warnings(self) -> tuple[Note, ...]:
+        """Reasons to distrust a pass."""
+        return self._plan.walker.warnings
+
+    @property
+    def summary(self) -> str:
+        """See `Sampler`."""
+        return f"{self.runs:,} random run{'s' * (self.runs != 1)}"
+
+    def report(self) -> Report:
+        """See `Sampler`."""
+        return self.search.report(self.explored, {})
+
+    def advance(self, work: int) -> Iterator[None]:
+        """See `Sampler`."""
+        while self.work < work and not self.is_exhausted:
+            if self.runs == self._batch_end:
+                decided = self.decided.union(self.found)
+                skip = tuple(at for at, p in enumerate(self.search.properties) if p in decided)
+                self._batch = _Batch(0, self._profile, self._longest, self.patience_min, skip)
+                due = (work - self.work) * self.runs // max(1, self.work)
+                self._batch_end += max(1, min(self.runs, due))
+            with self._results(self._batch_end - self.runs) as made:
+                began, first = time.perf_counter(), self.runs
+                for result in made:
+                    self._take(result)
+                    if result.learned is None:
+                        self._seconds_a_run = (time.perf_counter() - began) / (self.runs - first)
+                    yield
+
+    def _results(self, count: int) -> AbstractContextManager[Iterator[_Result]]:
+        job = partial(self._plan.result, self._batch._replace(first=self.runs))
+        is_long = count * self._seconds_a_run >= _WORTHWHILE_SECONDS
+        if is_long and self._executor is not None:
+            return results_on(self._executor, job, count, _agree)
+        workers = (self._workers or processors()) if is_long else 1
+        if workers > 1:  # A fork copies no threads, so a paused instance would hang in a worker.
+            self._plan.walker.programs.close()
+        return results(job, count, workers)
+
+    def _take(self, result: _Result) -> None:
+        (steps, has_ended, had_choice, suspect), explored = result.walked, self.explored
+        self.has_last_ended, self.length = has_ended, max(self.length, steps * has_ended)
+        self.is_exhausted |= has_ended and not had_choice
+        self.runs, self.work = self.runs + 1, self.work + steps + _START_WORK
+        explored.worlds, explored.steps = explored.worlds + steps + 1, explored.steps + steps
+        explored.depth = max(explored.depth, steps + 1)
+        self._profile |= result.seen
+        self._longest = max(self._longest, result.seen.steps * has_ended)
+        if result.learned is not None:
+            self._plan.walker.programs.learn(result.learned)
+        if suspect and not {self.search.properties[at] for at in suspect.found} <= {*self.found}:
+            self._plan.walker.confirm(suspect, self._note)
+
+    def _note(self, start: int, schedule: list[Choice]) -> None:
+        search, how = self.search, info(f"found in random run {self.runs:,} of the portfolio")
+        for prop, finding in search.judge.findings.items():
+            if prop not in self.found:
+                verdict = search.verdict(prop, finding, (*schedule,), [*search.starts][start])
+                self.found[prop] = replace(verdict, notes=(how,))
+
+
+def _agree(one: _Result, other: _Result) -> bool:
+    return one.walked == other.walked
+
+
+def _luby(number: int) -> int:
+    """Return an element of 1, 2, 1, 4, 1, 2, 1, 8 ..., in which each size has equal work."""
+    return number & -number

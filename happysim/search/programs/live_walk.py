@@ -1,0 +1,219 @@
+"""Random runs of a world that has only programs, on live instances and without fingerprints.
+
+A live run takes the steps of the state search, but in tables of its own, and what it finds is only
+a `Suspect`. That is repeated in the search's own states, and counts only if it fails there too. So
+a counterexample is an ordinary schedule, and a fault of the live run cannot raise a false alarm.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from typing import Any, NamedTuple
+
+from happysim.content.prng import Random
+from happysim.kernel.contract import DONE, OUTSIDE
+from happysim.model.choice import Choice, Kind
+from happysim.model.note import Note, NoteKind
+from happysim.model.program_runs import Decisions, Guide, GuidedRun, Offer, OfferKind
+from happysim.sandbox.cpython import names_in
+from happysim.sandbox.watchdog import ended_by_the_watch
+from happysim.search.judge import Finding, PropertyJudge, is_decided
+from happysim.search.judged_search import JudgedSearch
+from happysim.search.runs.lazy_walk import events_in, moves_of
+from happysim.search.runs.walk import Enabled
+from happysim.worlds.rows import Move
+from happysim.worlds.tables import Tables
+from happysim.worlds.world import World
+
+# Seconds by which a step may overrun the time limit.
+PATIENCE_SECONDS = 0.5
+# The tables keep every state, so they are replaced after so many steps.
+_STEPS_A_TABLE = 4096
+_OWN_STEP = Offer(OfferKind.EVENT, "step", "", "step")
+_NOT_REPEATED = Note(
+    NoteKind.WARNING,
+    "a program raised an exception in a random run, but not when that run was repeated; it may "
+    "depend on an address, on a __del__, or on state in a C library",
+    "a failure did not repeat",
+)
+
+
+class Suspect(NamedTuple):
+    """A run that has broken or reached the properties with the indices `found`, or has raised.
+
+    `faults` has the crashes and restarts of a program that is a node, by the number of their step.
+    """
+
+    start: int
+    decisions: Decisions
+    faults: dict[int, Choice]
+    found: tuple[int, ...]
+    has_raised: bool
+
+
+class Walked(NamedTuple):
+    """The result of a live run. It `has_ended` unless its limit has cut it short."""
+
+    steps: int
+    has_ended: bool
+    had_choice: bool
+    suspect: Suspect | None
+
+
+def has_live_runs(tables: Tables) -> bool:
+    """Return whether the world of `tables` consists of programs and their servers."""
+    return tables.programs is not None and len(tables.processes) == 1 and not tables.joint
+
+
+class _Walk:
+    """Takes the steps of one run from `world`, and has `judge` check them."""
+
+    def __init__(self, judge: PropertyJudge, world: World, run: GuidedRun) -> None:
+        self.judge, self.run = judge, run
+        self.world = judge.world_of(world.numbers)
+        self.schedule: list[Choice] = []
+        self.has_raised = False
+        self.is_over = bool(judge.world(0, self.world.numbers) & (OUTSIDE | DONE))
+
+    def enabled(self) -> list[Enabled]:
+        """Return the programs' own step, and their faults as a node. A state at rest is checked."""
+        found = [*events_in(self.world)]
+        if self.judge.judges_quiescence and not any(_is_own(each[0]) for each in found):
+            self.is_over |= bool(self.judge.quiescent(0, self.world.numbers) & DONE)
+        self.is_over |= not found
+        return found
+
+    def take(self, event: Enabled) -> None:
+        judge, before = self.judge, self.world
+        with self.run.stepping():
+            move: Move = moves_of(event)[0]
+        self.schedule.append(move.choice)
+        if move.raised is not None:
+            self.has_raised = self.is_over = True
+            judge.raised(0, 0, move)
+            return
+        self.world = before.take(move.choice, 0, move)
+        bits = judge.world(0, self.world.numbers)
+        if judge.judges_steps and not bits & OUTSIDE:
+            bits |= judge.step(0, before.numbers, self.world.numbers)
+        self.is_over = bool(bits & (OUTSIDE | DONE))
+
+
+class LiveWalker:
+    """Makes live runs for the properties of `search`, and confirms what they find."""
+
+    def __init__(self, search: JudgedSearch) -> None:
+        assert search.tables.programs is not None
+        self.search, self.programs = search, search.tables.programs
+        self.warnings: tuple[Note, ...] = ()
+        self._steps = 0
+        self._own: tuple[list[World], PropertyJudge] | None = None
+        functions: list[Any] = [search.bounds.within, *(p.function for p in search.properties)]
+        codes = [each.__code__ for each in functions if hasattr(each, "__code__")]
+        self._shows_tasks = any("tasks" in names_in(each) for each in codes)
+        self._has_stabilized = False
+
+    def walk(
+        self, guide: Guide, random: Random, goes_on: Callable[[int], bool], skip: Collection[int]
+    ) -> Walked:
+        """Make a run for as long as `goes_on(steps)`. Leave the properties in `skip` unchecked."""
+        starts, judge = self._tables()
+        start, properties = random.below(len(starts)), self.search.properties
+        samples = self.search.bounds.samples != 0 and random.below(2)
+        sample = samples and 1 + random.below(1 << 32)
+        stabilizes, self._has_stabilized = not self._has_stabilized, True
+        faults: dict[int, Choice] = {}
+        had_choice = len(starts) > 1
+        judge.reopen({properties[at]: Finding(0, "") for at in skip})
+        running = self.programs.running(guide, sample, stabilizes, self._shows_tasks)
+        with running as run, ended_by_the_watch(PATIENCE_SECONDS):
+            walk = _Walk(judge, starts[start], run)
+            while not walk.is_over:
+                enabled = walk.enabled()
+                if walk.is_over or not goes_on(len(walk.schedule)):
+                    break
+                event = enabled[0]
+                if enabled[1:] or not _is_own(event[0]):
+                    had_choice = True
+                    event = enabled[guide.event([_offer(each[0]) for each in enabled])]
+                if not _is_own(event[0]):
+                    faults[len(walk.schedule)] = event[0]
+                walk.take(event)
+        self._steps += len(walk.schedule)
+        found = tuple(
+            at for at, p in enumerate(properties) if p in judge.findings and at not in skip
+        )
+        suspect = Suspect(start, run.decisions, faults, found, walk.has_raised) if found else None
+        had_choice |= bool(run.decisions.picks) or any(each.choosing for each in walk.schedule)
+        return Walked(len(walk.schedule), walk.is_over, had_choice, suspect)
+
+    def confirm(self, suspect: Suspect, note: Callable[[int, list[Choice]], None]) -> None:
+        """Repeat `suspect` in the search, and call `note` whenever its judge finds more."""
+        search, judge = self.search, self.search.judge
+        wanted = [search.properties[at] for at in suspect.found]
+        run, count = self.programs.repeating(suspect.decisions), len(judge.findings)
+        with ended_by_the_watch(PATIENCE_SECONDS), search.looking():
+            walk = _Walk(judge, [*search.starts.values()][suspect.start], run)
+            while True:
+                enabled = [] if walk.is_over else walk.enabled()
+                if len(judge.findings) > count:
+                    count = len(judge.findings)
+                    note(suspect.start, walk.schedule)
+                fault = suspect.faults.get(len(walk.schedule))
+                events = [e for e in enabled if (e[0] == fault if fault else _is_own(e[0]))]
+                if walk.is_over or run.is_over or not events or judge.findings.keys() >= {*wanted}:
+                    break
+                walk.take(events[0])
+        if suspect.has_raised and not walk.has_raised and not judge.findings.keys() >= {*wanted}:
+            self.warnings = (_NOT_REPEATED,)
+
+    def _tables(self) -> tuple[list[World], PropertyJudge]:
+        if self._own is None or self._steps > _STEPS_A_TABLE:
+            search = self.search
+            starts = [*search.scenario.with_new_tables().worlds.values()]
+            tables, within = starts[0].tables, search.bounds.within
+            self._own = starts, PropertyJudge(tables, search.properties, within, search.history)
+            self._steps = 0
+        return self._own
+
+
+class LiveWalks:
+    """The `Walks` of a strategy that has a `guide` for programs."""
+
+    calls = 0
+
+    def __init__(
+        self, search: JudgedSearch, note: Callable[[int, list[Choice]], None], seed: int
+    ) -> None:
+        self.walker, self.note, self.seed = LiveWalker(search), note, seed
+        self.worlds = self.steps = self.depth = 0
+        self.stopped: str | None = None
+
+    def run(self, number: int, policy: Any) -> None:
+        """See `Walks.run`."""
+        search, random = self.walker.search, Random(self.seed, f"run {number}")
+        most, judge = search.bounds.max_worlds, search.judge
+        limit = policy.steps if most is None else min(policy.steps, most - self.worlds - 1)
+        skip = [at for at, each in enumerate(search.properties) if each in judge.findings]
+        walked = self.walker.walk(policy.guide(random), random, limit.__gt__, skip)
+        self.worlds, self.steps = self.worlds + walked.steps + 1, self.steps + walked.steps
+        self.depth = max(self.depth, walked.steps + 1)
+        if walked.suspect is not None:
+            self.walker.confirm(walked.suspect, self.note)
+        asked = search.properties[:-1]
+        if asked and is_decided(asked, judge.findings, search.tables):
+            self.stopped = "done"
+        elif self.worlds == most:
+            self.stopped = "worlds"
+
+
+def _is_own(choice: Choice) -> bool:
+    """Return whether `choice` is a step of the programs, and not a fault of their node."""
+    return choice.kind is Kind.FIRE
+
+
+def _offer(choice: Choice) -> Offer:
+    if _is_own(choice):
+        return _OWN_STEP
+    kind = OfferKind.REPAIR if choice.kind is Kind.RESTART else OfferKind.FAULT
+    return Offer(kind, choice, choice.node, choice.kind.value)

@@ -1,0 +1,190 @@
+"""The scheduler of the default strategy's random runs: each run draws its own mix of biases.
+
+- An *order* of events: oldest first, which keeps equal workers in lockstep; uniform draws; a rank
+  for each event, as in partial-order sampling; or priorities for strands or for programs with a few
+  change points, as in PCT.
+- In most runs a *stall*: one site is drawn among those that earlier runs have seen, and a strand
+  that comes there waits for as long as virtual time allows. So a line that runs once is as likely
+  to be the place of a race as one in a loop.
+- The places of a preemption and of each fault, drawn over the length of earlier runs.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Hashable, Sequence
+from dataclasses import dataclass, field
+from itertools import compress
+
+from happysim.content.prng import Random
+from happysim.model.program_runs import Offer, OfferKind, PickKind
+from happysim.search.programs.guides import Picking
+
+# A program that polls never lets time pass, so all biases are dropped after at least so many steps.
+_FAIR_AFTER = 64
+_CHANGE_POINTS_MAX = 2
+# What is taken first: ordinary events, timers of a run that lets them wait, and stalled events.
+_USUAL, _PATIENT, _STALLED = 2, 1, 0
+_EVERY_VISIT = 0
+
+
+@dataclass
+class Profile:
+    """The most that any one run has had of each thing. The order of the keys is deterministic."""
+
+    steps: int = 0
+    # Events by site; lines before which a thread could be preempted; offers by type of fault.
+    sites: Counter[Hashable] = field(default_factory=Counter)
+    lines: Counter[Hashable] = field(default_factory=Counter)
+    faults: Counter[Hashable] = field(default_factory=Counter)
+
+    def __or__(self, other: Profile) -> Profile:
+        counts = self.sites | other.sites, self.lines | other.lines, self.faults | other.faults
+        return Profile(max(self.steps, other.steps), *counts)
+
+
+class Mix(Picking):
+    """A `Guide` for one run. `known` describes earlier runs, and `seen` this one."""
+
+    def __init__(self, random: Random, known: Profile, number: int) -> None:
+        super().__init__(random)
+        self._known, self.seen = known, Profile()
+        # The last step at which this run came to a site for the first time.
+        self.last_novelty = 0
+        below = random.below
+        orders: list[Callable[[Offer], tuple[float, ...]]] = [self._by_age, self._by_strand]
+        orders += self._uniform, self._by_program, self._by_event, self._by_strand
+        self._rank = orders[number % len(orders)]
+        # Whether stalled strands go on oldest first, so that all meet at the site again and again.
+        self._is_barrier = bool(below(2))
+        self._ranks: dict[Hashable, float] = {}
+        count = below(_CHANGE_POINTS_MAX + 1)
+        self._change_points = {1 + below(max(1, known.steps)) for _ in range(count)}
+        self._timers = _PATIENT if below(2) else _USUAL
+        self._line = self._visit(known.lines) if known.lines and below(8) else None
+        stalls = known.sites and below(4) >= (3 if self._line else 1)
+        self._stall = self._visit(known.sites) if stalls else None
+        self._is_preempted = False
+        self._last: Hashable = None
+        # Of each pending event: its tier, and the step at which it was first offered.
+        self._tiers: dict[Hashable, int] = {}
+        self._since: dict[Hashable, int] = {}
+        # By type of fault: the offers to let pass. By repair: the step at which it is due.
+        self._countdowns: dict[Hashable, int] = {}
+        self._repairs: dict[Hashable, int] = {}
+
+    def pick(self, kind: PickKind, count: int, site: Hashable) -> int:
+        """See `Guide`."""
+        if kind is PickKind.FAULT:
+            return int(self._is_due("disk"))
+        if kind is not PickKind.PREEMPTION:
+            return super().pick(kind, count, site)
+        self.seen.lines[site] += 1
+        self._is_preempted = _is_at(self._line, site, self.seen.lines)
+        return int(self._is_preempted)
+
+    def event(self, offers: Sequence[Offer]) -> int:
+        """See `Guide`."""
+        step = self.seen.steps = self.seen.steps + 1
+        if not step % max(_FAIR_AFTER, self._known.steps):
+            self._ranks.clear()
+            self._tiers = dict.fromkeys(self._tiers, _USUAL)
+        events, repairs, due = [], [], []
+        for at, offer in enumerate(offers):
+            if offer.kind is OfferKind.FAULT:
+                due += [at] * self._is_due(offer.strand)
+            elif offer.kind is OfferKind.REPAIR:
+                repairs.append(at)
+                if offer.key not in self._repairs:
+                    self._repairs[offer.key] = step + self._scale_free(self._known.steps)
+                due += [at] * (self._repairs[offer.key] <= step)
+            else:
+                events.append(at)
+                if offer.key not in self._tiers:
+                    self._tiers[offer.key], self._since[offer.key] = self._tier(offer), step
+        self._is_preempted = False
+        if due or not events:
+            at = self.random.choice(due or repairs or range(len(offers)))
+            self._repairs.pop(offers[at].key, None)
+            return at
+        at = self._best(offers, events) if events[1:] else events[0]
+        self._took(offers[at], step)
+        return at
+
+    def _best(self, offers: Sequence[Offer], events: list[int]) -> int:
+        tiers = [self._tiers[offers[at].key] for at in events]
+        top = max(tiers)
+        rank = self._by_age if top == _STALLED and self._is_barrier else self._rank
+        return max(compress(events, map(top.__eq__, tiers)), key=lambda at: rank(offers[at]))
+
+    def _took(self, offer: Offer, step: int) -> None:
+        del self._tiers[offer.key], self._since[offer.key]
+        self._ranks.pop(offer.key, None)
+        self._last = offer.strand
+        if step in self._change_points:
+            self._ranks[offer.program if self._rank == self._by_program else offer.strand] = -step
+
+    def _tier(self, offer: Offer) -> int:
+        """Count an event that is offered for the first time, and decide whether it is held back."""
+        site, sites = offer.site, self.seen.sites
+        if site is not None:
+            if site not in sites:
+                self.last_novelty = self.seen.steps
+            sites[site] += 1
+            is_preempted = self._is_preempted and offer.strand == self._last
+            if is_preempted or _is_at(self._stall, site, sites):
+                return _STALLED
+        return self._timers if offer.kind is OfferKind.TIMER else _USUAL
+
+    def _is_due(self, fault: Hashable) -> bool:
+        """Count an offer of a type of `fault`, and return whether it is taken."""
+        self.seen.faults[fault] += 1
+        if fault not in self._countdowns:
+            # Twice the known offers, so that some runs are without this fault.
+            most = self._known.faults[fault] or _FAIR_AFTER
+            is_uniform = self.random.below(2)
+            self._countdowns[fault] = (
+                self.random.below(2 * most) if is_uniform else self._scale_free(most)
+            )
+        self._countdowns[fault] -= 1
+        if self._countdowns[fault] >= 0:
+            return False
+        del self._countdowns[fault]
+        return True
+
+    def _scale_free(self, most: int) -> int:
+        """Return a number up to about `most`, with each order of magnitude equally likely."""
+        low = 1 << self.random.below(most.bit_length() + 1) >> 1
+        return low and low + self.random.below(low)
+
+    def _visit(self, counts: Counter[Hashable]) -> tuple[Hashable, int]:
+        """Draw a site, and which visit of it is meant: every one, the first, or any one."""
+        site = self.random.choice([*counts])
+        return site, self.random.choice((_EVERY_VISIT, 1, 1 + self.random.below(counts[site])))
+
+    # -- orders: the offer with the greatest result is taken ---------------------------------------
+
+    def _uniform(self, offer: Offer) -> tuple[float, ...]:
+        return (self.random.unit(),)
+
+    def _by_age(self, offer: Offer) -> tuple[float, ...]:
+        return -self._since[offer.key], self._rank_of(offer.key)
+
+    def _by_event(self, offer: Offer) -> tuple[float, ...]:
+        return (self._rank_of(offer.key),)
+
+    def _by_strand(self, offer: Offer) -> tuple[float, ...]:
+        return self._rank_of(offer.strand), self._rank_of(offer.key)
+
+    def _by_program(self, offer: Offer) -> tuple[float, ...]:
+        return self._rank_of(offer.program), self._rank_of(offer.key)
+
+    def _rank_of(self, who: Hashable) -> float:
+        rank = self._ranks.get(who)
+        if rank is None:
+            rank = self._ranks[who] = self.random.unit()
+        return rank
+
+
+def _is_at(visit: tuple[Hashable, int] | None, site: Hashable, counts: Counter[Hashable]) -> bool:
+    return visit is not None and visit[0] == site and visit[1] in (_EVERY_VISIT, counts[site])
