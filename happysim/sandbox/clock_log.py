@@ -29,6 +29,8 @@ class Reading(NamedTuple):
     function: str
     value: Any
     assigned: Any
+    # The module and the name of the class whose body has that statement, or empty strings.
+    owner: tuple[str, str]
 
 
 # By the code and the offset of a call: functions, values, and namespaces of modules or classes.
@@ -52,10 +54,16 @@ def log(function: str, value: Any, caller: FrameType) -> None:
 def readings() -> list[Reading]:
     """Return the latest readings of each place."""
     return [
-        Reading(function, value, space.get(_assigned_after(*place)) if space else None)
+        Reading(
+            function, value, space.get(_assigned_after(*place)) if space else None, _owner(space)
+        )
         for place, found in list(_LOG.items())
         for function, value, space in list(found)
     ]
+
+
+def _owner(space: Mapping[str, Any]) -> tuple[str, str]:
+    return space.get("__module__", ""), space.get("__qualname__", "")
 
 
 @lru_cache(maxsize=4096)

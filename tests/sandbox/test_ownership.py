@@ -159,6 +159,7 @@ def test_an_error_shows_the_line_in_the_package(package) -> None:
     assert "holds.py:2" in error_as_text(caught.value)
 
 
+@pytest.mark.slow
 def test_site_packages_inside_the_standard_library_folder_is_not_the_standard_library() -> None:
     library = sysconfig.get_path("stdlib")
     assert owner_of_file(f"{library}/json/decoder.py") is Owner.PYTHON

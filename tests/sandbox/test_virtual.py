@@ -187,6 +187,7 @@ for read in READERS:
         2,
     ),
 )
+@pytest.mark.slow
 def test_a_clock_bound_before_happysim_was_imported_is_not_the_real_one(
     tmp_path, expression, expected
 ) -> None:

@@ -113,21 +113,21 @@ def with_copies(value: Any, copies: dict[int, Any]) -> Any:
     """
     if id(value) in copies:
         return copies[id(value)]
-    if not holds_any(parts := _parts_of(value), copies):
+    if not holds_any(parts := parts_of(value), copies):
         return value
-    return copies.setdefault(id(value), _rebuilt(value, [with_copies(e, copies) for e in parts]))
+    return copies.setdefault(id(value), rebuilt(value, [with_copies(e, copies) for e in parts]))
 
 
 def holds_any(values: Iterable[Any], originals: Container[int]) -> bool:
     """Return whether `with_copies` would replace any of `values`."""
     return any(
         id(each) in originals
-        or (type(each) not in _LEAVES and holds_any(_parts_of(each), originals))
+        or (type(each) not in _LEAVES and holds_any(parts_of(each), originals))
         for each in values
     )
 
 
-def _parts_of(value: Any) -> tuple[Any, ...]:
+def parts_of(value: Any) -> tuple[Any, ...]:
     """Return what an immutable wrapper holds, or () for any other object."""
     kind = type(value)
     if kind in _BOUND:
@@ -140,10 +140,10 @@ def _parts_of(value: Any) -> tuple[Any, ...]:
         return value.func, value.args, tuple(value.keywords.values())
     if issubclass(kind, property):
         return tuple(each.__get__(value) for each in _ACCESSORS)
-    return value if is_bare_tuple(kind) else ()
+    return value if _is_bare_tuple(kind) else ()
 
 
-def _rebuilt(value: Any, parts: list[Any]) -> Any:
+def rebuilt(value: Any, parts: list[Any]) -> Any:
     """Return a wrapper like `value` that holds `parts`."""
     kind = type(value)
     if kind in _BOUND:
@@ -166,7 +166,7 @@ def _rebuilt(value: Any, parts: list[Any]) -> Any:
     return made
 
 
-def is_bare_tuple(kind: type) -> bool:
+def _is_bare_tuple(kind: type) -> bool:
     """Return whether `kind` is `tuple` or a named tuple, whose items are all that it holds."""
     return kind is tuple or (kind.__base__ is tuple and "_fields" in vars(kind))
 

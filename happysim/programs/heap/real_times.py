@@ -19,14 +19,16 @@ import os
 import time
 from builtins import id
 from collections import defaultdict
-from collections.abc import Container, Iterable
+from collections.abc import Container, Iterable, Iterator
 from contextlib import suppress
 from datetime import UTC, date, datetime, timedelta
+from functools import partial
 from operator import is_
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from happysim.programs.heap.copies import is_bare_tuple
+from happysim.model.note import Note, approximation, assumption
+from happysim.programs.heap.copies import parts_of, rebuilt
 from happysim.programs.heap.places import Entries, Generator, Held, Items, Place
 from happysim.sandbox import clock_log
 from happysim.sandbox.intercept import surrounded
@@ -44,7 +46,7 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _FIELDS = ("year", "month", "day", "hour", "minute", "second", "microsecond")
 _OF_MONOTONIC = ("monotonic", "perf_counter")
 # A `datetime` is a `date`.
-_TYPES = (int, float, tuple, date)
+_TYPES = (int, float, date, tuple, partial)
 
 
 def _now() -> dict[str, int]:
@@ -128,14 +130,16 @@ class RealTimes:
         self._by_fraction = defaultdict[tuple[str, int], list[int]](list)
         self._by_result = defaultdict[tuple[str, int], list[int]](list)
         self._readings = clock_log.readings()
-        for function, value, assigned in self._readings:
+        for function, value, assigned, _ in self._readings:
             is_wall = function in clock_log.WALL_CLOCKS
             for each in _times_in(value):
                 if is_wall == (each.clock != _MONOTONIC):
                     self._add(each.clock, each.ns, assigned)
+        # The clocks and the seconds of the readings that converted values stem from.
+        self._used: set[tuple[str, int]] = set()
         # The names of the values that were converted, and of those whose reading was estimated.
         self.names: list[str] = []
-        self.estimated: list[str] = []
+        self._estimated: list[str] = []
 
     def _add(self, clock: str, ns: int, assigned: Any) -> None:
         self._by_fraction[clock, ns % _S // _US].append(ns)
@@ -160,16 +164,52 @@ class RealTimes:
                 place.first = place.read()
         return real
 
+    def notes(self, classes: Iterable[type]) -> Iterator[Note]:
+        """Yield what a verdict must say after `convert`. The program can reach `classes`."""
+        if self.names:
+            yield assumption(
+                f"the real time in {_listed(self.names)}, read at import or in the scenario, was "
+                "converted to the virtual clock",
+                "import times made virtual",
+            )
+        if self._estimated:
+            yield approximation(
+                f"the distance of {_listed(self._estimated)} from its clock reading was estimated; "
+                "import `program` from happysim before the module that reads the clock",
+                "estimated import times",
+            )
+        if missed := self._missed(classes):
+            yield approximation(
+                f"the class {_listed(missed)} read the real clock at import, which is years ahead "
+                "of the virtual one; read it in a default_factory, or set real_clocks=True",
+                "a real time from import",
+            )
+
+    def _missed(self, classes: Iterable[type]) -> list[str]:
+        """Return those of `classes` whose body read the wall clock for a value that was not found.
+
+        A framework may keep such a default in compiled code, as pydantic does.
+        """
+        names = {(each.__module__, each.__qualname__) for each in classes}
+        # Only the latest, because a module may have been loaded more than once.
+        latest: dict[tuple[str, str], tuple[int, str]] = {}
+        for function, value, _, owner in self._readings:
+            if owner in names and function in clock_log.WALL_CLOCKS:
+                for each in _times_in(value)[:1]:
+                    latest[owner] = max(latest.get(owner, (0, "")), (each.ns, each.clock))
+        return [name for (_, name), (ns, of) in latest.items() if (of, ns // _S) not in self._used]
+
     def _converted(self, value: Any, place: Place, at: int) -> Any:
-        if is_bare_tuple(type(value)):
-            items = [self._converted(each, place, at) for each in value]
-            return value if all(map(is_, items, value)) else tuple.__new__(type(value), items)
+        if parts := parts_of(value):
+            made = [self._converted(each, place, at) for each in parts]
+            return value if all(map(is_, made, parts)) else rebuilt(value, made)
         for each in _times_in(value):
             offset, name = self._offset_from_logged(each, value), _name(place, at)
             if offset is None and (offset := self._estimated_offset(each, value)):
-                self.estimated.append(name)
+                self._estimated.append(name)
             if offset is not None:
                 self.names.append(name)
+                self._used.add((each.clock, (each.ns - offset) // _S))
                 # Some time has passed since the reading, and code may divide by that.
                 ns = self._starts[each.clock] + offset - _MS * (each.step < _S)
                 return _with_time(value, ns, each.unit)
@@ -228,3 +268,8 @@ def _name(place: Place, at: int) -> str:
     half = len(place.first) // 2
     is_value = place.is_namespace and at >= half > 0 and type(place) is not Items
     return f"{place.name}.{place.first[at - half]}" if is_value else place.name
+
+
+def _listed(names: list[str]) -> str:
+    first, *more = dict.fromkeys(names)
+    return f"`{first}`" + f" and {len(more)} more" * bool(more)

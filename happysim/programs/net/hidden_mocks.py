@@ -18,7 +18,6 @@ from gc import get_referents
 from types import FunctionType, MethodDescriptorType, MethodType, ModuleType
 from typing import Any
 
-from happysim.programs.frames import package_of
 from happysim.programs.heap import patches
 from happysim.programs.heap.libraries import is_fake, is_followed, is_mock_class
 from happysim.programs.net.network_loop import SocketMethods
@@ -39,6 +38,7 @@ _STOCK: dict[type, type] = {
     PlainTls: ssl.SSLObject,
 }
 _BASES = {base for each in _STOCK.values() for base in each.__mro__[:-1]}
+_OF_SOCKETS = Socket.__module__, TlsSocket.__module__
 # So many objects around a mock are searched for the method that it calls through to.
 _HOLDERS_MAX = 32
 
@@ -52,7 +52,8 @@ class _UnlessMocked:
     def __get__(self, instance: Any, kind: type | None = None) -> Any:
         found, loop = self._stock_method(), getattr(here.surroundings, "loop", None)
         # The methods of a real socket are in C, and do not call each other.
-        is_inner = issubclass(self.emulated, Socket) and package_of(sys._getframe(1)) == "happysim"
+        is_inner = sys._getframe(1).f_globals.get("__name__") in _OF_SOCKETS
+        is_inner &= issubclass(self.emulated, Socket)
         if instance is None or loop is None or is_inner or not is_fake(found, loop.start.ownership):
             found = self.own
         else:
@@ -84,10 +85,20 @@ class _UnlessMocked:
 
         def original(instance: Any, /, *args: Any, **how: Any) -> Any:
             found = _look_up(type(instance), name)
-            method = found.own if type(found) is _UnlessMocked else real
+            method = found.own if isinstance(found, _UnlessMocked) else real
             return method.__get__(instance)(*args, **how)
 
         return original
+
+
+class _UnlessConnectIsMocked(_UnlessMocked):
+    """`loop.sock_connect`: unlike ours, asyncio's calls `socket.connect`."""
+
+    def __get__(self, instance: Any, kind: type | None = None) -> Any:
+        found, loop = _look_up(socket.socket, "connect"), getattr(here.surroundings, "loop", None)
+        if loop is not None and is_fake(_behind_shims(found), loop.start.ownership):
+            return self._stock_method().__get__(instance, kind)
+        return super().__get__(instance, kind)
 
 
 def _look_up(kind: type, name: str) -> Any:
@@ -141,6 +152,10 @@ def reveal(owner: Any, name: str) -> None:
         own = _look_up(emulated, name)
         if owner in stock.__mro__ and _hides(emulated, owner, name, own):
             setattr(emulated, name, _UnlessMocked(emulated, name, own))
+        if (owner, name) == (socket.socket, "connect") and issubclass(emulated, SocketMethods):
+            own = vars(SocketMethods)["sock_connect"]
+            made: Any = _UnlessConnectIsMocked(emulated, "sock_connect", own)
+            emulated.sock_connect = made  # type: ignore[method-assign]
 
 
 def _hides(emulated: type, owner: type, name: str, own: Any) -> bool:

@@ -22,7 +22,6 @@ from types import GeneratorType, ModuleType
 from typing import Any
 from weakref import WeakSet
 
-from happysim.model.note import approximation, assumption
 from happysim.programs.clock import CLOCK_WORDS, monotonic_start_ns
 from happysim.programs.config import Start
 from happysim.programs.errors import ProgramError, StartAgain
@@ -105,7 +104,7 @@ class Isolation:
         self._iterated: set[int] = set()
         self._marks: dict[int, tuple[Any, Any]] = {}
         # Whether the program begins with times that were converted to its clock.
-        self.holds_times = False
+        self.holds_times, self._classes_seen = False, 0
         self._survey()
         _ALIVE.add(self)
         # A set that lasts less than a step is in no fingerprint, so its classes are guessed.
@@ -138,8 +137,8 @@ class Isolation:
         holders = found.places if copied else ()
         self._holders = [each for each in holders if holds_any(each.first, copied)]
         self._modules_with_id = [each for each in found.places if id(each.owner) in found.call_id]
-        held = (each for place in (found.places if found.call_id else ()) for each in place.first)
-        self.stored_ids = {each for each in held if type(each) is int and each in found.names}
+        values = (each for place in (found.places if found.call_id else ()) for each in place.first)
+        self.stored_ids = {each for each in values if type(each) is int and each in found.names}
         # An open file has no mark, and each run has a copy of it.
         files = {id(each) for each in hiding if issubclass(type(each), FILE_TYPES)} & copied
         hiding = [each for each in hiding if id(each) not in files]
@@ -179,19 +178,9 @@ class Isolation:
             return {}
         times = RealTimes(found.all_words, monotonic_start_ns(start))
         real = times.convert(found.places)
-        if times.names:
-            self.holds_times |= not self._has_stepped  # Earlier steps must replay alike.
-            text = (
-                f"the real time in {_listed(times.names)}, read at import or in the scenario, was "
-                "converted to the virtual clock"
-            )
-            start.remarks.fixed.add(assumption(text, "import times made virtual"))
-        if times.estimated:
-            text = (
-                f"the distance of {_listed(times.estimated)} from its clock reading was estimated; "
-                "import `program` from happysim before the module that reads the clock"
-            )
-            start.remarks.fixed.add(approximation(text, "estimated import times"))
+        self.holds_times |= bool(times.names) and not self._has_stepped  # Steps must replay alike.
+        start.remarks.fixed.update(times.notes(found.classes[self._classes_seen :]))
+        self._classes_seen = len(found.classes)
         return real
 
     def _is_library_cache(self, value: Any) -> bool:
@@ -354,11 +343,6 @@ class Isolation:
                     f"{cannot}: it changes `{name}`, a {type(value).__name__} that existed before "
                     f"it started{self.reachable.where(name)}; {_INSTEAD}"
                 )
-
-
-def _listed(names: list[str]) -> str:
-    first, *more = dict.fromkeys(names)
-    return f"`{first}`" + f" and {len(more)} more" * bool(more)
 
 
 def _has_changed(value: Any, mark: Any, names: dict[int, str]) -> bool:

@@ -11,9 +11,10 @@ import pytest
 
 from happysim import World, check, no_deadlock, program, run_programs
 from happysim.notes import NoteKind
+from tests.support.programs import verdict_on
 
 HEADER = """
-import asyncio, dataclasses, math, time
+import asyncio, dataclasses, functools, math, time
 from datetime import UTC, date, datetime, timedelta, timezone
 """
 # Statements at import, and what holds in a program that has slept for two seconds.
@@ -33,6 +34,7 @@ READINGS = {
     "date": ("AT = date.today()", "AT == date.today()"),
     "default": ("def at(now=time.time()): return now", "2 < time.time() - at() < 2.1"),
     "keyword": ("def at(*, now=(time.time(),)): return now", "2 < time.time() - at()[0] < 2.1"),
+    "partial": ("at = functools.partial(max, 0, time.time())", "2 < time.time() - at() < 2.1"),
     "dataclass": (
         "@dataclasses.dataclass\nclass Job:\n    at: datetime = datetime.now(UTC)",
         "(datetime.now(UTC) - Job().at).seconds == 2",
@@ -70,6 +72,15 @@ def test_a_reading_at_import_is_just_before_the_start(imported, name) -> None:
     before = dict(vars(module))
     assert run_programs(program("main", module.main, latency=0)) == {"main": True}
     assert all(vars(module)[key] is each for key, each in before.items())
+
+
+@pytest.mark.parametrize("base", ["", "pydantic.BaseModel"])
+def test_a_default_in_compiled_code_is_an_approximation(imported, base) -> None:
+    pytest.importorskip("pydantic")
+    statements = f"import pydantic\nclass Job({base}):\n    at: datetime = datetime.now()"
+    module = imported(statements, "Job().at < datetime.now()")
+    notes = verdict_on(program("main", module.main)).notes
+    assert any(each.kind.fails_strict and "`Job`" in each for each in notes) == bool(base)
 
 
 def test_a_reading_in_a_late_import(imported) -> None:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import socket
 from asyncio import selector_events
+from contextlib import suppress
 from unittest import mock
 
 import pytest
@@ -89,6 +91,30 @@ def test_a_mock_is_in_force_for_as_long_as_on_stock_python(owner, name, use, new
     expected = asyncio.run(main())
     assert expected[0] != expected[1]
     assert run_programs(program("main", main)) == {"main": expected}
+
+
+@pytest.mark.parametrize("name", ["bind", "connect"])
+@pytest.mark.parametrize("fails", [False, True])
+def test_the_loop_calls_the_mock_of_a_socket(name, fails) -> None:
+    async def main():
+        original, calls = getattr(socket.socket, name), []
+
+        def spy(*args):
+            calls.append(name)
+            if fails:
+                raise PermissionError(errno.EACCES, "denied")
+            original(*args)
+
+        with mock.patch.object(socket.socket, name, spy), suppress(PermissionError):
+            async with await asyncio.start_server(
+                lambda _, end: end.close(), "127.0.0.1"
+            ) as server:
+                reader, writer = await asyncio.open_connection(*server.sockets[0].getsockname())
+                calls.append(await reader.read())
+                writer.close()
+        return calls
+
+    assert run_programs(program("main", main)) == {"main": asyncio.run(main())}
 
 
 def test_the_mock_of_a_fixture(monkeypatch) -> None:

@@ -67,6 +67,7 @@ def test_a_library_that_is_loaded_late_cannot_connect(decoy, driver) -> None:
         decoy.accept()
 
 
+@pytest.mark.slow
 def test_a_module_that_is_imported_late_cannot_connect(decoy, driver, monkeypatch) -> None:
     source = f"import ctypes; ctypes.CDLL({driver!r}).dial({decoy.getsockname()[1]})"
     Path(driver).with_name("eager_client.py").write_text(source)

@@ -65,6 +65,7 @@ def test_fastapi_sells_twice_to_two_clients_of_httpx() -> None:
     assert not hasattr(app.state, "sold")
 
 
+@pytest.mark.slow
 def test_a_plain_route_without_a_switch_point_is_atomic_also_by_https() -> None:
     @quiescent(lambda: shop("https://shop/take/pear"))
     def one_gets_it(world):

@@ -82,6 +82,7 @@ def waits_for_a_reader(path, timeout_ms):
             return "locked"
 
 
+@pytest.mark.slow
 def test_a_commit_waits_for_an_unfinished_cursor_until_the_busy_timeout(tmp_path) -> None:
     assert outcomes_of(waits_for_a_reader, tmp_path / "a.db", 2000) == {2}
     assert outcomes_of(waits_for_a_reader, tmp_path / "a.db", 500) == {"locked"}

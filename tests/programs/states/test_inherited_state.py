@@ -32,6 +32,7 @@ def test_both_spellings_of_get_native_id_agree():
     assert run_programs(program("main", agree))["main"]
 
 
+@pytest.mark.slow
 def test_a_thread_can_import_a_package_that_imports_itself(tmp_path, monkeypatch):
     (folder := tmp_path / "circular_package").mkdir()
     (folder / "__init__.py").write_text("import circular_package.part")

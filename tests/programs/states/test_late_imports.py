@@ -100,6 +100,7 @@ def test_sys_modules_can_be_changed_in_a_run() -> None:
     assert_holds(verdict_on(program("a", main, "absent"), program("b", main, "absent")))
 
 
+@pytest.mark.slow
 def test_two_programs_share_one_import_and_nothing_else(shop) -> None:
     async def main():
         assert await takes_twice(shop.take) == (0, 1, "late")
@@ -108,6 +109,7 @@ def test_two_programs_share_one_import_and_nothing_else(shop) -> None:
     assert_holds(verdict_on(program("a", main), program("b", main)))
 
 
+@pytest.mark.slow
 def test_a_single_run_starts_again(shop) -> None:
     found = run_programs(*(program(name, takes_twice, shop.take) for name in "ab"))
     assert found == dict.fromkeys("ab", (0, 1, "late"))

@@ -95,9 +95,8 @@ def explored(monkeypatch, function, options):
     ("function", "options"),
     [
         (maps, {}),
-        (lists_a_map, {}),
-        (is_told, {}),
         (finishes_meanwhile, {"latency": 0.02}),
+        *sized([], [(lists_a_map, {}), (is_told, {})]),
         *sized([], [(waits_for_one, {}), (times_itself, {}), (maps, {"latency": (0.01, 0.02)})]),
     ],
 )

@@ -167,6 +167,7 @@ def intern_twice():
     return found[0] is found[1]
 
 
+@pytest.mark.slow
 def test_preemptions_also_strike_inside_the_containers_of_the_standard_library() -> None:
     assert outcomes_of(intern_twice, preemptions=1) == {True, False}
 
@@ -189,11 +190,13 @@ def poll(has_event):
         pass
 
 
+@pytest.mark.slow
 def test_time_passes_while_a_thread_polls() -> None:
     assert_holds(verdict_on(program("main", poll, True)))
     assert_holds(verdict_on(program("main", poll, False, preemptions=1)))
 
 
+@pytest.mark.slow
 def test_a_thread_that_never_reaches_a_switch_point_is_reported(monkeypatch) -> None:
     monkeypatch.setattr(strand, "HANG_SECONDS", 0.2)
     monkeypatch.setattr(switching, "HANG_SECONDS", 0.2)
@@ -237,6 +240,7 @@ def test_locks_queues_and_locals_from_import_time_are_private_to_each_run() -> N
     assert type(threading.Lock().acquire).__name__ == "builtin_function_or_method"
 
 
+@pytest.mark.slow
 def test_the_threads_of_earlier_searches_do_not_pile_up() -> None:
     verdicts = [verdict_on(program("main", count, True)) for _ in range(2)]
     assert verdict_on(program("main", asyncio.sleep, 1)).holds
