@@ -87,10 +87,12 @@ class FaultBudgets(Numbering):
 
     def cut_text(self, side: frozenset[int]) -> str:
         """A split as text: the names on each side."""
-        nodes = self._nodes
-        here = " ".join(self.names[slot] for slot in nodes if slot in side)
-        there = " ".join(self.names[slot] for slot in nodes if slot not in side)
-        return f"{here} | {there}"
+        return " | ".join(map(" ".join, self.sides(side)))
+
+    def sides(self, side: frozenset[int]) -> tuple[tuple[str, ...], ...]:
+        """Return the names of the nodes in `side`, and those of the others."""
+        here = tuple(self.names[slot] for slot in self._nodes if slot in side)
+        return here, tuple(self.names[slot] for slot in self._nodes if slot not in side)
 
     def blocked(self, ledger: int, source: int, target: int) -> bool:
         """True where a partition keeps messages of `source` from `target`."""

@@ -365,16 +365,18 @@ class World(WorldParts, NodesByName):
     @property
     def partition(self) -> str | None:
         """The current network partition, written as `n1 | n2 n3`, or None."""
-        ledger: Ledger = self._read(("ledger",))
-        return (
-            self.tables.fault_budgets.cut_text(ledger.cut) if ledger.cut else self._of_programs()[1]
-        )
+        return " | ".join(map(" ".join, self.happysim_sides())) or None
 
-    def _of_programs(self) -> tuple[dict[str, float], str | None]:
+    def happysim_sides(self) -> tuple[tuple[str, ...], ...]:
+        """For the engine: the names on each side of the partition, or () if there is none."""
+        ledger: Ledger = self._read(("ledger",))
+        return self.tables.fault_budgets.sides(ledger.cut) if ledger.cut else self._of_programs()[1]
+
+    def _of_programs(self) -> tuple[dict[str, float], tuple[tuple[str, ...], ...]]:
         """Programs with nothing beside them keep their own budgets and partition."""
         kind, *others = self.tables.fixed_kinds
         if others or not hasattr(kind, "happysim_faults"):
-            return {}, None
+            return {}, ()
         return self.own_nodes()[0].happysim_faults()
 
     @property

@@ -36,7 +36,6 @@ from happysim.programs.observing.values import Entry, Reader, Scope, Snapshot, d
 from happysim.programs.shims.sqlite_session import Session
 from happysim.programs.states.details import chain_of, holder_for
 from happysim.programs.states.instance import CANCEL, DUE, Running
-from happysim.programs.threads.strand import Strand
 from happysim.programs.threads.switching import Threads
 from happysim.programs.threads.thread import ProgramThread
 from happysim.sandbox.cpython import locals_of
@@ -46,6 +45,8 @@ from happysim.sandbox.stacks import variables_of
 _RUN_HANDLE = asyncio.Handle._run.__code__
 _SLEEPS = (asyncio.sleep.__code__, Threads.stall.__code__)
 _Effect = Called | Sent | Executed | Written
+# The class of an exception, and its frames, innermost first.
+_Raised = tuple[str, list[FrameType]]
 
 
 class Observer:
@@ -64,6 +65,8 @@ class Observer:
         # The `id` of each running frame whose return is reported.
         self._calls: set[int] = set()
         self._has_run_code = False
+        # By the number of a thread that is about to end: what it has raised.
+        self._errors: dict[int, _Raised | None] = {}
         self._timers: dict[int, Cause] = {}
         self._modules: dict[int, dict[str, Any]] = {}
         self._values: Snapshot | None = None
@@ -163,28 +166,32 @@ class Observer:
             self._end(actor, Ending.WAITS, stack, is_moved=False)
         elif task.cancelled():
             self._end(actor, Ending.CANCELLED, [])
-        elif (error := task._exception) is not None:
-            frames = [each for each, _ in traceback.walk_tb(error.__traceback__)][::-1]
-            self._end(actor, Ending.RAISES, frames, type(error).__name__)
         else:
-            self._end(
-                actor, Ending.RETURNS, [], "" if task._result is None else text_of(task._result)
-            )
+            self._end_with(actor, _raised(task._exception), task._result)
         self._handle = self._task = None
 
-    def _pause(self, frame: FrameType, _: object) -> None:
-        thread = self._loop.threads.current
-        if thread is None or (frame.f_back and frame.f_back.f_code is Loop.serve.__code__):
-            return
-        is_blocked = thread.is_ready is not None and not thread.is_ready()
-        holder = holder_for(thread, self.running.surroundings.locks) if is_blocked else None
-        ending = Ending.WAITS if is_blocked else Ending.PREEMPTED
-        self._end(self._actor(), ending, self._frames(frame))
-        if holder is not None and self.slices:
-            self.slices[-1] = self.slices[-1]._replace(holder=self._actor_on(holder))
+    def _hand_back(self, frame: FrameType, _: object) -> None:
+        """End the slice of a thread. It cannot do that itself if a trace function preempts it."""
+        thread: ProgramThread = variables_of(frame)["thread"]
+        actor, frames = self._actor_on(thread), thread.strand.frames()
+        if thread.strand.is_done:
+            error = None if thread.number else self.running.main._exception
+            self._end_with(actor, self._errors.pop(thread.number, None) or _raised(error))
+        elif frames[0].f_code is not Loop.serve.__code__:
+            is_blocked = thread.is_ready is not None and not thread.is_ready()
+            holder = holder_for(thread, self.running.surroundings.locks) if is_blocked else None
+            ending = Ending.WAITS if is_blocked else Ending.PREEMPTED
+            self._end(actor, ending, self._frames(frames[0], actor))
+            self.slices[-1] = self.slices[-1]._replace(holder=holder and self._actor_on(holder))
 
-    def _end_thread(self, frame: FrameType, _: object) -> None:
-        self._end(self._actor(), Ending.RETURNS, [])
+    def _report(self, frame: FrameType, _: object) -> None:
+        self._errors[self._loop.threads.number] = _raised(variables_of(frame)["error"])
+
+    def _end_with(self, actor: Actor, raised: _Raised | None, result: Any = None) -> None:
+        if raised is not None:
+            self._end(actor, Ending.RAISES, raised[1], raised[0])
+        else:
+            self._end(actor, Ending.RETURNS, [], "" if result is None else text_of(result))
 
     def _send(self, frame: FrameType, _: object) -> None:
         packet = variables_of(frame)["packet"]
@@ -221,14 +228,14 @@ class Observer:
             return self._handle[0]
         return self._outside if thread is None else self.actors.of_thread(thread)
 
-    def _frames(self, frame: FrameType) -> list[FrameType]:
-        """Return the stack of the running actor, innermost first."""
+    def _frames(self, frame: FrameType, actor: Actor | None = None) -> list[FrameType]:
+        """Return the stack of `actor`, by default the running one, innermost first."""
         found = []
         for each, _ in traceback.walk_stack(frame):
             if each.f_code in _BOTTOMS:
                 break
             found.append(each)
-        is_task = self._task is not None and self._actor().role is Role.TASK
+        is_task = self._task is not None and (actor or self._actor()).role is Role.TASK
         return stack_of(self._task, found) if is_task else found
 
     def _site(self, frame: FrameType) -> Site:
@@ -279,12 +286,19 @@ class Observer:
         frames = [frame for each in tasks for frame in chain_of(each.get_coro())]
         frames += [frame for each in self._loop.threads.all for frame in each.strand.frames()[::-1]]
         for frame in dict.fromkeys([*frames, *reversed(current)]):
-            if self._ownership.of_frame(frame) is Owner.USER:
+            is_own = self._ownership.of_frame(frame) is Owner.USER
+            if is_own and not frame.f_code.co_name.startswith("<"):
                 held = variables_of(frame) if frame.f_back else locals_of(frame)
                 given = {*arguments_of(frame), *frame.f_code.co_freevars}
                 held = {name: each for name, each in held.items() if name.isidentifier()}
                 held.pop("_", None)
                 yield Scope((id(frame), frame.f_code), held, "", frozenset(held.keys() - given))
+
+
+def _raised(error: BaseException | None) -> _Raised | None:
+    if error is None:
+        return None
+    return type(error).__name__, [each for each, _ in traceback.walk_tb(error.__traceback__)][::-1]
 
 
 def _of_module(space: dict[str, Any]) -> Scope:
@@ -299,8 +313,8 @@ _BOTTOMS = (_RUN_HANDLE, Running.happen.__code__, Threads._live.__code__)
 _HOOKS: dict[tuple[int, str], Callable[[Observer, FrameType, Any], None]] = {
     (id(_RUN_HANDLE), "call"): Observer._begin_handle,
     (id(_RUN_HANDLE), "return"): Observer._end_handle,
-    (id(Strand.pause.__code__), "call"): Observer._pause,
-    (id(Threads._live.__code__), "return"): Observer._end_thread,
+    (id(Threads._hand_over.__code__), "return"): Observer._hand_back,
+    (id(Threads._report.__code__), "call"): Observer._report,
     (id(Network.send.__code__), "call"): Observer._send,
     (id(Loop.expect.__code__), "return"): Observer._expect,
     (id(Session._recorded.__code__), "call"): Observer._execute,

@@ -25,6 +25,8 @@ _FILES_OF_COMMANDS = tuple(
     f"/{each}.py"
     for each in ("client", "core", "connection", "connection_async", "cursor", "cursor_async")
 )
+# From Python 3.12 on, most of these have no frame.
+_COMPREHENSION = re.compile(r"(\.<locals>)?(\.<(listcomp|setcomp|dictcomp|genexpr)>)+$")
 # The functions in which libraries shake hands with a server.
 _CONNECTS = re.compile(r"_*(on_|first_)?(connect|handshake|start_tls)(_check_health)?")
 
@@ -38,7 +40,7 @@ def site_of(inner_first: Sequence[FrameType], ownership: Ownership) -> Site:
     installed = [frame for frame, owner in called if is_library(frame, owner)]
     # A decorator's wrapper is a nested function, and its name says nothing.
     named = [each for each in installed if "<" not in each.f_code.co_qualname] or installed
-    library = [each for each in named if package_of(each) not in DRIVERS]
+    library = [each for each in named if not _is_driver(each)]
     if named and not library:
         # The driver is the library. Its logic is in the file that was called, as that of a lock is.
         library = [e for e in named if e.f_code.co_filename == named[0].f_code.co_filename]
@@ -56,6 +58,10 @@ def is_library(frame: FrameType, owner: Owner) -> bool:
     return owner is Owner.LIBRARY and package_of(frame) not in APART
 
 
+def _is_driver(frame: FrameType) -> bool:
+    return package_of(frame) in DRIVERS or "/_backends/" in frame.f_code.co_filename
+
+
 def commands_in(request: Packet, machine: Any) -> tuple[str, ...]:
     """Return the commands of a `request` to the server `machine`."""
     return tuple(map(without_address, machine.kind.commands(unpacked(request.data)[1])))
@@ -63,4 +69,5 @@ def commands_in(request: Packet, machine: Any) -> tuple[str, ...]:
 
 def line_of(frame: FrameType, is_own: bool) -> Line:
     """Return the line at which `frame` is."""
-    return Line(frame.f_code.co_filename, frame.f_lineno, frame.f_code.co_qualname, is_own)
+    function = _COMPREHENSION.sub("", frame.f_code.co_qualname)
+    return Line(frame.f_code.co_filename, frame.f_lineno, function, is_own)

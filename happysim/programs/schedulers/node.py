@@ -21,7 +21,6 @@ from happysim.model.note import joined
 from happysim.model.program_control import Branched
 from happysim.programs.blame import own_errors_rejected
 from happysim.programs.config import Start, in_one_world
-from happysim.programs.packets import Packet
 from happysim.programs.schedulers.branches import branches
 from happysim.programs.schedulers.members import joint, timed
 from happysim.programs.schedulers.pauses import PausingSystem
@@ -142,24 +141,16 @@ class Program(Node):
             states, system.known[self.state].moment.programs[0] if self.state else first
         )
 
-    def happysim_detail(self, text: str, after: Any) -> str:
-        """Return what a counterexample adds to the choice `text`, which leads to `after`."""
-        return self.state and self._system.detail(self.state, text, after.state if after else "")
-
-    def happysim_packet(self, text: str) -> Packet | None:
-        """Return the packet that the choice `text` is about, if any."""
-        return self._system.packet_of(self.state, text)
-
-    def happysim_faults(self) -> tuple[dict[str, float], str | None]:
-        """What is left of the budgets that the programs keep, and the partition between them."""
+    def happysim_faults(self) -> tuple[dict[str, float], tuple[tuple[str, ...], ...]]:
+        """Return what is left of the programs' budgets, and the sides of their partition."""
         system = self._system
         moment = system.known[self.state].moment if self.state else None
         spent, side = (moment.spent, moment.side) if moment else ((), ())
         budgets = [*zip(BUDGETS, system.faults.budgets, strict=True)]
         budgets.append(("pauses", system.faults.pauses))
         left = {name: budget - spent.count(name) for name, budget in budgets if budget}
-        far = [name for name in system.states if name not in side]
-        return left, " ".join([*side, "|", *far]) if side else None
+        far = tuple(name for name in system.states if name not in side)
+        return left, (side, far) if side else ()
 
     app, arguments, globals = map(_of_the_only, ("app", "arguments", "globals"))
     read, result, is_done, files = map(_of_the_only, ("read", "result", "is_done", "files"))

@@ -144,17 +144,6 @@ class System(Control):
     def _packet_text(self, event: Event) -> str:
         return event.text
 
-    def detail(self, before: str, text: str, after: str) -> str:
-        """Return what a counterexample adds to the choice `text` between two states."""
-        return ""
-
-    def packet_of(self, name: str, text: str) -> Packet | None:
-        """Return the packet that the choice `text` in the state `name` is about, if any."""
-        option = self.known[name].options.get(text) if name else None
-        if option is None or not option[2:] or type(option[2]) is not int:
-            return None
-        return self.known[name].moment.timeline.event(option[2]).packet
-
     def _start(self, name: str) -> Start:
         return self.states[name].start
 

@@ -16,6 +16,7 @@ from happysim.programs.schedulers.pauses import is_resume
 from happysim.programs.schedulers.search import BEGINS, GOES_ON, System
 from happysim.programs.schedulers.served_change import is_start
 from happysim.programs.schedulers.simulation import text_of_entry
+from happysim.programs.schedulers.transition import EARLY
 from happysim.programs.schedulers.with_servers import ServedSystem
 from happysim.programs.states.instance import CANCEL, DUE, GO_ON, PACKET
 from happysim.programs.threads.switching import NEXT_LINE
@@ -31,8 +32,6 @@ _OF_PROGRAMS = {
 }
 _OF_NETWORK = {"partition": StepKind.PARTITION, "heal": StepKind.HEAL}
 _OF_PACKETS = {"drop": StepKind.DROP, "duplicate": StepKind.DUPLICATE}
-# How the text of a trace begins for the usual reading of a clock.
-EARLY = "early, at "
 _ENDS = {packets.EOF: "end of stream", packets.CLOSE: "closes the connection"}
 _OF_TIMED = {GO_ON: StepKind.CONTINUE, CANCEL: StepKind.CANCEL}
 
@@ -105,7 +104,7 @@ def _of_option(system: System, state: str, text: str, after: str) -> ProgramStep
     else:
         step = _of_packet(system, event.packet)
     if isinstance(system, ServedSystem):
-        step = step._replace(reply=system._replies.get((state, text, after), ""))
+        step = step._replace(reply=system.replies.get((state, text, after), ""))
     return _with_fault(step, name)
 
 

@@ -32,6 +32,8 @@ from happysim.programs.threads.switching import NEXT_LINE, PREEMPTED
 _T = TypeVar("_T")
 # A segment of no more bytes than these is cut at every place.
 CUT_EVERYWHERE_MAX = 32
+# How the pick of the usual reading of a clock begins.
+EARLY = "early, at "
 # How long it was, where a clock is read after a fault that may last for ever.
 _LONG_US = 3600 * US_PER_S
 _PICK_KINDS: dict[tuple[Any, ...], PickKind] = {
@@ -415,7 +417,7 @@ class Change(Scheduler):
 
     def _pick_time(self, early: int, late: int, *between: int) -> int:
         """Choose one of these times, and make it the present."""
-        times = {f"early, at {seconds(early)}": early}
+        times = {EARLY + seconds(early): early}
         times |= {f"{seconds(each - early)} after the earliest time": each for each in between}
         times[f"late, at {seconds(late)}"] = late
         now, at = times[self.picks.choose(list(times), PickKind.CLOCK)], self._epoch()

@@ -20,7 +20,7 @@ from happysim.programs.schedulers.global_state import Moment
 from happysim.programs.schedulers.pauses import PausingSystem
 from happysim.programs.schedulers.picks import Picks
 from happysim.programs.schedulers.search import BEGINS, ENDS, Reached
-from happysim.programs.schedulers.served_change import ServedChange, is_request, is_start
+from happysim.programs.schedulers.served_change import ServedChange, is_start
 from happysim.programs.schedulers.timeline import Event
 from happysim.programs.schedulers.transition import Change
 from happysim.programs.servers.machine import Input
@@ -62,7 +62,7 @@ class ServedSystem(PausingSystem):
         self._servers = {n: e for n, e in self.states.items() if type(e) is ServerStates}
         self.servers = starts[0].servers
         # By state, choice and next state, or "" for any: the replies in that step.
-        self._replies: dict[tuple[str, str, str], str] = {}
+        self.replies: dict[tuple[str, str, str], str] = {}
 
     def _states_of(self, start: Start, renumbers: bool) -> States:
         if start.server is None:
@@ -83,7 +83,7 @@ class ServedSystem(PausingSystem):
             for each in self._servers.values():
                 if each.last is not None and not (picks.journal and picks.journal.is_live):
                     replies = each.machine.replies_text(each.last.given, each.last.effect)
-                    self._replies[name, text, reached] = replies
+                    self.replies[name, text, reached] = replies
 
     def _reached(self, change: Any) -> Reached:
         change.serve_handshakes()
@@ -98,13 +98,6 @@ class ServedSystem(PausingSystem):
                 inputs = [input_of(e.packet) for e in events if e.packet]
                 inputs += [Input(event=e) for e in state.survey.events if e.at is None]
                 each.machine.compute_ahead(state, inputs)
-
-    def detail(self, before: str, text: str, after: str) -> str:
-        """Return the replies in a step, and the line of the user's code that sent its request."""
-        packet: Any = self.packet_of(before, text)
-        line = packet.host if is_request(packet, self._world) else ""
-        replies = self._replies.get((before, text, after), "")
-        return f"{replies and f' => {replies}'}{line and f' ({line})'}"
 
     def _packet_text(self, event: Event) -> str:
         packet: Any = event.packet

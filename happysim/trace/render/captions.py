@@ -236,8 +236,7 @@ def _event(choice: Choice) -> str:
 
 def states_of(world: World, columns: Sequence[str]) -> tuple[int, ...]:
     """How the node of each column is."""
-    sides = [side.split() for side in (world.partition or "").split(" | ")]
-    cut = min(sides, key=len)
+    cut = min(world.happysim_sides(), key=len, default=())
     down = {node.name for node in world.own_nodes() if not node.is_up} | down_programs(world)
     return tuple(DOWN if each in down else CUT if each in cut else UP for each in columns)
 

@@ -44,8 +44,7 @@ class Selection:
         for part in parts:
             moved |= {part.actor} if self._moves(part) else set()
             is_news = part.actor in moved and (last_of[part.actor] is part or _is_thread(part))
-            # The row of a request says where its sender waits.
-            is_told = _requests(part) and part.ending not in _ENDED
+            is_told = _awaits_answer(part)
             shown = part._replace(
                 effects=tuple(each for each in part.effects if _is_shown(each, part, unserved)),
                 edits=(*part.edits, *self._library_edits(part, has_room)),
@@ -97,6 +96,13 @@ def _is_shown(effect: object, part: Slice, unserved: Sequence[Sent]) -> bool:
 
 def _is_thread(part: Slice) -> bool:
     return part.actor.role is Role.THREAD
+
+
+def _awaits_answer(part: Slice) -> bool:
+    """Return whether `part` waits in a call that has sent a packet, whose row says where."""
+    sites = (each.site for each in part.effects if type(each) is Sent)
+    is_in_call = any(each.library and each.own and each.own == part.site.own for each in sites)
+    return part.ending not in _ENDED and (is_in_call or _requests(part))
 
 
 def _requests(part: Slice) -> bool:

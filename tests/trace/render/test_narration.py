@@ -187,3 +187,23 @@ def test_the_middle_of_a_long_cycle_is_left_out():
     keys = ["start", *["ping", "pong"] * 100, "end"]
     assert [*repetitions(keys)] == [range(6, 200)]
     assert [*repetitions(range(300))] == []
+
+
+def test_a_thread_that_is_preempted_between_lines_says_where():
+    counter = SimpleNamespace(total=0)
+
+    def add():
+        seen = counter.total
+        counter.total = seen + 1
+
+    def main():
+        threads = [threading.Thread(target=add) for _ in "ab"]
+        for each in threads:
+            each.start()
+        for each in threads:
+            each.join()
+        assert counter.total == 2
+
+    text = steps_in(verdict_of(program("app", main, preemptions=1)))
+    assert re.search(r"thread \d pauses in add at `counter.total = seen \+ 1`.*\n?.*seen = 0", text)
+    assert "the main thread raises AssertionError" in text
