@@ -9,7 +9,8 @@ run only in the states that the mapping returns.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from functools import cached_property, wraps
+from dataclasses import replace
+from functools import cached_property, partial, wraps
 from typing import Any
 
 from happysim.content.describe import describe
@@ -85,6 +86,13 @@ def initial_violation(prop: Property, world: World) -> str | None:
     """Return why `world` is not allowed as an initial state by a refinement in `prop`, or None."""
     said = (prop.ask(each.check_initial, world) for each in refinements_in(prop))
     return next((each for each in said if each is not None), None)
+
+
+def from_any_state(prop: Property) -> Property:
+    """Return `prop` for a search that begins in the middle of a run, and so checks only steps."""
+    if not any(refinements_in(prop)):
+        return prop
+    return replace(prop, function=partial(prop.function))
 
 
 class Refinement:

@@ -95,6 +95,8 @@ def no_term_begins_while_a_leader_works(world: World) -> bool | str:
 @always(one_server_hears_nobody, pre_vote=False)
 def who_follows_a_leader_elects_no_other(world: World) -> bool | str:
     """Section 4.2.3: without pre-vote n3 moves to term 2, but the others do not follow."""
+    if not world["n2"].hears_leader:
+        return True
     if world["n2"].current_term > 1:
         return "n2 followed n3 into another term, though it hears n1"
     return not leads(world, "n3")

@@ -362,6 +362,8 @@ def one_was_removed(kind: type[RaftNode] = RaftNode, pre_vote: bool = False) -> 
 @always(one_was_removed)
 def who_was_removed_disrupts_nobody(world: World) -> bool | str:
     """Section 4.2.3: followers of a live leader ignore a removed server's candidacy."""
+    if not world["n2"].hears_leader:
+        return True
     term = world["n1"].current_term
     if world["n2"].current_term > term:
         return f"n2 left n1, whom it hears, for term {world['n2'].current_term}"

@@ -25,6 +25,7 @@ from happysim.search.shrinking.shrink import shrink
 from happysim.search.strategies.bfs import Bfs
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort, no_handler_raises
+from happysim.spec.refinement import from_any_state
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.changes import raised
@@ -110,7 +111,7 @@ class Explored:
         # What is found in time needs faults that this scenario may not have.
         policy = Bfs() if capabilities(bounds.by).is_timed else bounds.by
         if run.schedule:
-            prop = prop.over(run.world, name)
+            prop = from_any_state(prop.over(run.world, name))
         report = explore(
             prop.scenario,
             prop,

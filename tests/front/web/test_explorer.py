@@ -16,6 +16,7 @@ from happysim.front.commands.explore import subject_of
 from happysim.front.options import UsageError
 from happysim.front.web.explored import Explored, ExploreError, Subject, properties_over
 from happysim.spec.scenario import scenario_of
+from happysim.specifications import refines
 from happysim.trace.file.storage import read
 from tests.support.project import Project
 
@@ -291,3 +292,19 @@ def test_a_stranger_s_name_for_this_server_shows_not_even_the_page(explored: Exp
 def test_a_request_that_makes_no_sense_is_told_so(explored: Explored, body: Any) -> None:
     status, said = ask(explored, "/look", body)
     assert (status, "malformed request" in said) == (400, True)
+
+
+def test_a_refinement_is_searched_from_a_state_that_is_not_initial(tmp_path: Path) -> None:
+    class Counter(Node):
+        count: int = 0
+
+        @action(over=[1, 2], when=lambda self: self.count < 4)
+        def add(self, host: Host, amount: int) -> None:
+            self.count += amount
+
+    world = World.of(Counter("c"))
+    prop = refines(world, world)(
+        lambda now: Counter("c", 9 if now["c"].count == 4 else now["c"].count)
+    )
+    explored = Explored(Subject(prop.scenario, [prop]), tmp_path, seconds=5)
+    assert explored.find("", ["act c add(2)"], prop.name)["path"] == ["act c add(2)"] * 2

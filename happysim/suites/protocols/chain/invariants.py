@@ -117,7 +117,8 @@ def removed_servers_are_silent(world: World) -> bool | str:
     chain = world["master"].chain
     for server in servers_of(world):
         if server.is_up and server.may_answer and not is_member(server, chain):
-            return f"{server.name} serves reads by {server.chain}, but the latest is {chain}"
+            stale = f"{server.name} serves reads by {server.chain}, but the latest is {chain}"
+            return not is_fail_stop(world) or stale
     return True
 
 

@@ -100,7 +100,8 @@ def refutation(world: World) -> bool | str:
         return True
     if own <= accusation.claim or own != Claim(own.incarnation, Status.ALIVE):
         return f"m1 has heard that it is {accusation.claim}, and claims to be {own}"
-    is_spread = world["m1"].gossip.get("m1", 2) <= 1
+    # The member's own probes use up the retransmissions of its answer.
+    is_spread = world["m1"].gossip.get("m1", 2) <= 1 or world["m1"].sequence > 0
     return is_spread or f"m1 has heard that it is {accusation.claim}, and does not spread {own}"
 
 
