@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Any
 
 from happysim.content.names import Name
@@ -11,7 +12,7 @@ from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError
 from happysim.model.choice import Choice, Kind
 from happysim.spec.property import Property, PropertyError, Sort, noted
-from happysim.spec.refinement import initial_violation
+from happysim.spec.refinement import initial_violation, refinements_in
 from happysim.worlds.history import Call, History
 from happysim.worlds.program_forms import stuck_in
 from happysim.worlds.view_class import ComparedByState
@@ -63,14 +64,18 @@ class _WorldJudge(RunJudge):
 class _StepJudge(RunJudge):
     prop: Property
 
+    @cached_property
+    def _starts(self) -> set[str]:
+        return {*map(str, self.prop.scenario.worlds.values())}
+
     def first(self, world: World) -> str | None:
+        # Shrinking and the search near a trace also begin in the middle of a run.
+        if not any(refinements_in(self.prop)) or str(world) not in self._starts:
+            return None
         try:
-            wrong = initial_violation(self.prop, world)
+            return initial_violation(self.prop, world)
         except PropertyError as error:
             return noted(error, world)
-        # Shrinking and the search near a trace also begin in the middle of a run.
-        starts = () if wrong is None else self.prop.scenario.worlds.values()
-        return wrong if any(each.lines() == world.lines() for each in starts) else None
 
     def step(self, before: World, choice: Choice, after: World) -> str | None:
         return self.prop.judge(before, after)
