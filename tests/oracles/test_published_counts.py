@@ -144,7 +144,7 @@ ROWS = [
     # Every state is a first one. In n^(n-1) of them the first machine may move, and each other one
     # in all but as many.
     row(puzzles.token_ring, {"machines": 4}, 4**4, 4**4 + 4**3 + 3 * (4**4 - 4**3), 1),
-    row(allocator.allocator, {"clients": 3}, 17_701, 64_414, 16),
+    row(allocator.allocator, {"clients": 3}, 17_701, 64_414, 16, marks=slow),
     row(links.mutual_exclusion, {}, 10_209, 31_491, 31, holds=(links.one_at_a_time,)),
     row(
         links.mutual_exclusion,
@@ -157,7 +157,15 @@ ROWS = [
         marks=slow,
     ),
     row(links.alternating_bit, {}, 216, 908, 9, within=links.links_at_most(2)),
-    row(mc_paxos.mc_paxos_tiny, {}, 3_921, None, 17, holds=(mc_paxos.one_value_is_chosen,)),
+    row(
+        mc_paxos.mc_paxos_tiny,
+        {},
+        3_921,
+        None,
+        17,
+        holds=(mc_paxos.one_value_is_chosen,),
+        marks=slow,
+    ),
     row(register.single_copy, {"servers": 1, "clients": 2}, 93, 121, 9),
     row(register.single_copy, {"servers": 1, "clients": 2}, 49, history=False),
     row(register.single_copy, {"servers": 1, "clients": 3}, 4_243, 6_778, 13),
@@ -214,7 +222,7 @@ def ways_to_count() -> Iterator[Any]:
     for kernel, each, by in product(("reference", "native"), ROWS, (bfs, dfs)):
         (known,) = each.values
         marks = [*each.marks, *[needs_native] * (kernel == "native")]
-        marks += [slow] * (known.unique > 500 and (kernel, by) != quickest)
+        marks += [slow] * (known.unique > 100 and (kernel, by) != quickest)
         yield pytest.param(kernel, known, by(), marks=marks, id=f"{kernel}-{each.id}-{by.__name__}")
 
 

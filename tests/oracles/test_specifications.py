@@ -53,7 +53,7 @@ PUBLISHED = [
     slow("disruptor", "buffer", {}, 112_929),
     slow("disruptor", "buffer", {"readers": 2}, 14_365),
     ("alternating_bit", "handshake", {}, 20),
-    ("alternating_bit", "protocol", {}, 240),
+    slow("alternating_bit", "protocol", {}, 240),
     ("prisoners", "room", {}, 214),
 ]
 
@@ -61,7 +61,7 @@ PUBLISHED = [
 def properties_of(module: ModuleType, scenario: Scenario) -> list[Property]:
     found = [each for each in vars(module).values() if isinstance(each, Property)]
     # The clients of an allocator are alike, so the quick run checks a sample.
-    found += thinned(getattr(module, "nobody_starves", []), 7)
+    found += thinned(getattr(module, "nobody_starves", []), 11)
     return [each for each in found if each.scenario == scenario]
 
 

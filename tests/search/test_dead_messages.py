@@ -33,6 +33,7 @@ from properties.support.sizes import sized
 from tests.oracles.models import two_phase
 from tests.oracles.models.two_phase import managers_agree
 from tests.oracles.test_naive_agrees import Case, cases, choices_found, properties
+from tests.support.kernels import one_kernel
 
 # A larger space is compared up to the last depth that fits.
 WORLDS_MAX = 120
@@ -151,6 +152,7 @@ def agrees(case: Case) -> None:
     event(f"{case.network.kind} {'all' if depth is None else 'cut'} {report.worlds < full.worlds}")
 
 
+@one_kernel
 @settings(
     max_examples=sized(4, 20),
     suppress_health_check=list(HealthCheck),

@@ -32,6 +32,7 @@ from happysim.spec.policy import Policy
 from happysim.spec.verdict import Verdict
 from happysim.worlds.history import History
 from properties.support.sizes import thinned
+from tests.support.kernels import one_kernel
 
 # Far more than any of these takes, and far less than for ever.
 ENOUGH_SECONDS = 60.0
@@ -153,6 +154,7 @@ def test_a_timer_without_delay_is_ended_and_named() -> None:
     assert "no time passes" in said
 
 
+@one_kernel
 @pytest.mark.parametrize("by", [None, simulated(until=1e6)])
 def test_what_grows_is_ended_by_a_memory_budget(by: Policy | None) -> None:
     budget = watch.used_mib() + 10

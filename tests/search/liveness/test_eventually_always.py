@@ -22,6 +22,9 @@ from happysim import (
     weakly_fair,
 )
 from happysim.notes import NoteKind
+from tests.support.kernels import one_kernel
+
+pytestmark = one_kernel
 
 
 class Lamp(Node):

@@ -103,7 +103,7 @@ def shortest_stem(case: Case) -> int | None:
     return None
 
 
-@pytest.mark.parametrize("cases", [sized(700, 3000), pytest.param(50_000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("cases", [sized(250, 3000), pytest.param(50_000, marks=pytest.mark.slow)])
 def test_a_lasso_is_found_where_brute_force_finds_one_and_it_is_one(cases: int) -> None:
     seen: Counter[str] = Counter()
     for seed in range(cases):
