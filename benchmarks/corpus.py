@@ -21,20 +21,19 @@ from collections import Counter
 from pathlib import Path
 from typing import Any
 
-from corpus_packages import ASYNCIO, CPYTHON, PACKAGES, TOOLS, Package
+from corpus_packages import ASYNCIO, CPYTHON, PACKAGES, TOOLS, UNSEEN, UNSEEN_TOOLS, Package
 
 HERE = Path(__file__).resolve().parent
-KINDS = ("exhaustive", "sampled", "unsupported", "fail", "crash")
-PASSED = KINDS[:2]
+PASSED = ("one schedule", "exhaustive", "sampled")
+KINDS = (*PASSED, "unsupported", "not checked", "fail", "crash")
 Results = dict[str, dict[str, Any]]
 
 
 class Scratch:
     """The folder with the environment, the sources and the results of earlier runs."""
 
-    def __init__(self, folder: Path, python: str) -> None:
+    def __init__(self, folder: Path, python: str, pins: list[str]) -> None:
         self.folder, self.python = folder, folder / "venv" / "bin" / "python"
-        pins = [*TOOLS, *(f"{each.name}=={each.version}" for each in PACKAGES if each.version)]
         stamp = folder / "venv" / "pins.txt"
         if not self.python.exists():
             command = [python, "-m", "venv", folder / "venv"]
@@ -84,6 +83,7 @@ class Scratch:
         command = [self.python, "-P", "-m", "pytest", "-q", "-o", "addopts=", "--timeout=0"]
         command += [f"-p{each}" for each in (*plugins, *package.plugins, "no:cacheprovider")]
         command += [f"--basetemp={self.folder / 'tmp'}"]
+        command += [f"--happysim-save={self.folder / 'tmp' / 'traces'}"]
         if ASYNCIO in package.plugins:  # Its warning about this setting is an error in some suites.
             command += ["-W", "ignore::pytest.PytestDeprecationWarning"]
         environment = os.environ | {
@@ -142,7 +142,7 @@ def checked(scratch: Scratch, package: Package, stock: Results, again: list[str]
     known: Results = json.loads(path.read_text()) if path.exists() else {}
     ids = [name for name in stock if name not in known or known[name]["outcome"] in again]
     for name, each in run(scratch, package, ids, "--every-order").items():
-        # A test that the checker skips, or does not take, has not passed.
+        # A test that the checker skips has not passed.
         outcome = each["outcome"] if each["outcome"] in KINDS else "fail"
         known[name] = each | {"outcome": outcome, "cost": each["cpu"] / stock[name]["cpu"]}
     path.write_text(json.dumps(known))
@@ -157,15 +157,15 @@ def row(name: str, results: Results) -> str:
 
 
 def _columns(name: str, *cells: object) -> str:
-    return f"{name:<14}" + "".join(f"{each:>12}" for each in cells)
+    return f"{name:<14}" + "".join(f"{each:>13}" for each in cells)
 
 
 def print_total(results: Results, is_verbose: bool) -> None:
     counts = Counter(each["outcome"] for each in results.values())
     passed = sum(counts[kind] for kind in PASSED) / len(results)
     print(row("total", results))
-    print(f"\n{passed:.1%} pass, {counts['exhaustive'] / len(results):.1%} exhaustively")
-    for kind in KINDS[1 if is_verbose else 2 :]:
+    print(f"\n{passed:.1%} pass, {counts['one schedule'] / len(results):.1%} with one schedule")
+    for kind in KINDS[2 if is_verbose else 3 :]:
         for name, each in results.items():
             if each["outcome"] == kind:
                 lines = each["why"].strip().splitlines() or [""]
@@ -176,6 +176,9 @@ def print_total(results: Results, is_verbose: bool) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", metavar="PACKAGE", help="default: all")
+    parser.add_argument(
+        "--unseen", action="store_true", help="use the packages that happysim was not developed on"
+    )
     parser.add_argument("--python", default="python3.12", help="makes the environment")
     parser.add_argument(
         "--scratch", type=Path, default=Path(tempfile.gettempdir(), "happysim-corpus")
@@ -190,11 +193,14 @@ def main() -> None:
     parser.add_argument("--releases", help="a folder of scenarios for corpus_releases.py")
     parser.add_argument("--verbose", action="store_true", help="print reasons in full")
     options = parser.parse_args()
-    if unknown := set(options.names) - {each.name for each in PACKAGES}:
+    packages, tools = (UNSEEN, UNSEEN_TOOLS) if options.unseen else (PACKAGES, TOOLS)
+    if unknown := set(options.names) - {each.name for each in packages}:
         parser.error(f"no package {min(unknown)}; see corpus_packages.py")
-    scratch, total = Scratch(options.scratch.resolve(), options.python), Results()
+    pins = [*tools, *(f"{each.name}=={each.version}" for each in packages if each.version)]
+    folder = options.scratch.resolve() / ("unseen" * options.unseen)
+    scratch, total = Scratch(folder, options.python, pins), Results()
     print(_columns("package", "stock", *KINDS, "median cost"))
-    for package in PACKAGES:
+    for package in packages:
         if package.name in options.names or not options.names:
             results = checked(scratch, package, on_stock(scratch, package), options.again)
             print(row(package.name, results), flush=True)

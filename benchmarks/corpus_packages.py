@@ -57,6 +57,19 @@ TOOLS = """
     pyyaml==6.0.5 re-assert==1.1.0 rich==15.0.0 trio==0.35.0 trustme==1.2.1 twisted==26.10.0
     z3-solver==5.5.0.0 zlib-ng==1.1.0
 """.split()  # noqa: SIM905
+# happysim was not developed against these. Fix nothing for them, or move them to `PACKAGES`.
+UNSEEN = (
+    Package("aioitertools", "0.13.0", (), ("aioitertools/tests/__init__.py",)),
+    Package("aioshutil", "1.6", (ASYNCIO,)),
+    Package("aiostream", "0.8.2", (ASYNCIO,)),
+    Package("asgiref", "3.14.0", (ASYNCIO,), _without("test_benchmark_*")),
+    Package("tenacity", "9.2.1", (), ("tests/test_asyncio.py",)),
+)
+UNSEEN_TOOLS = [
+    each
+    for each in TOOLS
+    if each.startswith(("pytest=", "pytest-asyncio", "pytest-timeout", "rich", "z3"))
+]
 # Tests with one of these marks need another host, a server, or an event loop other than asyncio's.
 LEFT_OUT_MARKS = frozenset({"autobahn", "memcached", "network", "redis", "trio"})
 LEFT_OUT_PARAMETERS = ("memcached", "redis", "trio", "uvloop")

@@ -60,7 +60,7 @@ def _is_candidate(item: pytest.Item) -> bool:
     test = test.hypothesis.inner_test if hasattr(test, "hypothesis") else test
     parameters = item.name.partition("[")[2].lower()
     return (
-        inspect.iscoroutinefunction(test)
+        any(map(inspect.iscoroutinefunction, (test, inspect.unwrap(test))))
         and LEFT_OUT_MARKS.isdisjoint(mark.name for mark in item.iter_markers())
         and not any(word in parameters for word in LEFT_OUT_PARAMETERS)
     )
