@@ -58,7 +58,8 @@ class Note(str):
         subject: The name of the only property that it concerns. Empty if it concerns the whole
             scenario.
         brief: A few words that stand for the sentence in a list.
-        detail: Data that depends on `kind`, such as the cause of a stop, or None.
+        detail: Data that depends on `kind`, such as the cause of a stop or the option of
+            `program` that an assumption is about, or None.
     """
 
     kind: NoteKind

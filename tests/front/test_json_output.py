@@ -12,6 +12,7 @@ import pytest
 
 from happysim import shrink
 from happysim.front.cli import parser
+from happysim.front.commands.try_app import budget
 from happysim.trace import minimize
 from tests.support.json_output import document_of, strict_json
 from tests.support.project import Project
@@ -191,7 +192,9 @@ def test_an_interrupt_is_a_document_too(project: Project, source: str) -> None:
     assert {each["status"] for each in results.values()} <= {"inconclusive"}
 
 
-def test_try_has_a_result_for_each_trial(project: Project) -> None:
+def test_try_has_a_result_for_each_trial(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(budget, "_RUNS", (1,))
+    monkeypatch.setattr(budget.Budget, "_search", lambda *_, **__: None)
     project.write("shop.py", APP)
     requests = "--request", "POST /buy", "--request", "GET /none"
     document, results = run_json(project, "try", "shop:app", *requests, "--overlaps", "0")
@@ -199,6 +202,7 @@ def test_try_has_a_result_for_each_trial(project: Project) -> None:
     race = results["POST /buy, twice at once"]
     assert (race["verdict"]["kind"], race["details"]["trial"]) == ("broken", "twice")
     assert race["details"]["steps"]
+    assert (project.root / race["trace"]).is_file()
     assert results["GET /none"]["status"] == "inconclusive"
 
 

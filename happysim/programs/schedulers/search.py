@@ -49,7 +49,7 @@ def _latency_note(names: list[str], least: float, most: float, overlaps: float) 
     took = seconds(least) + f" to {seconds(most)}" * (least != most)
     text = f"each packet or job result on its way to program {', '.join(names)} took {took}"
     at_once = f"; up to {overlaps + 1} arrived at once" * (overlaps != math.inf)
-    return assumption(text + at_once, f"latency {took}")
+    return assumption(text + at_once, f"latency {took}", detail="latency")
 
 
 class System(Control):
@@ -233,6 +233,7 @@ class System(Control):
                         "no segment of a stream was split; set program(..., cuts=1) to check "
                         "partial reads",
                         "no partial reads",
+                        detail="cuts",
                     )
                 )
             elif len(packet.data) > CUT_EVERYWHERE_MAX:
@@ -289,7 +290,11 @@ class System(Control):
             ).append(name)
         found: list[str] = [_latency_note(names, *latency) for latency, names in by_latency.items()]
         found += [
-            assumption(f"a run ended without waiting for program {name}", f"{name} need not end")
+            assumption(
+                f"a run ended without waiting for program {name}",
+                f"{name} need not end",
+                detail="daemon",
+            )
             for name in self.states
             if self._start(name).daemon and self._start(name).server is None
         ]
@@ -303,7 +308,8 @@ class System(Control):
         for name in self.states:
             start = self._start(name)
             if start.cancels and f"cancels {name}" not in self._spent:
-                found.append(unexplored(f"program {name} has `cancels`, but no task was cancelled"))
+                text = f"program {name} has `cancels`, but no task was cancelled"
+                found.append(unexplored(text, detail="cancels"))
             if not start.reorders_timers:
                 found.append(
                     assumption(

@@ -81,6 +81,12 @@ class Relay:
                 state = self._machine.step(state, Input(end), self._now, _first).after
             return self._machine.moved(state, now)
 
+    def change(self, function: Callable[[Machine, State], State]) -> None:
+        """Replace the state by what `function` makes of it, as a client's requests would."""
+        with LOCK:
+            self._serve_ready()
+            self._state = function(self._machine, self._state)
+
     def _now(self, ticks: bool) -> int:
         now = time.time_ns() if self.has_real_clock else WALL_START_NS  # noqa: TID251
         return now // 1000

@@ -421,6 +421,7 @@ class Threads:
                 f"up to {start.preemptions} preemptions"
                 if start.preemptions
                 else "no preemption between lines",
+                detail="preemptions",
             )
         )
 

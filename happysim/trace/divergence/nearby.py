@@ -21,8 +21,9 @@ from happysim.errors import NoClock
 from happysim.model.choice import Choice, Kind
 from happysim.search.liveness.lassos import follow_lasso
 from happysim.search.run_judge import judge_of
-from happysim.search.schedule import Run, follow, stand_in
+from happysim.search.schedule import Run, first_world, follow, stand_in
 from happysim.spec.property import Property, Sort, no_handler_raises
+from happysim.spec.verdict import Broken
 from happysim.trace.divergence.changed_programs import programs_of
 from happysim.trace.divergence.extra_clock_reads import find_with_extra_reads, latest_readings
 from happysim.trace.divergence.similarity import Action, Matcher, action_of, saved_steps
@@ -212,3 +213,15 @@ class NearbySearch:
             found = found or stand_in(state.world, wanted)
             if found is not None:
                 yield found
+
+
+def violation_along(trace: Trace, prop: Property) -> Broken | None:
+    """Return the violation to which the steps of `trace`, or the most similar ones, lead now.
+
+    This costs about as much as two runs.
+    """
+    search = NearbySearch(trace, prop, first_world(prop.scenario, trace.start), any_failure=True)
+    if (found := search.run(2 * len(trace.steps) + 2)) is None:
+        return None
+    violated, run = found
+    return Broken(violated, reason=run.wrong or "", schedule=run.schedule, start=trace.start)

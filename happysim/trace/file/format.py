@@ -53,6 +53,7 @@ from happysim.content.describe import describe, digest
 from happysim.content.freeze import freeze
 from happysim.errors import HappysimError
 from happysim.sim.runtime.event_queue import seconds_text
+from happysim.spec.property import Property
 from happysim.spec.verdict import Course
 from happysim.trace.file.project import project_of
 
@@ -126,6 +127,8 @@ class Trace:
     # As in `Broken`.
     cycle: int | None = None
     hot: int = 0
+    # The property that the host of a hosted trace has made for it; see `hosted.py`.
+    bound: Property | None = field(default=None, compare=False, repr=False)
 
     def where(self, header: str) -> str:
         """The file and the line of a header, for an error."""

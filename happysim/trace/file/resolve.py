@@ -20,6 +20,7 @@ from happysim.spec.suite import invariant_of, stated_in
 from happysim.trace.file.class_names import class_of
 from happysim.trace.file.commands import check_commands
 from happysim.trace.file.format import ClassName, Trace, TraceError
+from happysim.trace.file.hosted import is_hosted
 from happysim.trace.file.imports import import_below
 from happysim.trace.file.project import FILE, RENAME_ADVICE
 from happysim.trace.file.record import no_raise_beside
@@ -34,6 +35,8 @@ def resolve(trace: Trace, root: Path) -> Property:
     what `class_names` allows. The rename table in `root` is applied first.
     Raises `TraceError` where the names lead to nothing, or to something that is no property.
     """
+    if is_hosted(trace):
+        return _bound(trace)
     written, trace = trace, renamed(trace, root)
     module_name, _, name = trace.prop.partition(":")
     try:
@@ -73,6 +76,15 @@ def resolve(trace: Trace, root: Path) -> Property:
     other = prop.over(Scenario(prop.scenario.function, arguments, trace.loose), name)
     other.must_break, other.case_of = prop.must_break, prop
     return other
+
+
+def _bound(trace: Trace) -> Property:
+    if (prop := trace.bound) is None:
+        raise TraceError(
+            f"{trace.where('scenario')}: this trace is of a test or of `happysim try`, which this "
+            "command cannot set up; use `happysim replay`"
+        )
+    return prop.over(prop.scenario.loosened()) if trace.loose else prop
 
 
 def _check_not_reused(written: Trace, prop: Property, root: Path) -> None:

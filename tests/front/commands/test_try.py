@@ -7,6 +7,7 @@ import sys
 import pytest
 
 from happysim.front.cli import main
+from happysim.front.commands.try_app import budget
 from happysim.front.commands.try_app.requests import requests_of
 
 fastapi, pydantic = map(pytest.importorskip, ("fastapi", "pydantic"))
@@ -28,14 +29,18 @@ app = Starlette(routes=[Route("/add", add, methods=["POST"])])
 """
 WAIT = "await asyncio.sleep(0.01)"
 WRITE = "with open('data/n', 'ab', 0) as file: file.write(b'1'); count = file.tell()"
+FOLDER = ["--folder", "data"]
 
 
 @pytest.fixture
-def tried(tmp_path, monkeypatch, capsys):
+def tried(tmp_path, monkeypatch, capsys, request):
     def run(body, *options):
         (tmp_path / "tried_app.py").write_text(APP.format(body))
         return main(["try", *options]), "".join(capsys.readouterr())
 
+    if not request.node.get_closest_marker("slow"):
+        monkeypatch.setattr(budget, "_RUNS", (2,))
+        monkeypatch.setattr(budget.Budget, "_search", lambda *_, **__: None)
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(tmp_path)
     yield run
@@ -59,8 +64,10 @@ def tried(tmp_path, monkeypatch, capsys):
             ["add is cancelled in sleep()", "is not answered"],
         ),
         ("{}['pear']", [], 1, ["alone:", "KeyError: 'pear' (tried_app.py, line 11, in add)"]),
-        (WRITE, ["--folder", "data"], 1, ["the request was acknowledged, but its effect was lost"]),
-        (f"{WRITE}; os.fsync(file)", ["--folder", "data"], 0, ["4 passed"]),
+        pytest.param(
+            WRITE, FOLDER, 1, ["acknowledged, but its effect was"], marks=pytest.mark.slow
+        ),
+        pytest.param(f"{WRITE}; os.fsync(file)", FOLDER, 0, ["4 passed"], marks=pytest.mark.slow),
         ("os.system('true')", [], 2, ["tried_app.py, line 11", "os.system"]),
         ("pass", ["--request", "add"], 2, ["'add' is not a request"]),
         ("pass", ["--seconds", "1e-9"], 3, ["the time ran out"]),

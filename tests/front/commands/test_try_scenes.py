@@ -210,14 +210,22 @@ def tried(tmp_path, monkeypatch, capsys):
     ("routes", "said"),
     [
         (SHOP, r'POST /orders .*, twice at once:\n  after POST /products {"code": "\w\w-\d{3}"'),
-        (LOGIN, r"POST /points, twice at once:\n  after POST /users .*\n  after POST /login"),
+        pytest.param(
+            LOGIN,
+            r"POST /points, twice at once:\n  after POST /users .*\n  after POST /login",
+            marks=sized(pytest.mark.slow, ()),
+        ),
         pytest.param(
             TABLE,
             r"PUT /birthday/77, twice at once:(.|\n)*,21\]\], expected 200 .*,22\]\]",
             marks=sized(pytest.mark.slow, ()),
         ),
         (STEPS, r"POST /ship, twice at once:\n  after POST /pay\n"),
-        (FIELDS, r'/notes/n7 {"title": "."} and PATCH /notes/n7 {"colour": "."}, at once'),
+        pytest.param(
+            FIELDS,
+            r'/notes/n7 {"title": "."} and PATCH /notes/n7 {"colour": "."}, at once',
+            marks=sized(pytest.mark.slow, ()),
+        ),
     ],
     ids=["foreign key", "login", "listing", "earlier write", "different fields"],
 )

@@ -2,19 +2,26 @@
 
 from __future__ import annotations
 
+import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 from happysim.errors import HappysimError
 from happysim.front.commands.try_app.checker import Checker, Failed, OutOfTime, Undecided
+from happysim.front.commands.try_app.database_setup import MissingTable
 from happysim.front.commands.try_app.trials import Kind, Status, Trial
+from happysim.trace.file.format import Trace
 
 # After each round of sampling, a trial has had so many runs. The searches start after the third.
 _RUNS = (1, 4, 12, 48, 200)
 _EARLY_ROUNDS = 3
-# Most races are between a write and itself, so those trials get so many times the runs.
-_TWICE_WEIGHT = 4
+# Most races are between a write and itself. An interruption is tried at each opportunity in turn.
+_WEIGHTS = {Kind.TWICE: 4, Kind.FIELDS: 2, Kind.CANCEL: 2, Kind.CRASH: 2}
+# The first run of an unlikely trial comes after the second one of a write with itself.
+_UNLIKELY_DELAY = 0.3
+# If a saved failure is gone, the same trial gets so much time to fail in another way.
+_REPLAY_SECONDS = 10
 # A shorter search of a real app would hardly ever end.
 _SEARCH_SECONDS_MIN = 4
 # After so many searches of a kind of trial ran out of time, the others of that kind have to wait.
@@ -37,6 +44,25 @@ class Budget:
             self._sample(trials, runs)
         self._search(trials, is_last=True)
 
+    def reject_if_not_set_up(self, trials: Sequence[Trial]) -> None:
+        """Run `trials` once. Raise `MissingTable` if that is how all of them end."""
+        self._sample(trials, 1)
+        missing = [each for each in self.rejections if isinstance(each, MissingTable)]
+        if missing and len(missing) == len(trials):
+            raise missing[0]
+
+    def replay(self, trial: Trial, trace: Trace) -> None:
+        """Repeat the run or search in which `trial` has failed. If that passes, try others."""
+        checker = self.checker
+        with suppress(OutOfTime, Undecided), self.trying(trial):
+            if trace.steps:
+                checker.search(trial, trial.searches, checker.seconds_left, trace)
+            else:
+                checker.sample(trial)
+        trial.runs, trial.searches, trial.is_sampled_out = 0, 0, False
+        checker.deadline = min(checker.deadline, time.perf_counter() + _REPLAY_SECONDS)
+        self.spend([trial])
+
     @contextmanager
     def trying(self, trial: Trial) -> Iterator[None]:
         """Record in `trial` if it fails, or if the app does something that is not supported."""
@@ -44,7 +70,7 @@ class Budget:
             yield
         except Failed as failure:
             trial.status, trial.story = Status.BROKEN, failure.story
-            trial.lines = failure.story.lines
+            trial.lines, trial.counterexample = failure.story.lines, failure.counterexample
         except HappysimError as error:
             # Only the files in `--folder` can go through a crash.
             if trial.kind is Kind.CRASH and self.checker.folder is None:
@@ -56,18 +82,24 @@ class Budget:
             return
         self.report(trial)
 
+    def _weight(self, trial: Trial) -> int:
+        """Return how many runs `trial` gets for each one of an unlikely trial."""
+        if trial.kind is Kind.CRASH:  # It needs a disk.
+            return _WEIGHTS[trial.kind] * (self.checker.folder is not None)
+        return _WEIGHTS.get(trial.kind, 1) if trial.is_likely else 1
+
     def _sample(self, trials: Sequence[Trial], runs: int) -> None:
-        for trial in trials:
-            is_racy = trial.kind is Kind.TWICE and trial.focus[0].method != "GET"
-            # An interruption is tried at each opportunity in turn. A crash needs a disk.
-            weights = {Kind.CRASH: 2 * (self.checker.folder is not None), Kind.CANCEL: 2}
-            wanted = runs * (_TWICE_WEIGHT if is_racy else weights.get(trial.kind, 1))
-            try:
-                while trial.is_open and not trial.is_sampled_out and trial.runs < wanted:
+        """Make runs in proportion to the weights, so that the time may end at any moment."""
+        turns = [
+            (run / self._weight(trial) + _UNLIKELY_DELAY * (not trial.is_likely), at)
+            for at, trial in enumerate(trials)
+            for run in range(trial.runs, runs * self._weight(trial))
+        ]
+        with suppress(OutOfTime):
+            for trial in (trials[at] for _, at in sorted(turns)):
+                if trial.is_open and not trial.is_sampled_out:
                     with self.trying(trial):
                         self.checker.sample(trial)
-            except OutOfTime:
-                return
 
     def _search(self, trials: Sequence[Trial], is_last: bool) -> None:
         """Search without overlaps first, because that is many times faster."""

@@ -10,18 +10,27 @@ from functools import cached_property
 from typing import Any
 
 from happysim.front.commands.try_app.answers import Answers, Volatile
+from happysim.front.commands.try_app.database_setup import (
+    SetUpFile,
+    missing_table,
+    serve_with_files,
+)
 from happysim.front.commands.try_app.sampling import Draw, Sample, Sampler
 from happysim.front.commands.try_app.story import Story, steps_of, story
 from happysim.front.commands.try_app.trials import Kind, Rounds, Status, Trial, in_turn
 from happysim.model.choice import Faults
+from happysim.model.note import NoteKind, as_notes, assumption
 from happysim.programs.config import RealClocks
 from happysim.programs.errors import ProgramError
 from happysim.programs.http_clients import APP, NO_ANSWER, Answer, Request, clients, send_rounds
 from happysim.programs.program import Program, program
 from happysim.sandbox.watchdog import OutOfBudget, Watch, ended_by_the_watch
 from happysim.search.check import check
+from happysim.search.shrinking.shrink import shrink
 from happysim.spec.property import always
-from happysim.spec.verdict import Broken, Unknown
+from happysim.spec.verdict import Broken, Unknown, Verdict
+from happysim.trace.divergence.nearby import violation_along
+from happysim.trace.file.format import Trace
 from happysim.worlds.world import World
 
 # A sequence is run so often before its answers count against a concurrent run.
@@ -29,26 +38,21 @@ _ORACLE_RUNS = 6
 _ALL_RUNS = (_ORACLE_RUNS, _ORACLE_RUNS)
 # A search tries so many values of a random draw that is too large to enumerate.
 _SAMPLES = 4
+_SHRINK_SECONDS = 3
 # A random run is ended so long after the deadline.
 _RUN_PATIENCE_SECONDS = 3
-# Notes that are about how a trial is made, and not about the app.
-_OF_OURS: tuple[str, ...] = (
-    "program clients",
-    "without waiting",
-    "no segment",
-    "on its way",
-    "has `cancels`",
-)
-_OF_OURS += ("idle connections", "other programs did not see")
+# Notes on these options of `program` are about how a trial is made, and not about the app.
+_OWN_OPTIONS = ("latency", "daemon", "cuts", "cancels")
+_NO_PREEMPTION = "threads did not switch between lines; pass --preemptions 1 to check that"
 _CRASH = Faults(crashes=1, crashable=(APP,), unsynced_loss=True)
 _Sequence = tuple[tuple[Request, ...], tuple[Request, ...]]
 
 
 class Failed(Exception):
-    """A trial is broken. `story` says how."""
+    """A trial is broken. `story` says how. Only a search gives a `counterexample`."""
 
-    def __init__(self, story: Story) -> None:
-        self.story = story
+    def __init__(self, story: Story, counterexample: Broken | None = None) -> None:
+        self.story, self.counterexample = story, counterexample
 
 
 class OutOfTime(Exception):
@@ -72,6 +76,8 @@ class Checker:
     preemptions: int
     deadline: float
     servers: tuple[Program, ...] = ()
+    has_setup: bool = False
+    files: tuple[SetUpFile, ...] = ()
     notes: set[str] = field(default_factory=set)
     volatile: Volatile = field(default_factory=Volatile)
     # By scene and sequence: the answers of its random runs, and those of all its runs.
@@ -102,14 +108,22 @@ class Checker:
             preemptions=self.preemptions,
             **options,
         )
-        vars(made)["happysim_start"] = replace(made.happysim_start, real_clocks=self._clocks)
+        start = replace(made.happysim_start, real_clocks=self._clocks)
+        if self.files:
+            arguments = self.app, tuple(map(tuple, self.files))
+            start = replace(start, main=serve_with_files, arguments=arguments)
+        vars(made)["happysim_start"] = start
         return made
 
     def _clients(self, rounds: Rounds) -> Program:
         return program("clients", clients, rounds, self.headers, latency=0, overlaps=0)
 
     def _hear(self, notes: Any) -> None:
-        self.notes.update(each for each in notes if not any(word in each for word in _OF_OURS))
+        for note in as_notes(notes, NoteKind.ASSUMPTION):
+            if note.detail == "preemptions" and not self.preemptions:
+                self.notes.add(assumption(_NO_PREEMPTION, note.brief))
+            elif note.detail not in _OWN_OPTIONS:
+                self.notes.add(note)
 
     # -- random runs -----------------------------------------------------------------------------
 
@@ -142,9 +156,16 @@ class Checker:
         answers = self._run(send_rounds, in_turn(requests), Draw()).result
         return answers[-1] if answers else None
 
+    def databases(self, request: Request) -> list[str]:
+        """Return the SQLite files that the app opens if it starts and serves `request`."""
+        return self._run(send_rounds, in_turn([request]), Draw(), records=True).databases
+
     def _answers(self, scene: Sequence[Request], rounds: Rounds, draw: Draw) -> Sample:
         """Return a run with the answers to `rounds`. Raises `Failed` if the app raises."""
         sample = self._run(clients, (*in_turn(scene), *rounds), draw)
+        is_sequential = draw.interrupted is None and all(len(each) == 1 for each in rounds)
+        if is_sequential and (missing := missing_table(sample.error, self.has_setup)):
+            raise missing
         if sample.raised is not None:
             raise self._failure(scene, rounds, draw, sample)
         return sample
@@ -206,8 +227,13 @@ class Checker:
 
     # -- searches --------------------------------------------------------------------------------
 
-    def search(self, trial: Trial, overlaps: int, seconds: float) -> None:
-        """Search all runs of `trial` with up to so many `overlaps`. Raises as `sample` does."""
+    def search(
+        self, trial: Trial, overlaps: int, seconds: float, saved: Trace | None = None
+    ) -> None:
+        """Search all runs of `trial` with up to so many `overlaps`. Raises as `sample` does.
+
+        With `saved`, only the runs nearest to that trace are tried.
+        """
         deadline = min(self.deadline, time.perf_counter() + seconds)
         for order in trial.orders:
             if (trial.scene, order) not in self._searched:
@@ -228,7 +254,7 @@ class Checker:
                 return trial.mismatch(answers, oracle, self.volatile)
 
             try:
-                self._search(trial.scene, trial.rounds, judge, deadline, **options)
+                self._search(trial.scene, trial.rounds, judge, deadline, saved, **options)
             except Failed:
                 known = self.volatile.count
                 self._oracle(trial, _ALL_RUNS)
@@ -243,8 +269,9 @@ class Checker:
         rounds: Rounds,
         judge: Callable[[Answers], str | None],
         deadline: float,
+        saved: Trace | None = None,
         faults: Faults | None = None,
-        **options: int,
+        **options: Any,
     ) -> None:
         scene = (*self.before, *scene)
         app = self._app(**{"overlaps": 0, **options})
@@ -262,9 +289,17 @@ class Checker:
 
         if (seconds := deadline - time.perf_counter()) <= 0:
             raise OutOfTime
-        verdict = check(answers_are_explained, seconds=seconds, samples=_SAMPLES)
+        verdict: Verdict | None
+        if saved is not None:
+            verdict = violation_along(saved, answers_are_explained)
+        else:
+            verdict = check(answers_are_explained, seconds=seconds, samples=_SAMPLES)
+            if isinstance(verdict, Broken) and not verdict.shortest:
+                verdict = shrink(verdict, prove_worlds=0, seconds=_SHRINK_SECONDS)
         if isinstance(verdict, Broken):
-            raise Failed(story(scene, steps_of(verdict), verdict.reason, len(rounds[0])))
+            raise Failed(story(scene, steps_of(verdict), verdict.reason, len(rounds[0])), verdict)
+        if verdict is None:
+            return
         self._hear(verdict.notes)
         if isinstance(verdict, Unknown):
             if time.perf_counter() < deadline:

@@ -6,33 +6,30 @@ import argparse
 import io
 import logging
 import sys
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, redirect_stderr, redirect_stdout, suppress
 from dataclasses import replace
-from pathlib import Path
 from typing import Any, TextIO
 
 from rich.console import Console
 
 from happysim.front.commands.try_app.budget import Budget
 from happysim.front.commands.try_app.checker import Checker, OutOfTime
-from happysim.front.commands.try_app.requests import Route, parse_request, routes_of
+from happysim.front.commands.try_app.preparation import prepared
+from happysim.front.commands.try_app.requests import Route
 from happysim.front.commands.try_app.results import add_trials
 from happysim.front.commands.try_app.scene import Plan, Planner
+from happysim.front.commands.try_app.traces import options_of, save_trial, trial_of
 from happysim.front.commands.try_app.trials import Kind, Status, Trial, trials_of
-from happysim.front.options import UsageError
-from happysim.front.reporting.reporter import TRACES, Reporter
+from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.results import ResultStatus
-from happysim.front.reporting.rows import count_of
+from happysim.front.reporting.rows import Row, count_of
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome
 from happysim.model.note import Note, NoteKind, as_notes, assumption, info
-from happysim.programs.engine import Engine
-from happysim.programs.http_clients import APP, Request
-from happysim.programs.program import program
-from happysim.programs.server import ENGINES, server_after_outside
-from happysim.programs.servers.outside import redirected
+from happysim.programs.http_clients import Request
+from happysim.trace.file.format import Trace
+from happysim.trace.file.storage import read
 
 _OUTCOMES = {
     Status.HOLDS: Outcome.PASSED,
@@ -44,14 +41,38 @@ _OUTCOMES = {
 
 def run(options: argparse.Namespace, console: Console) -> int:
     """Make the trials, and report those that fail; returns the exit code."""
-    kinds = [kind for word, kind in ENGINES.items() if getattr(options, word)]
-    with redirected(kinds, real_clock=bool(options.header)):
-        return _run(options, console, *_checker(options, kinds))
+    reporter = Reporter(Screen.of(console), options.save, options.verbose)
+    if options.replay is None:
+        with prepared(options) as (checker, routes):
+            return _run(options, reporter, checker, routes)
+    trial = _replayed(read(options.replay), options, reporter)
+    add_trials(options.document, [trial], [])
+    reporter.totals([_OUTCOMES[trial.status]])
+    return _exit_code([trial], [])
 
 
-def _run(options: Any, console: Console, checker: Checker, routes: list[Route]) -> int:
-    reporter = Reporter(Screen.of(console), Path(TRACES), options.verbose)
-    printer = _Printer(reporter, sys.stdout)
+def replay(trace: Trace, reporter: Reporter) -> Outcome:
+    """Make the trial of `trace` with the options that it holds, and print its result."""
+    return _OUTCOMES[_replayed(trace, options_of(trace), reporter).status]
+
+
+def _replayed(trace: Trace, options: Any, reporter: Reporter) -> Trial:
+    trial, printer = trial_of(trace), _Printer(reporter, sys.stdout, None)
+    printer.start()
+    with prepared(options, trial) as (checker, _), _quiet():
+        budget = Budget(checker, printer.failure)
+        budget.replay(trial, trace)
+    if budget.rejections:
+        raise budget.rejections[0]
+    if trial.status is not Status.BROKEN:
+        outcome = _OUTCOMES[trial.status]
+        headline = "no longer violated" if outcome is Outcome.PASSED else outcome.value
+        reporter.verdicts([Row(trace.source, trial.title, outcome, headline)])
+    return trial
+
+
+def _run(options: Any, reporter: Reporter, checker: Checker, routes: list[Route]) -> int:
+    printer = _Printer(reporter, sys.stdout, options)
     budget = Budget(checker, printer.failure)
     logs_in = not any(each.lower().startswith("authorization:") for each in checker.headers)
     planner = Planner(routes, checker.send, logs_in)
@@ -60,8 +81,10 @@ def _run(options: Any, console: Console, checker: Checker, routes: list[Route]) 
         plans = list(planner.plans.values())
         if budget.rejections and not plans:
             raise budget.rejections[0]
-        printer.start()
         trials = [*unplanned, *_trials(plans)]
+        if not any(each.answer for each in plans):
+            budget.reject_if_not_set_up(trials[len(unplanned) :])
+        printer.start()
         try:
             budget.spend(trials[len(unplanned) :])
         except KeyboardInterrupt:
@@ -76,8 +99,14 @@ def _run(options: Any, console: Console, checker: Checker, routes: list[Route]) 
     reporter.write(line for text in _rejections(rejected) for line in reporter.screen.wrapped(text))
     reporter.notes(notes)
     routes_left = f"{count_of(len(rejected), 'route')} not exercised" if rejected else ""
-    reporter.totals((_OUTCOMES[each.status] for each in trials), routes_left)
+    untried = sum(each.is_untried for each in trials)
+    outcomes = (_OUTCOMES[each.status] for each in trials if not each.is_untried)
+    reporter.totals(outcomes, f"{untried} not tried" * bool(untried), routes_left)
     add_trials(options.document, trials, rejected)
+    return _exit_code(trials, rejected)
+
+
+def _exit_code(trials: Sequence[Trial], rejected: Sequence[Plan]) -> int:
     statuses = {each.status for each in trials}
     if Status.BROKEN in statuses:
         return ResultStatus.FAILED.value
@@ -107,7 +136,7 @@ def _trials(plans: Sequence[Plan]) -> Iterator[Trial]:
     for plan in plans:
         alone = Trial(Kind.ALONE, plan.scene, (plan.request,))
         if plan.is_success:  # It has had a run when it was planned.
-            yield replace(alone, runs=1, status=Status.SAMPLED)
+            yield replace(alone, runs=1, status=Status.SAMPLED, is_likely=False)
         elif not plan.is_rejected:
             yield alone
     reads = [each for each in plans if each.request.method == "GET" and each.answer is not None]
@@ -115,10 +144,13 @@ def _trials(plans: Sequence[Plan]) -> Iterator[Trial]:
 
 
 class _Printer:
-    """Prints failures as they are found, while the app's own output is discarded."""
+    """Prints failures as they are found, while the app's own output is discarded.
 
-    def __init__(self, reporter: Reporter, stdout: TextIO) -> None:
-        self.reporter, self.stdout = reporter, stdout
+    With the command's `options`, it also saves their traces.
+    """
+
+    def __init__(self, reporter: Reporter, stdout: TextIO, options: Any) -> None:
+        self.reporter, self.stdout, self.options = reporter, stdout, options
         self.waiting: list[Trial] | None = []
         # By its last lines: the first trial that has failed so.
         self.titles: dict[tuple[str, ...], str] = {}
@@ -138,10 +170,13 @@ class _Printer:
         first = self.titles.setdefault(tuple(conclusion), trial.title)
         if first != trial.title:
             lines = [f"{conclusion[0]} (as in {first})"]
-        screen = self.reporter.screen
+        screen, saved = self.reporter.screen, ""
+        if self.options is not None and trial.story is not None:
+            trial.trace, saved = save_trial(trial, self.options)
         with redirect_stdout(self.stdout):
             body = (part for line in lines for part in screen.wrapped(line, 2))
-            self.reporter.write([*screen.wrapped(f"{trial.title}:", 0, "bold"), *body])
+            commands = map(screen.styled, saved.splitlines())  # Not wrapped, to be copied.
+            self.reporter.write([*screen.wrapped(f"{trial.title}:", 0, "bold"), *body, *commands])
 
 
 def _rejections(rejected: Sequence[Plan]) -> Iterator[str]:
@@ -150,6 +185,8 @@ def _rejections(rejected: Sequence[Plan]) -> Iterator[str]:
         yield f"{plan.request}, not exercised: it only got {answer:.160}"
     if rejected:
         yield "to exercise them, pass valid requests with --request, --before or --header"
+    if any(each.answer and each.answer.text.startswith("5") for each in rejected):
+        yield "if the app's tables are missing, create them with --setup"
 
 
 def _notes(options: Any, checker: Checker, trials: Sequence[Trial]) -> Iterator[Note]:
@@ -163,49 +200,16 @@ def _notes(options: Any, checker: Checker, trials: Sequence[Trial]) -> Iterator[
     if not checker.is_durable:
         text = "durability across crashes was not checked: name the app's files with --folder"
         yield assumption(text, "no durable files (see --folder)")
-    if checker.seconds_left <= 0:
+    if untried := [each for each in trials if each.is_untried]:
+        likely = sum(each.is_likely for each in untried)
+        text = f"the time ran out before {count_of(len(untried), 'trial')}, {likely or 'none'} of "
+        text += "them likely to fail: raise --seconds, or name a few --request"
+        yield Note(NoteKind.WARNING, text)
+    elif checker.seconds_left <= 0:
         text = "the time ran out: raise --seconds, pass --overlaps 0, or name a few --request"
         yield Note(NoteKind.WARNING, text)
     texts = filter(None, [checker.volatile.note(), *sorted(checker.notes)])
     yield from as_notes(texts, NoteKind.ASSUMPTION)
-
-
-def _checker(options: Any, kinds: Sequence[type[Engine]]) -> tuple[Checker, list[Route]]:
-    given, before = (
-        tuple(parse_request(text) for text in each) for each in (options.request, options.before)
-    )
-    for header in options.header:
-        if ":" not in header or not header.isprintable():
-            raise UsageError(f"--header {header!r}: write 'Authorization: Bearer ann'")
-    if not options.seconds > 0:
-        raise UsageError(f"--seconds {options.seconds:g} leaves no time; pass a number above 0")
-    if str(Path.cwd()) not in sys.path:
-        sys.path.insert(0, str(Path.cwd()))
-    module, _, name = options.app.partition(":")
-    target = f"{module.removesuffix('.py').replace('/', '.')}:{name or 'app'}"
-    start = program(
-        APP, target, slow=options.slow, overlaps=options.overlaps, preemptions=options.preemptions
-    ).happysim_start
-    if not start.is_app:
-        raise UsageError(f"{target} is not an ASGI app; check a coroutine function with program()")
-    routes = [Route(each.method, each.path, given=each) for each in dict.fromkeys(given)]
-    routes = routes or routes_of(start.target)
-    if not routes:
-        raise UsageError(f"{target} lists no routes; name requests: --request 'POST /buy/pear'")
-    deadline = time.perf_counter() + options.seconds
-    headers = tuple(options.header)
-    checker = Checker(
-        start.target,
-        before,
-        headers,
-        options.folder,
-        options.slow,
-        options.overlaps,
-        options.preemptions,
-        deadline,
-        tuple(map(server_after_outside, kinds)),
-    )
-    return checker, routes
 
 
 @contextmanager

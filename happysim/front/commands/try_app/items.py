@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator, Sequence
 from typing import Any
 from urllib.parse import parse_qsl
@@ -61,6 +62,13 @@ def noun_of(route: Route) -> str:
     if words[-1:] in (["register"], ["signup"]):
         return _USER
     return next((_stem(each) for each in reversed(words) if each not in _CREATES), "")
+
+
+def nouns_of(request: Request) -> set[str]:
+    """Return the stems of the words in the path of `request`, and in its fields that are ids."""
+    ids = re.findall(r"\w+(?:_id|Id)s?\b", request.body)
+    words = (word for each in (request.path, *ids) for word in words_of(each))
+    return {_stem(each) for each in words if each[2:] and each not in _ID_WORDS | _CREATES}
 
 
 def _stem(word: str) -> str:

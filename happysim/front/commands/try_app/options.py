@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import importlib
+from pathlib import Path
 from typing import Any
 
 from happysim.front.options import EXIT_CODES
 from happysim.front.reporting.json_output import add_json
+from happysim.front.reporting.reporter import TRACES
 
 
 def add_try(commands: Any) -> None:
@@ -47,6 +49,12 @@ def add_try(commands: Any) -> None:
             f"its URL says; {variable}_URL is set before the app is imported",
         )
     add(
+        "--setup",
+        metavar="SQL|MODULE:FUNCTION",
+        help="create the app's tables and first rows: SQL, a file or folder of SQL, or a function "
+        "such as a migration. It runs on the private server, or on a copy of the app's SQLite file",
+    )
+    add(
         "--slow",
         type=float,
         default=0.1,
@@ -75,6 +83,14 @@ def add_try(commands: Any) -> None:
         metavar="S",
         help="wall-clock time limit for all trials together (default: %(default)s)",
     )
+    add(
+        "--save",
+        type=Path,
+        default=Path(TRACES),
+        metavar="FOLDER",
+        help="save the traces of failures in FOLDER (default: %(default)s)",
+    )
+    add("--replay", type=Path, metavar="TRACE", help="make only the trial of this saved failure")
     add_json(parser)
     parser.set_defaults(
         run=lambda *given: importlib.import_module("happysim.front.commands.try_app.command").run(

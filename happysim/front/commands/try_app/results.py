@@ -26,14 +26,13 @@ def add_trials(document: Document, trials: Sequence[Trial], rejected: Sequence[P
         details = _details(trial.kind.name.lower(), trial.scene, trial.focus)
         details["sampled"] = trial.status is Status.SAMPLED
         if trial.story is not None:
-            details["steps"] = [
-                {"event": text, "notes": notes} for text, notes in trial.story.steps
-            ]
+            details["steps"] = [{"event": e.event, "notes": e.notes} for e in trial.story.steps]
         document.add(
             trial.title,
             _RESULTS[trial.status],
             "\n".join(trial.lines) or verdict["reason"] or verdict["kind"],
             verdict=verdict,
+            trace=trial.trace,
             counts={"runs": trial.runs, "searches": trial.searches},
             details=details,
         )
@@ -55,8 +54,8 @@ def _verdict(trial: Trial) -> Fields:
         return verdict_record("holds", exhaustive=True)
     if trial.status is Status.SAMPLED:
         return verdict_record("unknown", reason="no violation found; not searched exhaustively")
-    reason = "\n".join(trial.lines)
-    return verdict_record("unknown", reason=reason or "not decided; see the notes")
+    reason, state = "\n".join(trial.lines), "not tried" if trial.is_untried else "not decided"
+    return verdict_record("unknown", reason=reason or f"{state}; see the notes")
 
 
 def _details(kind: str, setup: Iterable[Request], requests: Iterable[Request]) -> dict[str, Any]:

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Sequence
+from contextlib import closing
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple, TypeVar
 
 from happysim.errors import HappysimError
+from happysim.front.commands.try_app.database_setup import databases_in
+from happysim.front.commands.try_app.story import Step
 from happysim.model.choice import Faults
 from happysim.model.raised import Raised
 from happysim.programs.config import US_PER_S, Start, in_one_world
 from happysim.programs.errors import StartAgain
 from happysim.programs.http_clients import APP
-from happysim.programs.packets import RESET, Packet
+from happysim.programs.packets import DATA, RESET, Packet
 from happysim.programs.schedulers.node import Program
 from happysim.programs.schedulers.served_run import ServedRun
 from happysim.programs.servers.machine import Input, Machine, Move
@@ -29,7 +31,6 @@ from happysim.programs.threads.thread import ProgramThread
 from happysim.sandbox.intercept import surrounded
 from happysim.step.local_step import raised_by
 
-REQUEST_LINE = re.compile(r"(GET|POST|PUT|PATCH|DELETE) /")
 # Runs take these in turn: each delay is as short as it can be, and an event may be overtaken by
 # about so many later ones; or, with None, delays are random.
 _DISORDERS = (8, 30, None, 1000)
@@ -55,12 +56,17 @@ class Draw(NamedTuple):
 
 
 class Sample(NamedTuple):
-    """The `result` of the clients, or what was `raised`. `steps` are events with their notes."""
+    """The `result` of the clients, or what was `raised`: the `error`.
+
+    A recorded run has its `steps`, and the app's SQLite `databases`.
+    """
 
     result: Any
     raised: Raised | None
-    steps: list[tuple[str, tuple[str, ...]]]
+    steps: list[Step]
     was_interrupted: bool
+    error: Exception | None
+    databases: list[str]
 
 
 @dataclass
@@ -87,8 +93,9 @@ class Sampler:
         while True:
             runs = [Running(each, TURNS_MAX) for each in (self._isolation, clients)]
             run = _Recorded(runs, draw, records, self._servers)
+            result = raised = failure = None
             try:
-                result, raised = run.to_the_end(_DAY_US)[clients.start.name], None
+                result = run.to_the_end(_DAY_US)[clients.start.name]
                 run.check_isolation()
             except StartAgain:
                 continue
@@ -96,10 +103,12 @@ class Sampler:
                 # Only what a program has raised has a place.
                 if isinstance(error, HappysimError) or not hasattr(error, "happysim_place"):
                     raise
-                result, raised = None, raised_by(f"program {APP}", error)
+                result, raised, failure = None, raised_by(f"program {APP}", error), error
             finally:
-                run.close()
-            return Sample(result, raised, run.steps, run.was_interrupted)
+                with closing(run):
+                    folder = run.app.surroundings.folder if records else None
+                    databases = surrounded(None, databases_in, folder)
+            return Sample(result, raised, run.steps, run.was_interrupted, failure, databases)
 
 
 class _Recorded(ServedRun):
@@ -108,7 +117,7 @@ class _Recorded(ServedRun):
     ) -> None:
         super().__init__(runs, draw.seed, servers)
         self.app, self.draw, self.records = runs[0], draw, records
-        self.steps: list[tuple[str, tuple[str, ...]]] = []
+        self.steps: list[Step] = []
         self.requests = self.opportunities = self.restarts = 0
         self.was_interrupted = False
         self.preempted: ProgramThread | None = None
@@ -175,18 +184,19 @@ class _Recorded(ServedRun):
         if run is not self.app:
             super()._step(run, kind, what)
             return
-        event = "it goes on"
-        if kind == PACKET:
-            event = "it goes on" if what.end.server in self.servers else _packet_text(what)
-            self.requests += bool(REQUEST_LINE.match(event))
+        step = Step("it goes on", is_routine=True)
+        if kind == PACKET and what.end.server not in self.servers:
+            step = Step(_packet_text(what), (), what.kind == DATA, what.kind != DATA)
+            self.requests += step.is_request
         elif kind == DUE:
-            event = run.loop.pending[what][0].text
-        self._take(event, kind, what)
+            pending = run.loop.pending[what][0]
+            step = Step(pending.text, is_routine=not pending.is_timer)
+        self._take(step, kind, what)
         if self.draw.interrupted == self.requests - 1 and not self.was_interrupted:
             if self.draw.crashes:
                 self._perhaps_crash()
             elif (tasks := run.cancellable()) and self._is_due():
-                self._take(cancel_text(tasks[0]), CANCEL, tasks[0]._happysim_number)
+                self._take(Step(cancel_text(tasks[0])), CANCEL, tasks[0]._happysim_number)
 
     def _serve(self, name: str, given: Input, line: str = "") -> Move:
         """Record a request to a server. The app may crash before it gets the reply."""
@@ -195,7 +205,7 @@ class _Recorded(ServedRun):
         if self.records and (given.request or given.event):
             replies = machine.replies_text(given, move.effect)
             text = f"{machine.input_text(given)}{replies and f' => {replies}'}"
-            self.steps.append((f"{text}{line and f' ({line})'}", ()))
+            self.steps.append(Step(f"{text}{line and f' ({line})'}"))
         is_served = self.draw.crashes and self.draw.interrupted == self.requests - 1
         has_changed = given.request and move.after is not move.before
         if is_served and has_changed and not self.was_interrupted and self._is_due():
@@ -241,11 +251,11 @@ class _Recorded(ServedRun):
             File(each.name, (each.contents[0 if loses else -1],)) if each.contents else each
             for each in disk
         )
-        self._take(f"{event}; restart", BEGIN, tuple(left))
+        self._take(Step(f"{event}; restart"), BEGIN, tuple(left))
 
-    def _take(self, event: str, kind: str, what: Any) -> None:
+    def _take(self, step: Step, kind: str, what: Any) -> None:
         if self.records:
-            self.steps.append((event, ()))
+            self.steps.append(step)
         super()._step(self.app, kind, what)
         # The first run reads best if the app finishes with each event before the next one comes.
         for _ in range(_TURNS_AT_ONCE):
@@ -257,7 +267,7 @@ class _Recorded(ServedRun):
             self.preempted = None
         if self.records:
             before, self.texts = self.texts, Counter(surrounded(None, self._texts))
-            self.steps[-1] = event, tuple((self.texts - before).elements())
+            self.steps[-1] = step._replace(notes=tuple((self.texts - before).elements()))
 
     def _texts(self) -> list[str]:
         loop, changed = self.app.loop, self.app.isolation.changed().items()

@@ -2,24 +2,31 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from happysim.front.commands.try_app.sampling import REQUEST_LINE
+from happysim.model.program_step import StepKind
 from happysim.model.raised import raised_in, stacks_of
 from happysim.programs.http_clients import APP, Request
+from happysim.programs.packets import DATA, Packet
 from happysim.search.schedule import first_world, follow
 from happysim.spec.verdict import Broken
 from happysim.trace.render.causes import stack_lines
-from happysim.trace.render.program_captions import program_caption
+from happysim.trace.render.program_captions import ProgramCaption, program_caption
 
-Step = tuple[str, tuple[str, ...]]
-# Steps that tell a reader nothing, unless they move the app's own code.
-_PLAIN = re.compile(
-    r"^(connects to|it goes on|it begins|the end|end of stream|closes the connection|"
-    r"(the main )?thread )| in its thread"
-)
+_ROUTINE = (StepKind.START, StepKind.CONTINUE, StepKind.THREAD, StepKind.CONNECT)
+
+
+class Step(NamedTuple):
+    """An `event` of the app, with `notes` on what is new after it.
+
+    `is_request` if a request arrives. A routine step is shown only if it has notes.
+    """
+
+    event: str
+    notes: tuple[str, ...] = ()
+    is_request: bool = False
+    is_routine: bool = False
 
 
 class Story(NamedTuple):
@@ -32,10 +39,10 @@ class Story(NamedTuple):
 
     @property
     def lines(self) -> list[str]:
-        width = max((len(event) for event, notes in self.steps if notes), default=0)
+        width = max((len(each.event) for each in self.steps if each.notes), default=0)
         return [
             *(f"after {each}" for each in self.before),
-            *(f"{event:{width}}  {'; '.join(notes)}".rstrip() for event, notes in self.steps),
+            *(f"{each.event:{width}}  {'; '.join(each.notes)}".rstrip() for each in self.steps),
             *self.conclusion,
         ]
 
@@ -45,21 +52,25 @@ def steps_of(verdict: Broken) -> list[Step]:
     world = first_world(verdict.of.scenario, verdict.start)
     run = follow(world, verdict.schedule or (), verdict.of)
     steps = map(program_caption, run.schedule, run.worlds, [*run.worlds[1:], None])
-    return [(each.event, each.notes) for each in steps if each and each.drawn.node != "clients"]
+    return [_step(each) for each in steps if each and each.drawn.node != "clients"]
+
+
+def _step(caption: ProgramCaption) -> Step:
+    step = caption.step
+    has_data = isinstance(step.packet, Packet) and step.packet.kind == DATA
+    is_delivery = step.kind is StepKind.DELIVER
+    is_routine = step.kind in _ROUTINE or (is_delivery and not has_data)
+    return Step(caption.event, caption.notes, is_delivery and has_data, is_routine)
 
 
 def story(scene: Sequence[Request], steps: Sequence[Step], reason: str, focus: int) -> Story:
     """Describe a failure. The steps of the `focus` requests after the `scene` are shown."""
     raised = raised_in(reason)
-    starts = [at for at, (event, _) in enumerate(steps) if REQUEST_LINE.match(event)]
+    starts = [at for at, each in enumerate(steps) if each.is_request]
     # Without the scene, unless it has failed; an exception is shown with all that came before it.
     first = starts[len(scene)] if len(starts) > len(scene) else 0
     last = starts[len(scene) + focus :][:1] if raised is None else []
-    shown = [
-        (event, notes)
-        for event, notes in steps[first : min(last, default=None)]
-        if notes or not _PLAIN.search(event)
-    ]
+    shown = [e for e in steps[first : min(last, default=None)] if e.notes or not e.is_routine]
     # The clients are ours, so their name and place would tell the user nothing.
     is_ours = raised is not None and raised.handler != f"program {APP}"
     why = reason

@@ -7,16 +7,20 @@ take effect completely or not at all. A trial is sampled by random runs first, a
 from __future__ import annotations
 
 import enum
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import combinations_with_replacement
+from itertools import combinations
+from pathlib import Path
 
 from happysim.front.commands.try_app.answers import Answers, Volatile
+from happysim.front.commands.try_app.items import nouns_of
 from happysim.front.commands.try_app.scene import Plan, joined
 from happysim.front.commands.try_app.story import Story
 from happysim.programs.http_clients import NO_ANSWER, Request
+from happysim.spec.verdict import Broken
 
 Rounds = tuple[tuple[Request, ...], ...]
+_FEW_READS = 4
 _DIFFERENT_IDS = (
     "the two responses have different ids, tokens or times; in sequence they have the same"
 )
@@ -50,10 +54,15 @@ class Trial:
     scene: tuple[Request, ...]
     focus: tuple[Request, ...]
     later: tuple[Request, ...] = ()
+    # Whether it has a write, and its requests are about the same thing.
+    is_likely: bool = True
     status: Status = Status.UNKNOWN
     # Why it is broken or unsupported. It is not tried again then.
     lines: list[str] = field(default_factory=list)
     story: Story | None = None
+    # Its failure if a search has found that, and the file in which it is saved.
+    counterexample: Broken | None = None
+    trace: Path | None = None
     # How many random runs and searches it has passed, and whether more would be of no use.
     runs: int = 0
     searches: int = 0
@@ -67,6 +76,10 @@ class Trial:
     @property
     def is_open(self) -> bool:
         return not self.lines and self.status is not Status.HOLDS
+
+    @property
+    def is_untried(self) -> bool:
+        return self.status is Status.UNKNOWN and not self.lines and not self.is_sampled_out
 
     @property
     def is_concurrent(self) -> bool:
@@ -120,36 +133,57 @@ def in_turn(requests: Sequence[Request]) -> Rounds:
     return tuple((each,) for each in requests)
 
 
-def trials_of(plans: Sequence[Plan], reads: Sequence[Plan]) -> Iterator[Trial]:
-    """Yield the trials of the requests in `plans`, those that are likeliest to fail first.
+def trials_of(plans: Sequence[Plan], reads: Sequence[Plan]) -> list[Trial]:
+    """Return the trials of the requests in `plans`, those that are likeliest to fail first.
 
-    Each ends with all of `reads` that can be sent in its scene.
+    Each ends with those of `reads` that can be sent in its scene. If there are many, an unlikely
+    trial keeps only those that concern its requests, because reads take most of a run's time.
     """
+    topics = _topics({*plans, *reads})
 
     def trial(kind: Kind, *focus: Plan) -> Trial:
-        scene = joined(*(each.scene for each in focus))
-        later = [each.request for each in reads if {*each.needs} <= {*scene}]
-        if kind in (Kind.CANCEL, Kind.CRASH):
-            later.append(focus[0].request)
-        return Trial(kind, scene, tuple(each.request for each in focus), tuple(later))
+        scene, writes = joined(*(each.scene for each in focus)), [e for e in focus if not _reads(e)]
+        is_related = kind is not Kind.PAIR or topics[focus[0]] & topics[focus[1]]
+        is_likely = bool(writes and is_related)
+        later = [each for each in reads if {*each.needs} <= {*scene}]
+        if not is_likely and len(reads) > _FEW_READS:
+            concerned = set().union(*(topics[each] for each in writes or focus))
+            later = [each for each in later if topics[each] & concerned]
+        again = [focus[0]] * (kind in (Kind.CANCEL, Kind.CRASH))
+        sent, then = (tuple(each.request for each in some) for some in (focus, [*later, *again]))
+        return Trial(kind, scene, sent, then, is_likely)
 
-    for one, other in sorted(combinations_with_replacement(plans, 2), key=_urgency):
-        if one is other:
-            yield trial(Kind.TWICE, one, other)
-            if one.halves:
-                yield trial(Kind.FIELDS, *(replace(one, request=each) for each in one.halves))
-        elif not _reads(one) or not _reads(other):
-            yield trial(Kind.PAIR, one, other)
-    yield from (trial(Kind.CANCEL, each) for each in plans)
-    yield from (trial(Kind.CRASH, each) for each in plans if not _reads(each))
+    found = [trial(Kind.TWICE, each, each) for each in plans]
+    for plan in filter(lambda each: each.halves, plans):
+        found.append(trial(Kind.FIELDS, *(replace(plan, request=each) for each in plan.halves)))
+    pairs = (each for each in combinations(plans, 2) if not all(map(_reads, each)))
+    found += [trial(Kind.PAIR, *each) for each in pairs]
+    found += [trial(Kind.CANCEL, each) for each in plans]
+    found += [trial(Kind.CRASH, each) for each in plans if not _reads(each)]
+    return sorted(found, key=_rank)
 
 
 def _reads(plan: Plan) -> bool:
     return plan.request.method == "GET"
 
 
-def _urgency(pair: tuple[Plan, Plan]) -> tuple[int, int, bool]:
-    one, other = pair
-    items = [{each.label for each in plan.request.references} for plan in pair]
-    is_related = one is other or bool(items[0] & items[1])
-    return _reads(one) + _reads(other) - 2 * is_related, -len(items[0]), one is not other
+def _topics(plans: Collection[Plan]) -> dict[Plan, set[str | int]]:
+    """Return what each request is about: the nouns in its path and fields, and its items."""
+    found: dict[Plan, set[str | int]] = {}
+    for plan in plans:
+        request = plan.request
+        # The token of a login is in a header, and is no item.
+        sent = request.path + request.body
+        items = {each.label for at, each in enumerate(request.references) if f"<<{at}>>" in sent}
+        found[plan] = {*items, *nouns_of(request)}
+    common = set.intersection(*found.values()) if len(found) > _FEW_READS else set()
+    return {plan: each - common for plan, each in found.items()}
+
+
+def _rank(trial: Trial) -> tuple[bool, int, bool, int]:
+    """Most races are a check and then a write, which one request has with itself."""
+    reads = sum(each.method == "GET" for each in trial.focus)
+    kinds = [Kind.TWICE, Kind.FIELDS, Kind.PAIR, Kind.CANCEL, Kind.CRASH]
+    kind = kinds.index(trial.kind) + (len(kinds) if reads else 0)
+    first = trial.focus[0]
+    return not trial.is_likely, kind, first.method != "POST", -len(first.references)

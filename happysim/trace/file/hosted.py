@@ -1,0 +1,54 @@
+"""Hosted traces: those whose scenario only exists inside pytest or `happysim try`.
+
+A test needs its fixtures, and a trial its app and servers, so no module has such a property. The
+line `scenario:` names the host instead, and the arguments say what it has to set up:
+
+    property: test_race:test_counter
+    scenario: happysim:every_order
+    argument: test = 'tests/test_race.py::test_counter'
+
+The host then binds the trace to its property, after which it replays like any other.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any
+
+from happysim.search.liveness.lassos import run_of
+from happysim.spec.verdict import Broken
+from happysim.trace.file.format import Step, Trace
+from happysim.trace.file.record import record
+
+TEST, TRIAL = "happysim:every_order", "happysim:try"
+
+
+def is_hosted(trace: Trace) -> bool:
+    """Return whether `trace` is that of a test or of a trial."""
+    return trace.scenario in (TEST, TRIAL)
+
+
+def property_name(module: str, name: str) -> str:
+    """Return a valid `module:name` for a trace. It only decides where the file is saved."""
+    return ":".join(re.sub(r"[^\w-]+", "_", each).strip("_")[:80] or "_" for each in (module, name))
+
+
+def hosted_trace(verdict: Broken, prop: str, host: str, arguments: Mapping[str, Any]) -> Trace:
+    """Return the trace of `verdict`, without its states.
+
+    Those may hold the real time or a temporary path, so each session would save a new file. Raises
+    `TraceError` for an argument that is not a literal.
+    """
+    trace = record(
+        run_of(verdict),
+        prop=prop,
+        scenario=host,
+        arguments=[*arguments.items()],
+        found="shortest" if verdict.shortest else "1-minimal" if verdict.minimal else "",
+        loose=verdict.of.scenario.loose,
+        course=verdict.course,
+    )
+    steps = tuple(replace(each, digest="?", changed=()) for each in trace.steps)
+    return replace(trace, first=Step("world", "?"), defaults="", steps=steps)
