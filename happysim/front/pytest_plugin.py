@@ -20,6 +20,7 @@ from __future__ import annotations
 import inspect
 import sys
 from collections.abc import Generator
+from contextlib import suppress
 from importlib import import_module
 from pathlib import Path
 from types import FunctionType, ModuleType
@@ -78,7 +79,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         action="store_true",
         help="fail a pass with a warning: it is vacuous, some behavior was not explored, or its "
         "emulation is approximate; fail an every_order test if it was only sampled or is "
-        "unsupported",
+        "unsupported, and --every-order if it has checked no test",
     )
     group.addoption(
         "--every-order",
@@ -261,6 +262,8 @@ def pytest_configure(config: pytest.Config) -> None:
     )
     if config.getoption("every_order"):
         _loaded("plugin.order_options").of_flag(config)  # Reports a wrong option at once.
+        if config.getoption("happysim_strict") and not config.getoption("collectonly"):
+            config.pluginmanager.register(_loaded("plugin.order_summary").StrictSession())
 
 
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
@@ -281,16 +284,29 @@ def _is_checked(item: pytest.Item) -> bool:
     if _checked not in item.stash:
         item.stash[_checked] = isinstance(item, pytest.Function) and (
             item.get_closest_marker(MARK) is not None
-            or (item.config.getoption("every_order") and _is_async(item.obj))
+            or (item.config.getoption("every_order") and _is_async(item.obj, item.originalname))
         )
         item.stash[_checked] &= not hasattr(item, "prop")
     return item.stash[_checked]
 
 
-def _is_async(test: Any) -> bool:
+def _is_async(test: Any, name: str) -> bool:
+    """Return whether `test` is an `async def name`, even below plain decorators."""
     if hypothesis := getattr(test, "hypothesis", None):
         test = getattr(hypothesis.inner_test, "_anyio_original_func", hypothesis.inner_test)
-    return inspect.iscoroutinefunction(test)
+    found = [getattr(test, "__func__", test)]
+    for function in found:
+        if inspect.iscoroutinefunction(function) and (
+            function is found[0] or function.__name__ == name
+        ):
+            return True
+        inner = [getattr(function, "__wrapped__", None)]
+        # Without `functools.wraps`, the test is in the closure of its wrapper.
+        for cell in getattr(function, "__closure__", None) or ():
+            with suppress(ValueError):  # The cell is empty.
+                inner.append(cell.cell_contents)
+        found += [each for each in inner if type(each) is FunctionType and each not in found]
+    return False
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -324,6 +340,8 @@ def pytest_runtest_call(item: pytest.Item) -> None:
         item.user_properties.append((MARK, ""))
         item.stash[FAILURE] = None
         vars(item)["runtest"] = lambda: _loaded("plugin.program_tests").check_test(item)
+    elif item.config.getoption("every_order") and isinstance(item, pytest.Function):
+        item.user_properties += [(MARK, "not checked")] * (not hasattr(item, "prop"))
     if _is_checked(item) or "happysim.sandbox.debugger" in sys.modules:
         import_module("happysim.sandbox.debugger").patch_pytest()
 
@@ -424,6 +442,4 @@ def _orders(reports: list[Any], config: pytest.Config) -> list[str]:
     has_flag = config.getoption("every_order") and not config.getoption("collectonly")
     if not reports and not has_flag:
         return []
-    assumed = _loaded("plugin.order_options").of_flag(config) if has_flag else {}
-    is_verbose = config.getoption("verbose") >= 1
-    return [*_loaded("plugin.order_summary").summary(reports, assumed, is_verbose)]
+    return [*_loaded("plugin.order_summary").summary(reports, config)]

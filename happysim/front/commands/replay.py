@@ -6,12 +6,14 @@ import argparse
 import ast
 import sys
 from dataclasses import dataclass
+from functools import partial
 from importlib import import_module
 from pathlib import Path
 from typing import Any
 
 from rich.console import Console
 
+from happysim.front.commands.hosted import add_host_options, in_host, replay_trial
 from happysim.front.debugging.notes import StepNotes, notes_on
 from happysim.front.debugging.output_tap import OutputTap
 from happysim.front.options import Range, UsageError, add_timers, check_timers
@@ -42,6 +44,7 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.fallback import PROGRAM_WORLDS_MAX, WORLDS_MAX
 from happysim.trace.file.format import Trace, TraceError
+from happysim.trace.file.hosted import TRIAL
 from happysim.trace.file.resolve import resolve, start_of
 from happysim.trace.file.storage import read
 from happysim.trace.minimize import is_timed
@@ -103,6 +106,7 @@ def add_replay(commands: Any) -> None:
         help="show the value of a Python expression after each step; it can use `world`, the "
         "nodes by name, and the globals of the property's module; may be repeated",
     )
+    add_host_options(command)
     add_json(command)
     command.set_defaults(run=_replay)
 
@@ -164,16 +168,23 @@ def _replay(options: argparse.Namespace, console: Console) -> int:
         raise UsageError(f"--pdb takes one trace, but {len(options.traces)} were given")
     shared: SharedResults = {}
     reporter = Reporter(Screen.of(console))
-    results = [_replay_one(path, options, reporter, shared) for path in options.traces]
-    reporter.totals(each.outcome for each in results)
-    codes = {each.status.value for each in results}
-    return ResultStatus.FAILED.value if ResultStatus.FAILED.value in codes else max(codes)
+    outcomes = []
+    for path in options.traces:
+        if (trace := read(path)).scenario == TRIAL:
+            outcomes.append(replay_trial(trace, options, reporter))
+        else:
+            use = partial(_replay_one, path, options, reporter, shared)
+            outcomes.append(in_host(trace, options, use).outcome)
+    reporter.totals(outcomes)
+    if Outcome.FAILED in outcomes:
+        return ResultStatus.FAILED.value
+    is_decided = Outcome.INCONCLUSIVE not in outcomes
+    return ResultStatus.PASSED.value if is_decided else ResultStatus.UNDECIDED.value
 
 
 def _replay_one(
-    path: Path, options: argparse.Namespace, reporter: Reporter, shared: SharedResults
+    path: Path, options: argparse.Namespace, reporter: Reporter, shared: SharedResults, trace: Trace
 ) -> _Result:
-    trace = read(path)
     with OutputTap() as tap:
         resolve(trace, Path.cwd())  # The user's module may configure logging.
         tap.show_all_levels()

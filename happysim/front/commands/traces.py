@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import argparse
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from rich.console import Console
 
+from happysim.front.commands.hosted import add_host_options, in_host
 from happysim.front.commands.replay import add_replay
 from happysim.front.debugging.output_tap import muted
 from happysim.front.options import BAD_INPUT
@@ -69,6 +71,7 @@ def add_traces(commands: Any) -> None:
         help="write the run to stdout as ITF (the JSON trace format of Apalache and Quint) or as "
         "a Mermaid sequence diagram",
     )
+    add_host_options(drawing)
     drawing.set_defaults(run=_show)
 
 
@@ -98,10 +101,13 @@ def _folder_of(path: Path, trace: Trace) -> Path:
     return folder.parent if folder.name == Path(trace.name).parent.name else folder
 
 
-@muted()
 def _show(options: argparse.Namespace, console: Console) -> int:
-    path = options.trace
-    replayed = replay(read(path), Path.cwd())
+    return in_host(read(options.trace), options, partial(_show_trace, options, console))
+
+
+@muted()
+def _show_trace(options: argparse.Namespace, console: Console, trace: Trace) -> int:
+    replayed = replay(trace, Path.cwd())
     screen = Screen.of(console)
     if replayed.drift:
         console.out(replayed.drift, highlight=False)

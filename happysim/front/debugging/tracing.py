@@ -203,6 +203,15 @@ def post_mortem(run: Run, prop: Property | None) -> Iterator[TracebackType | Non
     If the run ends with an exception, that is its traceback. Otherwise it is the code that has run
     last: the property's predicate, or else a handler or program.
     """
+    with repeated_failure(run, prop) as (_, found):
+        yield found
+
+
+@contextmanager
+def repeated_failure(
+    run: Run, prop: Property | None
+) -> Iterator[tuple[BaseException | None, TracebackType | None]]:
+    """Like `post_mortem`, but first yield the exception with which the run ends, if any."""
     with ExitStack() as ends:
         with OutputTap() as tap:
             last = _LastFrames(run, prop, tap)
@@ -219,7 +228,7 @@ def post_mortem(run: Run, prop: Property | None) -> Iterator[TracebackType | Non
         with repetition.programs.latest or nullcontext():
             around, here.surroundings = here.surroundings, None
             try:
-                yield _traceback(frames)
+                yield error if has_raised else None, _traceback(frames)
             finally:
                 here.surroundings = around
 

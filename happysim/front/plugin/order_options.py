@@ -52,5 +52,11 @@ def of_lines(lines: list[str]) -> dict[str, Any]:
     return found
 
 
+def changed_lines(options: dict[str, Any]) -> tuple[str, ...]:
+    """Return the `NAME=VALUE` of those `options` of the flag that change a test's schedules."""
+    names = sorted({*OF_PROGRAM, *ENGINES}.intersection(options))
+    return tuple(f"{n}={options[n]!r}" for n in names if (n, options[n]) not in _DEFAULTS.items())
+
+
 def _unknown(where: str, name: object) -> str:
     return f"{where} has no option {name!r}; it takes {', '.join(f'{each}=' for each in _NAMES)}"

@@ -1,44 +1,139 @@
-"""Counts how far the checked tests were searched, for pytest's summary."""
+"""Says how far each test was checked: as its outcome, and in pytest's summary."""
 
 from __future__ import annotations
 
+import enum
 from collections import Counter
-from collections.abc import Iterable, Iterator
-from typing import Any
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any, NamedTuple
 
 import pytest
 
-from happysim.front.pytest_plugin import MARK
+from happysim.front.plugin import order_options
+from happysim.front.plugin.terminal import reporter_of
+from happysim.front.pytest_plugin import MARK, ROW
+from happysim.front.reporting.rows import Row
+from happysim.front.reporting.totals import Outcome
+from happysim.model.note import Note, NoteKind, assumption
 
-EXHAUSTIVE, SAMPLED, UNSUPPORTED = "exhaustive", "sampled", "unsupported"
 _REASON = f"{MARK}_reason"
 # Without -v, the reasons of up to so many tests are listed.
 _LISTED_MAX = 5
 
 
-def record(item: pytest.Item, kind: str, reason: str) -> None:
-    """Put a result into the report of `item`, which xdist and JUnit files pass on."""
-    item.user_properties.append((MARK, kind))
-    if reason:
-        item.user_properties.append((_REASON, str(reason)))
+class Extent(enum.Enum):
+    """How far a test was checked. The value is the test's property `every_order` in reports."""
+
+    ONE_SCHEDULE = "one schedule"
+    EXHAUSTIVE = "exhaustive"
+    SAMPLED = "sampled"
+    UNKNOWN = "unknown"
+    UNSUPPORTED = "unsupported"
+    FAILED = "failed"
+    NOT_CHECKED = "not checked"
 
 
-def summary(reports: Iterable[Any], assumed: dict[str, Any], is_verbose: bool) -> Iterator[str]:
-    """Yield the lines for `reports`. `assumed` are the options of the flag, if it is set."""
-    counts, reasons = Counter[str](), []
-    for report in reports:
-        said = dict(report.user_properties)
-        counts[said.get(MARK) or report.outcome] += 1
-        if _REASON in said:
-            reasons.append(f"{report.nodeid}: {said[MARK]}: {said[_REASON].splitlines()[0]}")
-    if not assumed and not reasons:
-        return
-    parts = [f"{counts[kind]} {kind}" for kind in (EXHAUSTIVE, SAMPLED, UNSUPPORTED)]
-    parts += [f"{counts['failed']} failed"] * bool(counts["failed"])
-    is_listed = is_verbose or len(reasons) <= _LISTED_MAX
-    yield f"every order: {', '.join(parts)}{'' if is_listed else '; -v lists the reasons'}"
-    if assumed:
-        options = ", ".join(f"{name}={value!r}" for name, value in assumed.items())
+_CHECKED = (Extent.ONE_SCHEDULE, Extent.EXHAUSTIVE, Extent.SAMPLED, Extent.FAILED)
+# The session's totals count failures.
+_ALWAYS_COUNTED = (Extent.EXHAUSTIVE, Extent.SAMPLED, Extent.UNSUPPORTED)
+_COUNTED = {Extent.ONE_SCHEDULE: "with one schedule", Extent.NOT_CHECKED: "not checked"}
+_OUTCOMES = {
+    Extent.ONE_SCHEDULE: Outcome.PASSED,
+    Extent.EXHAUSTIVE: Outcome.PASSED,
+    Extent.SAMPLED: Outcome.SAMPLED,
+    Extent.UNKNOWN: Outcome.INCONCLUSIVE,
+    Extent.UNSUPPORTED: Outcome.SKIPPED,
+    Extent.FAILED: Outcome.FAILED,
+}
+
+
+class Result(NamedTuple):
+    """The result of a test. `headline` is its verdict in words, if `extent` does not say it all."""
+
+    extent: Extent
+    reason: str = ""
+    notes: tuple[Note, ...] = ()
+    headline: str = ""
+
+    @classmethod
+    def of_all(cls, results: Sequence[Result]) -> Result:
+        """Return the result of a test from those of its examples."""
+        if not results:
+            return cls(Extent.UNSUPPORTED, "Hypothesis has generated no example")
+        weakest = max(results, key=lambda each: [*Extent].index(each.extent))
+        return weakest._replace(notes=(*dict.fromkeys(n for e in results for n in e.notes),))
+
+
+def conclude(item: pytest.Item, result: Result, is_marked: bool) -> None:
+    """Record `result`. Skip or fail the test if that is not enough for a pass."""
+    is_strict = item.config.getoption("happysim_strict")
+    objections = [f"{result.extent.value}: {result.reason}"] * bool(result.reason)
+    objections += [note for note in result.notes if note.kind.fails_strict]
+    is_unsupported = result.extent is Extent.UNSUPPORTED
+    fails = (is_strict and bool(objections)) or (is_unsupported and is_marked)
+    record(item, result, Outcome.INCONCLUSIVE if fails else None)
+    if is_unsupported and not fails:
+        raise pytest.skip.Exception(f"unsupported: {result.reason}", _use_item_location=True)
+    if is_unsupported:
+        pytest.fail(result.reason, pytrace=False)
+    if fails:
+        pytest.fail("rejected by --happysim-strict: " + "\n".join(objections), pytrace=False)
+
+
+def record(item: pytest.Item, result: Result, outcome: Outcome | None = None) -> None:
+    """Put `result` into the report of `item`, which xdist and JUnit files pass on."""
+    item.user_properties[:] = [each for each in item.user_properties if each[0] != MARK]
+    item.user_properties.append((MARK, result.extent.value))
+    if result.reason and result.extent in (Extent.SAMPLED, Extent.UNSUPPORTED):
+        item.user_properties.append((_REASON, str(result.reason)))
+    home, _, name = item.nodeid.partition("::")
+    headline = Outcome.SAMPLED.value if result.extent is Extent.SAMPLED else result.extent.value
+    # The sentence of an assumption names its test, so tests could not share it.
+    assumed = [assumption(e.brief) for e in result.notes if e.kind is NoteKind.ASSUMPTION]
+    item.stash[ROW] = Row(
+        home,
+        name,
+        outcome or _OUTCOMES[result.extent],
+        result.headline or headline,
+        details=tuple(result.reason.splitlines()[:1]),
+        own=tuple(each for each in result.notes if each.kind.fails_strict),
+        shared=tuple(assumed),
+    ).dumps()
+
+
+def summary(reports: Iterable[Any], config: pytest.Config) -> Iterator[str]:
+    """Yield the lines for the `reports` of the tests' calls."""
+    said = {report.nodeid: dict(report.user_properties) for report in reports}
+    counts = Counter(each.get(MARK) for each in said.values())
+    parts = [f"{counts[each.value]} {each.value}" for each in _ALWAYS_COUNTED]
+    parts += [f"{counts[e.value]} {words}" for e, words in _COUNTED.items() if counts[e.value]]
+    yield f"every order: {', '.join(parts)}"
+    if counts[Extent.NOT_CHECKED.value]:
+        yield f"tests that are not async are only checked with @pytest.mark.{MARK}"
+    if config.getoption("every_order"):
+        options = ", ".join(f"{k}={v!r}" for k, v in order_options.of_flag(config).items())
         yield f"tests without the mark assumed {options}; --every-order-option changes that"
-    if is_listed:
-        yield from sorted(reasons)
+        if not any(counts[each.value] for each in _CHECKED):
+            is_strict = config.getoption("happysim_strict")
+            yield f"no test was checked{', and --happysim-strict is set' * is_strict}"
+    reasons = {name: each for name, each in said.items() if _REASON in each}
+    if reporter_of(config).is_verbose:
+        return
+    if len(reasons) > _LISTED_MAX:
+        yield "-v says why tests are sampled or unsupported"
+    else:
+        for name, each in sorted(reasons.items()):
+            yield f"{name}: {each[MARK]}: {each[_REASON].splitlines()[0]}"
+
+
+class StrictSession:
+    """A plugin of pytest that fails a session in which no test was checked."""
+
+    has_checked = False
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        self.has_checked |= any((MARK, e.value) in report.user_properties for e in _CHECKED)
+
+    def pytest_sessionfinish(self, session: pytest.Session) -> None:
+        if session.exitstatus == pytest.ExitCode.OK and not self.has_checked:
+            session.exitstatus = pytest.ExitCode.TESTS_FAILED

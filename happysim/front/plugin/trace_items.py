@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import os
+import subprocess
+import sys
 from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
@@ -11,6 +14,7 @@ import pytest
 
 from happysim.front.debugging.notes import notes_on
 from happysim.front.debugging.output_tap import OutputTap
+from happysim.front.plugin.order_traces import replay_options
 from happysim.front.plugin.terminal import terminal_width
 from happysim.front.pytest_plugin import FAILURE
 from happysim.front.reporting.counterexamples import replay_command, show
@@ -19,6 +23,7 @@ from happysim.front.reporting.replays import evidence_of, summary_of, verdict_of
 from happysim.search.liveness.lassos import run_of
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken
+from happysim.trace.file.hosted import is_hosted
 from happysim.trace.file.resolve import resolve
 from happysim.trace.file.storage import is_trace, read
 from happysim.trace.render.diagram import diagram
@@ -55,6 +60,9 @@ class TraceItem(pytest.Item):
         """Replay, and compare with what the property is meant to do."""
         self.stash[FAILURE] = None
         trace, root = read(Path(short_path(self.path))), self.config.rootpath
+        if is_hosted(trace):
+            self._replay_in_host()
+            return
         prop = resolve(trace, root)
         is_expected = prop.must_break or prop.sort is Sort.REACHABLE
         width = terminal_width(self.config)
@@ -80,6 +88,23 @@ class TraceItem(pytest.Item):
         self.user_properties.append(("evidence", evidence_of(replayed)))
         self.add_report_section("call", "drift", replayed.drift)
         self.add_report_section("call", "evidence", evidence_of(replayed))
+
+    def _replay_in_host(self) -> None:
+        """Use another process, because the host sets up its own fixtures and servers."""
+        command = [sys.executable, "-m", "happysim", "replay", *replay_options(self.config)]
+        done = subprocess.run(
+            [*command, short_path(self.path)],
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            encoding="utf-8",
+            errors="replace",
+            env=os.environ | {"PYTHONIOENCODING": "utf-8"},
+            check=False,
+        )
+        if done.returncode:
+            raise TraceFailure(f"{done.stdout}{replay_command(self.path)}")
+        self.add_report_section("call", "evidence", done.stdout)
 
     def _must_happen(self, replayed: Replayed) -> None:
         name, witness = replayed.prop.name, replayed.prop.sort is Sort.REACHABLE

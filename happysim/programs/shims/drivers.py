@@ -60,6 +60,7 @@ _DRIVERS = {
     "grpc.aio._server": "Server",
     "zmq.sugar.socket": "Socket.connect Socket.bind Socket.send Socket.recv",
 }
+COMPILED_DRIVERS = frozenset(each.partition(".")[0] for each in _DRIVERS)
 # Their threads must not wait for the GIL in an interceptor: its holder may be waiting for them.
 _THREADED = ("zmq", "grpc", "rdkafka")
 # Python's own sockets are rejected by `sandbox/intercept.py`.

@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
 from happysim.search.check import explore
 from happysim.spec.property import no_handler_raises
 from happysim.spec.report import Report
-from happysim.spec.scenario import scenario_of
+from happysim.spec.scenario import ScenarioLike, scenario_of
 from happysim.spec.verdict import Verdict
 
 
-def until_raised(scenario: Callable[..., Any], **options: Any) -> tuple[Verdict, Report]:
+def until_raised(scenario: ScenarioLike, **options: Any) -> tuple[Verdict, Report]:
     """The verdict, with the notes of its report; options as for `explore`."""
     subject = scenario_of(scenario)
     prop = no_handler_raises(subject)

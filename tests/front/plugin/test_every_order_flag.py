@@ -42,7 +42,7 @@ async def test_jitter():
 @pytest.mark.parametrize("end", ["well", "failed"])
 async def test_long(end):
     for _ in range(40):
-        await asyncio.sleep(1)
+        await asyncio.sleep(10)
     assert end == "well"
 
 async def test_skipped_process():
@@ -54,6 +54,7 @@ async def test_skipped_server():
 def test_plain_is_left_alone():
     subprocess.run([sys.executable, "-c", ""])
 """
+COUNTS = "every order: 1 exhaustive, 2 sampled, 2 unsupported, 1 not checked"
 SMALL = ("--every-order-option", "max_worlds=30", "--every-order-option", "samples=2")
 
 
@@ -61,9 +62,10 @@ def test_tests_are_exhaustive_sampled_unsupported_or_fail(pytester) -> None:
     pytester.makepyfile(KINDS)
     found, shown = outcomes(pytester, *SMALL)
     assert_as_named(found, 8)
-    assert "every order: 1 exhaustive, 2 sampled, 2 unsupported, 2 failed" in shown
+    assert COUNTS in shown
     assert "assumed latency=(0, 0.0001), reorder_timers=False, max_worlds=30" in shown
-    assert "test_skipped_server: unsupported: test_skipped_server connects to a server" in shown
+    assert "test_skipped_server connects to a server that it does not start" in shown
+    assert "happysim: 1 passed, 2 failed, 0 inconclusive, 2 skipped; 2 sampled, no" in shown
 
 
 def test_a_strict_run_fails_sampled_and_unsupported_tests(pytester) -> None:
@@ -110,7 +112,7 @@ def test_under_the_mark_sampled_draws_pass_and_say_so(pytester) -> None:
     pytester.makepyfile(MARKED)
     result = pytester.runpytest("-p", "no:cacheprovider")
     result.assert_outcomes(passed=2, failed=1)
-    result.stdout.fnmatch_lines(["*1 exhaustive, 1 sampled*", "*::test_jitter: sampled: *"])
+    result.stdout.fnmatch_lines(["*0 exhaustive, 1 sampled*", "*::test_jitter: sampled: *"])
 
 
 CASES = """
@@ -129,7 +131,7 @@ class Case(unittest.IsolatedAsyncioTestCase):
         await self.say("asyncTearDown")
 
     async def say(self, text):
-        await asyncio.sleep(1)
+        await asyncio.sleep(0.001)
         self.said.append(text)
 
     def check(self):
@@ -177,7 +179,7 @@ def loop():
 def started(loop, request):
     ends = []
     request.addfinalizer(lambda: ends.remove("test"))
-    yield loop.run_until_complete(asyncio.sleep(1, ends))
+    yield loop.run_until_complete(asyncio.sleep(0.001, ends))
 
 async def test_loop_of_the_suite(loop, started):
     assert loop is asyncio.get_running_loop()
@@ -224,7 +226,7 @@ async def test_captures(capsys, recwarn):
 @given(number=strategies.integers(0, 2))
 async def test_examples(ticks, end, number):
     assume(number != 1)
-    await asyncio.sleep(number)
+    await asyncio.sleep(number / 1000)
     assert ticks == [1] and (end == "well" or number == 0)
 """
 
@@ -261,7 +263,7 @@ async def test_again(group):
 
 async def test_failed_in_a_callback():
     asyncio.get_running_loop().call_soon(int, "no number")
-    await anyio.sleep(1)
+    await anyio.sleep(0.001)
 
 @pytest.mark.parametrize("anyio_backend", ["trio"])
 async def test_skipped():
@@ -280,7 +282,7 @@ def test_tests_of_anyio_share_a_wider_fixture_with_plain_tests(pytester) -> None
 def test_the_summary_counts_the_tests_of_all_workers(pytester) -> None:
     pytester.makepyfile(KINDS)
     result = pytester.runpytest_subprocess("--every-order", "-n", "2", *SMALL)
-    result.stdout.fnmatch_lines(["*every order: 1 exhaustive, 2 sampled, 2 unsupported, 2 failed*"])
+    result.stdout.fnmatch_lines([f"*{COUNTS}"])
 
 
 LEAKS = """
@@ -304,6 +306,7 @@ def test_collects():
 """
 
 
+@pytest.mark.slow
 def test_the_garbage_of_discarded_runs_fails_no_test(pytester) -> None:
     pytester.makepyfile(LEAKS)
     assert_as_named(outcomes(pytester, "-W", "error")[0], 2)
@@ -319,3 +322,77 @@ def test_xfail_sees_the_class_of_the_exception(pytester) -> None:
             raise kind
     """)
     assert_as_named(outcomes(pytester)[0], 2)
+
+
+WRAPPED = """
+import asyncio, functools
+
+def with_wraps(test):
+    return functools.wraps(test)(lambda: asyncio.run(test()))
+
+def without_wraps(test):
+    def run():
+        asyncio.run(test())
+    return run
+
+async def both():
+    said = []
+    await asyncio.gather(*(asyncio.to_thread(said.append, name) for name in "ab"))
+    return said
+
+@with_wraps
+async def test_exhaustive():
+    await both()
+
+@without_wraps
+async def test_failed():
+    assert await both() == ["a", "b"]
+
+def test_plain():
+    pass
+"""
+
+
+def test_an_async_test_below_a_plain_decorator_is_checked(pytester) -> None:
+    pytester.makepyfile(WRAPPED)
+    found, shown = outcomes(pytester)
+    assert_as_named(found, 3)
+    assert "every order: 1 exhaustive, 0 sampled, 0 unsupported, 1 not checked" in shown
+
+
+def test_a_strict_session_fails_if_it_has_checked_nothing(pytester) -> None:
+    pytester.makepyfile("def test_plain(): pass\nasync def test_single(): pass")
+    strict = "-p", "no:cacheprovider", "--every-order", "--happysim-strict"
+    result = pytester.runpytest(*strict, "-k", "test_plain")
+    assert result.ret == pytest.ExitCode.TESTS_FAILED
+    result.stdout.fnmatch_lines(["happysim: no test was checked, and --happysim-strict is set"])
+    result = pytester.runpytest(*strict)
+    assert result.ret == pytest.ExitCode.OK
+    result.stdout.fnmatch_lines(["* 0 exhaustive, * 1 with one schedule, 1 not checked"])
+
+
+def test_a_pass_with_a_gap_is_named_and_fails_strict_mode(pytester) -> None:
+    pytester.makepyfile("""
+        import pytest
+
+        @pytest.mark.every_order(cancels=1)
+        async def test_has_no_task():
+            pass
+    """)
+    result = pytester.runpytest("-q", "-p", "no:cacheprovider")
+    result.assert_outcomes(passed=1)
+    result.stdout.fnmatch_lines(["  test_has_no_task  one schedule", "*warning: *`cancels`*"])
+    pytester.runpytest("-p", "no:cacheprovider", "--happysim-strict").assert_outcomes(failed=1)
+
+
+def test_one_deadline_ends_the_search_and_the_random_runs(pytester) -> None:
+    pytester.makepyfile("""
+        import asyncio
+
+        async def test_skipped():
+            for _ in range(10**9):
+                await asyncio.gather(asyncio.to_thread(int), asyncio.to_thread(str))
+    """)
+    found, shown = outcomes(pytester, "--every-order-option", "seconds=0.1")
+    assert_as_named(found, 1)
+    assert "no run of test_skipped reached its end" in shown

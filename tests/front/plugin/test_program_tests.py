@@ -184,8 +184,8 @@ def test_the_habits_of_pytest_mean_what_they_mean_elsewhere(pytester) -> None:
     result = pytester.runpytest("-p", "no:cacheprovider", "-rN")
     result.assert_outcomes(passed=8, skipped=1, xfailed=1, failed=10)
     shown = " ".join(result.stdout.str().split())
-    assert shown.count("raised AssertionError: the wrong order") == 10
     assert "after 7 s" not in shown
+    assert shown.count("E AssertionError: the wrong order") == 10
 
 
 OF_OTHERS = """

@@ -73,6 +73,7 @@ def buy():
 """
 
 
+@pytest.mark.slow
 def test_try_gives_an_app_a_private_server_from_its_import_on(
     decoy: str, happysim_command: Command, tmp_path: Path
 ) -> None:
@@ -111,13 +112,12 @@ async def test_atomic(stock):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mark", "flags"),
     [
         ("@pytest.mark.every_order(redis=True, overlaps=0)", []),
-        pytest.param(
-            "", ["--every-order", "--every-order-option=redis=True"], marks=pytest.mark.slow
-        ),
+        ("", ["--every-order", "--every-order-option=redis=True"]),
     ],
 )
 def test_every_order_shares_a_private_server_with_fixtures(

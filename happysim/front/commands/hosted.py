@@ -1,0 +1,48 @@
+"""Sets up the test or the app of a hosted trace, so that a command can use it."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Callable
+from importlib import import_module
+from typing import TypeVar
+
+from happysim.front.options import UsageError
+from happysim.front.reporting.reporter import Reporter
+from happysim.front.reporting.totals import Outcome
+from happysim.trace.file.format import Trace
+from happysim.trace.file.hosted import TEST
+
+_T = TypeVar("_T")
+
+
+def add_host_options(command: argparse.ArgumentParser) -> None:
+    """Add the option `--pytest`."""
+    command.add_argument(
+        "--pytest",
+        default="",
+        metavar="OPTIONS",
+        help="for the trace of an every_order test: the options that pytest needs to run the "
+        "test, as in --pytest='-c ci.ini'",
+    )
+
+
+def in_host(trace: Trace, options: argparse.Namespace, use: Callable[[Trace], _T]) -> _T:
+    """Return `use(trace)`. If `trace` is that of a test, its fixtures are set up meanwhile."""
+    if trace.scenario != TEST:
+        return use(trace)
+    host = import_module("happysim.front.plugin.order_replay").Host(trace, use)  # It needs pytest.
+    result: _T = host.run(options.pytest)
+    return result
+
+
+def replay_trial(trace: Trace, options: argparse.Namespace, reporter: Reporter) -> Outcome:
+    """Make the trial of `happysim try` that `trace` describes, and print its result."""
+    if options.pdb is not None or options.watch or options.in_time or options.json:
+        raise UsageError(
+            f"{trace.source} is of `happysim try`, so --pdb, --watch and --in-time do not apply; "
+            "for JSON, run: happysim try MODULE:APP --replay FILE --json"
+        )
+    command = import_module("happysim.front.commands.try_app.command")  # It needs asyncio.
+    outcome: Outcome = command.replay(trace, reporter)
+    return outcome

@@ -1,0 +1,125 @@
+"""Runs pytest on the test of a trace, so that `happysim replay` has the test's fixtures.
+
+A trace is untrusted. It can name only a test of the current project, and cannot lift the sandbox.
+"""
+
+from __future__ import annotations
+
+import io
+import shlex
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, redirect_stderr, redirect_stdout
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from happysim.front.options import UsageError
+from happysim.front.plugin.order_traces import root_of
+from happysim.spec.property import Property
+from happysim.trace.file.format import Trace, TraceError
+
+_HOST = pytest.StashKey["Host"]()
+_OUTPUT_LINES_MAX = 25
+# They override a project's `addopts`, which may deselect the test.
+_OPTIONS = ("-q", "-rs", "--capture=no", "--color=no", "-m", "", "-k", "")
+
+
+def host_of(config: pytest.Config) -> Host | None:
+    """Return the host that has started this session, if any."""
+    return config.stash.get(_HOST, None)
+
+
+class Host:
+    """A pytest plugin for one session, whose only test calls `replay` instead of searching."""
+
+    def __init__(self, trace: Trace, use: Callable[[Trace], Any]) -> None:
+        self.trace, self._use, self._streams = trace, use, (sys.stdout, sys.stderr)
+        self._results: list[Any] = []
+        self._error: BaseException | None = None
+
+    @property
+    def example(self) -> dict[str, Any]:
+        """The arguments that Hypothesis had generated."""
+        return dict(self._argument("example", dict) or {})
+
+    def run(self, options: str) -> Any:
+        """Return the result of `use`. Raises `TraceError` if pytest does not call the test."""
+        try:
+            words = [*shlex.split(options), *_OPTIONS, *self._flag(), self._test()]
+        except ValueError as error:
+            raise UsageError(f"--pytest={options}: {error}") from None
+        if str(Path.cwd()) not in sys.path:  # As `python -m pytest` does.
+            sys.path.insert(0, str(Path.cwd()))
+        with redirect_stdout(io.StringIO()) as output, redirect_stderr(output):
+            pytest.main(words, plugins=[self])
+        if self._error is not None:
+            raise self._error
+        if not self._results:
+            lines = output.getvalue().strip().splitlines()[-_OUTPUT_LINES_MAX:]
+            raise TraceError(
+                f"{self.trace.where('argument test')}: pytest did not check this test. If it was "
+                "renamed, rename it in the trace; if it needs options, pass --pytest=OPTIONS\n"
+                + "\n".join(f"  {each}" for each in lines)
+            )
+        return self._results[0]
+
+    @contextmanager
+    def replaying(self) -> Iterator[None]:
+        """Wrap the call of the test. Its errors go to the command."""
+        try:
+            yield
+        except BaseException as error:
+            self._error = error
+            raise
+
+    def replay(self, prop: Property) -> None:
+        """Use the trace with `prop`, which is over the scenario of the test."""
+        with redirect_stdout(self._streams[0]), redirect_stderr(self._streams[1]):
+            self._results.append(self._use(replace(self.trace, bound=prop)))
+
+    def _argument(self, name: str, kind: type) -> Any:
+        value = dict(self.trace.arguments).get(name)
+        if value is not None and type(value) is not kind:
+            raise TraceError(f"{self.trace.where(f'argument {name}')}: expected a {kind.__name__}")
+        return value
+
+    def _test(self) -> str:
+        test, where = self._argument("test", str) or "", self.trace.where("argument test")
+        file, _, name = test.partition("::")
+        root = root_of(test, Path(self.trace.source))
+        if root is None or not name:
+            raise TraceError(
+                f"{where}: there is no test {test!r:.200} here; replay the trace from the root of "
+                "its project, or write the test's new name into the trace"
+            )
+        if "test" not in Path(file).name.lower() and not name.lower().startswith("test"):
+            raise TraceError(
+                f"{where}: {file} was not imported, because it does not look like a file of tests; "
+                f"if you trust it, run: pytest --every-order {shlex.quote(test)}"
+            )
+        return f"{root / file}::{name}"
+
+    def _flag(self) -> list[str]:
+        lines = self._argument("flag", tuple)
+        if lines is None:
+            return []
+        if any(str(each).partition("=")[0].strip() == "allows" for each in lines):
+            raise TraceError(
+                f"{self.trace.where('argument flag')}: a trace cannot set `allows`; remove it, and "
+                "pass --pytest='--every-order-option allows=...'"
+            )
+        return ["--every-order", *(f"--every-order-option={each}" for each in lines)]
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_configure(self, config: pytest.Config) -> None:
+        config.stash[_HOST] = self
+        config.pluginmanager.set_blocked("lfplugin")  # It would record the test as passed.
+        if hasattr(config.option, "dist"):  # A worker of xdist would not have this plugin.
+            vars(config.option).update(dist="no", tx=[], numprocesses=0)
+
+    def pytest_keyboard_interrupt(self, excinfo: pytest.ExceptionInfo[BaseException]) -> None:
+        if excinfo.type is KeyboardInterrupt:
+            self._error = excinfo.value

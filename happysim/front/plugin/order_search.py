@@ -1,0 +1,224 @@
+"""Checks one call of a test: first by its saved traces, and then by a search."""
+
+from __future__ import annotations
+
+import socket
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any, NoReturn
+
+import pytest
+
+from happysim.errors import HappysimError
+from happysim.front.plugin import order_options, real_servers
+from happysim.front.plugin.inside_runs import ENDED
+from happysim.front.plugin.order_failures import Failure
+from happysim.front.plugin.order_schedules import always_fails, has_one_schedule
+from happysim.front.plugin.order_stock import passes_on_stock
+from happysim.front.plugin.order_summary import Extent, Result, record
+from happysim.front.plugin.order_traces import Traces
+from happysim.front.plugin.terminal import exit_if_interrupted, reporter_of
+from happysim.front.pytest_plugin import FAILURE, MARK
+from happysim.front.reporting.rows import headline_of
+from happysim.model.note import NoteKind
+from happysim.model.program_control import WrongMerge
+from happysim.programs.errors import ProgramError
+from happysim.programs.program import program
+from happysim.programs.schedulers.single_run import run_muted
+from happysim.programs.server import ENGINES
+from happysim.programs.servers.outside import relay_of
+from happysim.sandbox.watchdog import OutOfBudget, Watch, ended_by_the_watch
+from happysim.search.programs.until_raised import until_raised
+from happysim.search.schedule import first_world
+from happysim.spec.property import no_handler_raises
+from happysim.spec.report import Report
+from happysim.spec.scenario import bounded, scenario_of
+from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.worlds.world import World
+
+# So many random runs must find no server before a test counts as needing an outside one.
+_RUNS = 30
+_NO_TIME = 1e-9
+_BOUNDS = ("by", "max_depth", "max_worlds", "seconds", "memory_mib", "within")
+
+
+class DiffersFromStock(ProgramError):
+    """A test fails on all its schedules, and passes on stock asyncio."""
+
+    def __init__(self, failure: Failure, reason: str, schedules: str) -> None:
+        super().__init__(
+            f"a difference in emulation: the test passes on stock asyncio, but fails on "
+            f"{schedules} here, where {reason}"
+        )
+        self.failure = failure
+
+
+@dataclass
+class CheckedTest:
+    """How one test is checked. All its searches and random runs share one limit of `seconds`."""
+
+    item: pytest.Function
+    options: dict[str, Any]
+    is_marked: bool
+    _began: float = field(default_factory=time.perf_counter)
+
+    @property
+    def seconds_left(self) -> Any:
+        seconds = self.options.get("seconds")
+        if type(seconds) not in (int, float) or not seconds or seconds < 0:
+            return seconds  # `explore` rejects a wrong one.
+        return max(_NO_TIME, seconds - (time.perf_counter() - self._began))
+
+    @property
+    def is_out_of_time(self) -> bool:
+        return bool(self.seconds_left == _NO_TIME)
+
+    @contextmanager
+    def until_deadline(self) -> Iterator[None]:
+        """Abandon the block, without an error, if the time runs out."""
+        with suppress(OutOfBudget), Watch(self.seconds_left, None), ended_by_the_watch():
+            yield
+
+    def restart_clock(self) -> None:
+        self._began = time.perf_counter()
+
+
+class Search:
+    """One call of a test, `main`, as a scenario. `example` has the arguments from Hypothesis.
+
+    `ends` discards its paused runs, which has to happen while the test's fixtures exist.
+    """
+
+    def __init__(
+        self, test: CheckedTest, main: Callable[[], Any], example: dict[str, Any], ends: ExitStack
+    ) -> None:
+        item = self.item = test.item
+        self.test, self.main = test, main
+        self.tmp_path: Any = item.funcargs.get("tmp_path")
+        options = self.options = {"folder": self.tmp_path, "real_clocks": True, **test.options}
+        own = {name: options.pop(name) for name in order_options.OF_PROGRAM if name in options}
+        world = {name: options.pop(name) for name in order_options.OF_WORLD if name in options}
+        # Once, so that every run and the counterexample start at the same time.
+        made = program(item.originalname, main, **own)
+        programs = self.programs = made, *real_servers.servers_of(options)
+        self.has_faults = bool(world.get("faults") or own.get("cancels") or own.get("cuts"))
+
+        # A replay searches within the same bounds.
+        @bounded(**{name: options[name] for name in _BOUNDS if name in options})
+        def scenario() -> World:
+            first = World.of(*programs, **world)
+            assert first.tables.programs is not None
+            ends.callback(first.tables.programs.close)
+            return first
+
+        self.prop = replace(no_handler_raises(scenario_of(scenario)), name=item.name)
+        flag = None if test.is_marked else order_options.changed_lines(test.options)
+        self.traces, self._ended = Traces(item, flag, example), ENDED.runs
+
+    @property
+    def _has_ended(self) -> bool:
+        """Whether some run has reached the end of the test."""
+        return bool(ENDED.runs > self._ended)
+
+    def result(self) -> Result:
+        """Return how far the test was checked. Raises what the test raises on some schedule."""
+        found = None
+        with self.test.until_deadline(), suppress(WrongMerge):  # The search recovers from that.
+            found = self.traces.still_broken(self.prop)
+        if found:
+            self._fail(*found)
+        verdict, report = self._explore()
+        if isinstance(verdict, Holds):
+            is_single = not verdict.bounds and has_one_schedule(first_world(report.scenario, ""))
+            extent = Extent.ONE_SCHEDULE if is_single else Extent.EXHAUSTIVE
+            within = f"{extent.value} within {verdict.bounds}" * bool(verdict.bounds)
+            return Result(extent, "", verdict.notes, within)
+        assert isinstance(verdict, Unknown)
+        if self.test.is_marked and not (verdict.is_sampled and self._has_ended):
+            record(self.item, Result(Extent.UNKNOWN, verdict.reason))
+            pytest.fail(f"{self.item.name}: {verdict}", pytrace=False)
+        if not self._has_ended:
+            raise ProgramError(f"no run of {self.item.name} reached its end: {verdict.reason}")
+        return Result(Extent.SAMPLED, verdict.reason, verdict.notes)
+
+    def _explore(self) -> tuple[Verdict, Report]:
+        """Search. Fail, skip or end the session if the search has found a reason to."""
+        options = self.options | {"seconds": self.test.seconds_left}
+        verdict, report = until_raised(self.prop.scenario, **options)
+        if isinstance(verdict, Broken):
+            self._fail(replace(verdict, notes=()), None)
+        if report.stopped == "interrupt":
+            pytest.exit(f"{self.item.name}: {verdict}", pytest.ExitCode.INTERRUPTED)
+        for note in verdict.notes:
+            if note.kind is NoteKind.NEVER_ENDS:
+                record(self.item, Result(Extent.FAILED, note))
+                pytest.fail(f"{note}\nIf that is intended, write {MARK}(daemon=True)", False)
+        for note in verdict.notes:
+            if note.kind is NoteKind.PYTEST_OUTCOME:
+                function, reason = note.detail
+                getattr(pytest, function)(reason)
+        return verdict, report
+
+    def _fail(self, found: Broken, path: Path | None) -> NoReturn:
+        """Shrink a counterexample, and raise its exception. `path` is the trace that led to it."""
+        config, found = self.item.config, replace(found, of=replace(found.of, name=self.item.name))
+        verdict = reporter_of(config).shrunk(found, self.test.options.get("seconds"))
+        is_same = len(verdict.schedule) == len(found.schedule)
+        failure = Failure.of(verdict, self.traces, path if is_same else None)
+        if reporter_of(config).is_interrupted:
+            exit_if_interrupted(config, f"{failure.diagram}\n{self.traces.save(failure.trace)}")
+        # Of the examples that Hypothesis tries while it shrinks, only the first is compared.
+        if not self._has_ended and not self.has_faults and self.item.stash[FAILURE] is None:
+            if _finds_no_server(failure.error):
+                self._reject_outside_server()
+            else:
+                self._compare_with_stock(verdict, failure)
+        self.item.stash[FAILURE] = verdict
+        record(self.item, Result(Extent.FAILED, headline=headline_of(verdict)))
+        failure.attach_to(failure.error)
+        raise failure.error
+
+    def _reject_outside_server(self) -> None:
+        """Raise `ProgramError` if every random run of an unmarked test finds no server."""
+        if self.test.is_marked:
+            return
+        with self.test.until_deadline():
+            if all(_finds_no_server(self._error_of(seed)) for seed in range(_RUNS)):
+                raise ProgramError(
+                    f"{self.item.originalname} connects to a server that it does not start, and a "
+                    "run has no real network; start the server in a fixture, or set the option "
+                    "redis=True or postgres=True"
+                )
+
+    def _error_of(self, seed: int) -> Exception | None:
+        try:
+            run_muted(*self.programs, seed=seed)
+        except HappysimError:
+            raise
+        except Exception as error:
+            return error
+        return None
+
+    def _compare_with_stock(self, verdict: Broken, failure: Failure) -> None:
+        """Raise `DiffersFromStock` if stock asyncio has a schedule that the emulation lacks."""
+        start, is_different = self.programs[0].happysim_start, False
+        # A stock run would write to redirected servers, and lack a delay that the test asks for.
+        if any(map(relay_of, ENGINES.values())) or start.latency[0] or verdict.of.scenario.loose:
+            return
+        first = first_world(verdict.of.scenario, "")
+        # An error on another schedule must not hide the failure.
+        with self.test.until_deadline(), suppress(HappysimError):
+            is_different = always_fails(first, 2 * len(verdict.schedule) + 64)
+        if is_different and passes_on_stock(self.main, self.tmp_path):
+            schedules = "its only schedule" if has_one_schedule(first) else "every schedule"
+            raise DiffersFromStock(failure, verdict.reason, schedules)
+
+
+def _finds_no_server(error: BaseException | None) -> bool:
+    if error is None or isinstance(error, ConnectionRefusedError | socket.gaierror):
+        return error is not None
+    inner = error.exceptions if isinstance(error, BaseExceptionGroup) else ()
+    return any(map(_finds_no_server, (*inner, error.__cause__ or error.__context__)))

@@ -1,0 +1,154 @@
+"""The traces of checked tests: finds those of earlier sessions, and saves new ones."""
+
+from __future__ import annotations
+
+import argparse
+import shlex
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from happysim.front.reporting.counterexamples import replay_command
+from happysim.front.reporting.errors_as_text import short_path
+from happysim.model.raised import raised_in
+from happysim.spec.property import Property
+from happysim.spec.verdict import Broken
+from happysim.trace.divergence.nearby import violation_along
+from happysim.trace.file.format import Trace, TraceError
+from happysim.trace.file.hosted import TEST, hosted_trace, property_name
+from happysim.trace.file.storage import read, save, saved
+
+# Options that only select tests, distribute them or shape the report: without and with a value.
+_FLAGS = """
+    -q --quiet -v --verbose -x --exitfirst -s -l --showlocals --lf --last-failed --ff --failed-first
+    --nf --new-first --sw --stepwise --pdb --no-header --no-summary --disable-warnings --full-trace
+    --every-order --happysim-strict --happysim-witnesses --pyargs --cache-clear
+""".split()  # noqa: SIM905
+_WITH_VALUE = """
+    -k -m -n -r --tb --maxfail --color --capture --durations --junitxml --junit-xml --basetemp
+    --deselect --ignore --ignore-glob --dist --numprocesses --timeout --cov --cov-report
+    --cov-fail-under --happysim-save
+""".split()  # noqa: SIM905
+
+
+@dataclass(frozen=True)
+class Traces:
+    """The traces of one call of a test.
+
+    `flag` has the changed options of `--every-order`, and is None for a marked test. `example` has
+    the arguments that Hypothesis has generated.
+    """
+
+    item: pytest.Function
+    flag: tuple[str, ...] | None
+    example: dict[str, Any]
+
+    @property
+    def _name(self) -> str:
+        return property_name(self.item.path.stem, self.item.originalname)
+
+    @property
+    def _folder(self) -> Path:
+        return self.item.config.rootpath / str(self.item.config.getoption("happysim_save"))
+
+    @property
+    def _root(self) -> Path:
+        root = self.item.config.rootpath
+        return root if self.item.path.is_relative_to(root) else self.item.path.parent
+
+    @property
+    def _test(self) -> str:
+        """The id of the test. xdist appends its group to `nodeid`."""
+        inner = [e.name for e in self.item.listchain() if isinstance(e, pytest.Class | pytest.Item)]
+        return "::".join([self.item.path.relative_to(self._root).as_posix(), *inner])
+
+    @property
+    def _arguments(self) -> dict[str, Any]:
+        found = {"test": self._test, "flag": self.flag, "example": self.example or None}
+        return {name: each for name, each in found.items() if each is not None}
+
+    def still_broken(self, prop: Property) -> tuple[Broken, Path] | None:
+        """Return the failure to which a saved trace still leads, with the file of that trace."""
+        for path, trace in self._saved():
+            if (verdict := violation_along(trace, prop)) is not None:
+                return verdict, path
+        return None
+
+    def _saved(self) -> Iterator[tuple[Path, Trace]]:
+        """Yield the untimed traces, newest first. A simulation repeats itself by its seed."""
+        paths = saved(self._name, self._folder)
+        for path in sorted(paths, key=lambda each: each.stat().st_mtime_ns, reverse=True):
+            try:
+                trace = read(path)
+            except TraceError:
+                continue  # The search that follows does not need it.
+            is_ours = trace.scenario == TEST and not trace.loose
+            if is_ours and repr(dict(trace.arguments)) == repr(self._arguments):
+                yield path, trace
+
+    def trace_of(self, verdict: Broken, error: BaseException) -> Trace | TraceError:
+        """Return the trace of a failure, or why it cannot have one."""
+        try:
+            trace = hosted_trace(verdict, self._name, TEST, self._arguments)
+        except TraceError as why:
+            return why
+        # The message may hold an address or a time.
+        raised = raised_in(verdict.reason)
+        if raised is None or raised.is_deadlock:
+            return trace
+        return replace(trace, reason=f"{type(error).__name__} ({raised.where})")
+
+    def save(self, trace: Trace | TraceError | Path) -> str:
+        """Save `trace` unless it is a file. Return the lines that say where, and how to replay."""
+        try:
+            if isinstance(trace, TraceError):
+                raise trace
+            path = trace if isinstance(trace, Path) else save(trace, self._folder)
+        except TraceError as error:
+            flag = [] if self.flag is None else ["--every-order"]
+            flag += [f"--every-order-option={each}" for each in self.flag or ()]
+            test = f"{short_path(self.item.path)}::{self._test.partition('::')[2]}"
+            words = ["pytest", *_needed_options(self.item.config), *flag, test]
+            return f"not saved: {error}\nreplay: {shlex.join(words)}"
+        options = replay_options(self.item.config)
+        command = replay_command(path, shlex.join(options))
+        if root_of(self._test, path) != self._root:
+            there = shlex.join(["happysim", "replay", *options, str(path)])
+            command = f"replay: cd {shlex.quote(str(self._root))} && {there}"
+        return f"saved: {short_path(path)}\n{command}"
+
+
+def root_of(test: str, trace: Path) -> Path | None:
+    """Return the folder to which the id `test` is relative, if that is of the current project."""
+    here, file = Path.cwd(), Path(test.partition("::")[0])
+    if file.anchor or ".." in file.parts:
+        return None
+    below = [each for each in trace.resolve().parents if each.is_relative_to(here)]
+    return next((each for each in (*below, here, *here.parents) if (each / file).is_file()), None)
+
+
+def replay_options(config: pytest.Config) -> list[str]:
+    """Return the options with which `happysim replay` runs a test as this session does."""
+    needed = _needed_options(config)
+    return [f"--pytest={shlex.join(needed)}"] if needed else []
+
+
+def _needed_options(config: pytest.Config) -> list[str]:
+    """Return the words of the command line that a test may need, such as a project's own option."""
+    parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False, exit_on_error=False)
+    parser.add_argument(*_FLAGS, action="store_true")
+    parser.add_argument(*_WITH_VALUE, nargs="?")
+    parser.add_argument("-p", dest="plugins", action="append", default=[])
+    parser.add_argument("--every-order-option", dest="lines", action="append", default=[])
+    words = [str(each) for each in config.invocation_params.args]
+    try:
+        known, words = parser.parse_known_args(words)
+    except argparse.ArgumentError:
+        pass
+    else:
+        words += [f"-p{each}" for each in known.plugins if each != "no:cacheprovider"]
+        words += [f"--every-order-option={e}" for e in known.lines if e.startswith("allows")]
+    return [each for each in words if each not in config.getoption("file_or_dir")]
