@@ -31,7 +31,7 @@ def in_host(trace: Trace, options: argparse.Namespace, use: Callable[[Trace], _T
     """Return `use(trace)`. If `trace` is that of a test, its fixtures are set up meanwhile."""
     if trace.scenario != TEST:
         return use(trace)
-    host = import_module("happysim.front.plugin.order_replay").Host(trace, use)  # It needs pytest.
+    host = import_module("happysim.front.plugin.orders.replay").Host(trace, use)  # It needs pytest.
     result: _T = host.run(options.pytest)
     return result
 

@@ -14,7 +14,7 @@ import pytest
 
 from happysim.front.debugging.notes import notes_on
 from happysim.front.debugging.output_tap import OutputTap
-from happysim.front.plugin.order_traces import replay_options
+from happysim.front.plugin.orders.traces import replay_options
 from happysim.front.plugin.terminal import terminal_width
 from happysim.front.pytest_plugin import FAILURE
 from happysim.front.reporting.counterexamples import replay_command, show

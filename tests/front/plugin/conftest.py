@@ -8,7 +8,8 @@ import pytest
 
 # pytester unloads what a test has imported, so the next one would get second copies of our classes.
 from happysim.front import turns
-from happysim.front.plugin import program_tests, shared_searches  # noqa: F401
+from happysim.front.plugin import shared_searches  # noqa: F401
+from happysim.front.plugin.orders import program_tests  # noqa: F401
 from tests.support.project import Project, fresh_imports
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import select
 import socket
 
-from happysim.front.plugin import order_search
+from happysim.front.plugin.orders import search
 
 TESTS = """
 import asyncio, os, socket, unittest
@@ -75,7 +75,7 @@ def test_a_difference_in_emulation_is_not_the_tests_bug(pytester) -> None:
 
 
 def test_there_is_no_stock_run_while_servers_are_redirected(pytester, monkeypatch) -> None:
-    monkeypatch.setattr(order_search, "relay_of", lambda kind: object())
+    monkeypatch.setattr(search, "relay_of", lambda kind: object())
     pytester.makepyfile(TESTS.format(port=0))
     result = pytester.runpytest("-p", "no:cacheprovider", "--every-order", "-k", "Case and differs")
     result.assert_outcomes(failed=1)

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from happysim.front.cli import main
-from happysim.front.plugin import order_search
+from happysim.front.plugin.orders import search
 from tests.support.project import fresh_imports
 
 RACE = """
@@ -79,7 +79,7 @@ def test_a_later_session_tries_the_trace_first_and_saves_the_same(pytester, monk
     pytester.makepyfile(test_race=RACE)
     pytester.runpytest(*QUIET, "--happysim-save", "first")
     pytester.runpytest(*QUIET, "--happysim-save", ".second", "test_race.py")
-    monkeypatch.setattr(order_search, "until_raised", None)
+    monkeypatch.setattr(search, "until_raised", None)
     result = pytester.runpytest(*QUIET, "--happysim-save", ".second", "test_race.py")
     result.stdout.fnmatch_lines(["FAILED * - assert 1 == 2 (* steps)"])
     second, first = traces(pytester)

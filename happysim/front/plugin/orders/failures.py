@@ -12,7 +12,7 @@ import pytest
 
 from happysim.front.debugging.output_tap import muted
 from happysim.front.debugging.tracing import repeated_failure
-from happysim.front.plugin.order_traces import Traces
+from happysim.front.plugin.orders.traces import Traces
 from happysim.front.plugin.terminal import reporter_of
 from happysim.front.reporting.rows import count_of
 from happysim.model.raised import raised_in

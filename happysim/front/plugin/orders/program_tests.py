@@ -1,6 +1,6 @@
 """Model-checks a test over all schedules: one with the `every_order` mark, or under the flag.
 
-This module turns a test and its fixtures into programs; `order_search.py` checks them.
+This module turns a test and its fixtures into programs; `search.py` checks them.
 """
 
 from __future__ import annotations
@@ -14,12 +14,17 @@ from unittest import TestCase
 import pytest
 
 from happysim.errors import DeterminismError, HappysimError, NotReproduced
-from happysim.front.plugin import order_options, other_loops
-from happysim.front.plugin.async_fixtures import SetUpInEachRun, calls_of
-from happysim.front.plugin.inside_runs import FixtureNeeded, isolate_counters, main_of, run_case
-from happysim.front.plugin.order_replay import host_of
-from happysim.front.plugin.order_search import CheckedTest, DiffersFromStock, Search
-from happysim.front.plugin.order_summary import Extent, Result, conclude
+from happysim.front.plugin.orders import order_options, other_loops
+from happysim.front.plugin.orders.async_fixtures import SetUpInEachRun, calls_of
+from happysim.front.plugin.orders.inside_runs import (
+    FixtureNeeded,
+    isolate_counters,
+    main_of,
+    run_case,
+)
+from happysim.front.plugin.orders.replay import host_of
+from happysim.front.plugin.orders.search import CheckedTest, DiffersFromStock, Search
+from happysim.front.plugin.orders.summary import Extent, Result, conclude
 from happysim.front.plugin.settings import search_settings
 from happysim.front.policies import policy_text
 from happysim.front.pytest_plugin import FAILURE, MARK

@@ -20,9 +20,9 @@ from typing import Any, NoReturn
 
 import pytest
 
-from happysim.front.plugin import other_loops
-from happysim.front.plugin.captured_output import capture_bytes, capture_text
-from happysim.front.plugin.inside_runs import Call, Subtests, mentions
+from happysim.front.plugin.orders import other_loops
+from happysim.front.plugin.orders.captured_output import capture_bytes, capture_text
+from happysim.front.plugin.orders.inside_runs import Call, Subtests, mentions
 from happysim.front.pytest_plugin import DECLARED
 from happysim.programs.threads.thread import is_pooled
 from happysim.sandbox.ownership import Owner, Ownership

@@ -13,13 +13,13 @@ from typing import Any, NoReturn
 import pytest
 
 from happysim.errors import HappysimError
-from happysim.front.plugin import order_options, real_servers
-from happysim.front.plugin.inside_runs import ENDED
-from happysim.front.plugin.order_failures import Failure
-from happysim.front.plugin.order_schedules import always_fails, has_one_schedule
-from happysim.front.plugin.order_stock import passes_on_stock
-from happysim.front.plugin.order_summary import Extent, Result, record
-from happysim.front.plugin.order_traces import Traces
+from happysim.front.plugin.orders import order_options, real_servers
+from happysim.front.plugin.orders.failures import Failure
+from happysim.front.plugin.orders.inside_runs import ENDED
+from happysim.front.plugin.orders.schedules import always_fails, has_one_schedule
+from happysim.front.plugin.orders.stock import passes_on_stock
+from happysim.front.plugin.orders.summary import Extent, Result, record
+from happysim.front.plugin.orders.traces import Traces
 from happysim.front.plugin.terminal import exit_if_interrupted, reporter_of
 from happysim.front.pytest_plugin import FAILURE, MARK
 from happysim.front.reporting.rows import headline_of

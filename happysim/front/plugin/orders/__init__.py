@@ -1,0 +1,1 @@
+"""Checks tests over all their schedules: `--every-order`, and the mark `every_order`."""
