@@ -86,7 +86,8 @@ def _is_debugged() -> bool:
 def _writes_out(handler: logging.Handler) -> bool:
     """Return False for a handler that may keep records for the program to read."""
     if not isinstance(handler, logging.StreamHandler):
-        return type(handler).__module__ == "logging.handlers" and not hasattr(handler, "queue")
+        is_known = type(handler).__module__ in ("logging.handlers", "rich.logging")
+        return is_known and not hasattr(handler, "queue")
     is_private = type(handler.stream) is io.StringIO and "happysim_mutes" not in vars(
         handler.stream
     )

@@ -35,7 +35,7 @@ def replayed(project: Project, path: str, effort: Effort) -> Replayed:
         return replay(read(Path(path)), project.root, effort)
 
 
-# Each bug once: searched, timed or simulated on request.
+# Each bug once: searched, timed or simulated on request. The small sample takes every other one.
 EACH_BUG = [
     "lost update, simulated on request", "paid twice, timed", "stale write", "monitor, timed",
     "handler raises", "no retry", "not durable, timed", "double booking", "failed assertion, timed",
@@ -43,7 +43,7 @@ EACH_BUG = [
 ]  # fmt: skip
 
 
-@pytest.mark.parametrize("name", sized(EACH_BUG, [*FAILURES]))
+@pytest.mark.parametrize("name", sized(EACH_BUG[::2], [*FAILURES]))
 def test_a_trace_fails_after_each_refactoring_and_passes_after_the_fix(
     project: Project, name: str
 ) -> None:

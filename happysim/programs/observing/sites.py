@@ -19,7 +19,7 @@ from happysim.sandbox.ownership import Owner, Ownership
 # These only carry out the I/O or the waits of their callers.
 DRIVERS = frozenset(
     {"aioredis", "aiosqlite", "anyio", "async_timeout", "asyncpg", "coredis", "pg8000", "psycopg"}
-    | {"psycopg2", "redis", "sqlalchemy", "valkey"}
+    | {"psycopg2", "psycopg_pool", "redis", "sqlalchemy", "valkey"}
 )
 _FILES_OF_COMMANDS = tuple(
     f"/{each}.py"

@@ -117,7 +117,7 @@ class Reader:
             module = str(kind.__module__)
             package, owner = module.partition(".")[0], self._ownership.of_module(module)
             is_read = owner in (Owner.USER, Owner.LIBRARY) and package not in APART
-            if self._has_servers and package in DRIVERS | {"psycopg_pool"}:
+            if self._has_servers and package in DRIVERS:
                 is_read &= not any(word in kind.__name__ for word in ("Connection", "Cursor"))
             is_read &= not issubclass(kind, type | enum.Enum | BaseException)
             is_read |= kind in (SimpleNamespace, threading.local) or module in _OF_PRIMITIVES

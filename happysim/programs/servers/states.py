@@ -7,15 +7,17 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
+from happysim.content.freeze import Frozen, freeze
 from happysim.model.note import NoteKind, kind_of
 from happysim.model.program_control import QUERIED
 from happysim.programs import packets
 from happysim.programs.config import Start, whole_milliseconds
-from happysim.programs.engine import Event
+from happysim.programs.engine import Event, ServerError
 from happysim.programs.net.server_link import unpacked
 from happysim.programs.packets import End, Packet
 from happysim.programs.pending import Pending
 from happysim.programs.scheduler import Scheduler
+from happysim.programs.servers.data import data_of
 from happysim.programs.servers.machine import Input, Machine, Move, State
 from happysim.programs.shims.files import Disk
 from happysim.programs.states.instance import BEGIN, DUE
@@ -163,6 +165,18 @@ class ServerView:
             text = f"query({', '.join(map(repr, arguments))})"
             log.note(Source(self.name, QUERIED, text), result)
         return result
+
+    def happysim_data(self) -> dict[str, Frozen] | None:
+        """Return its keys or tables by name, or None if an open transaction has locked one."""
+        machine = self._states.machine
+
+        def query(*arguments: Any) -> Any:
+            return surrounded(None, machine.query, self._state, arguments, {})
+
+        try:
+            return {name: freeze(each) for name, each in data_of(machine.kind.title, query).items()}
+        except ServerError:
+            return None
 
     def run(self, function: Callable[..., Any], *arguments: Any) -> Any:
         """Run `function` as a program against this state, and return its result.

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import enum
-import re
-from collections.abc import Container, Iterable, Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from happysim.content.painted_text import Span, cells
 from happysim.model.choice import Choice, Kind
-from happysim.model.program_step import ProgramStep, StepKind
+from happysim.model.program_step import StepKind
 from happysim.search.schedule import Run
 from happysim.sim.runtime.event_queue import NS
 from happysim.trace.changes import sent_at, set_anew
@@ -23,11 +22,11 @@ from happysim.trace.render.program_captions import (
     program_caption,
     state_notes,
 )
-from happysim.trace.render.program_steps import activities_of, down_programs, steps_of
+from happysim.trace.render.program_steps import activities_of, down_programs, programs_in, steps_of
+from happysim.trace.render.server_edits import ServerEdits
 from happysim.trace.render.values_read import changes_read
 from happysim.worlds.world import World
 
-_WORD = re.compile(r"\w+")
 # These happen to a message and not to its receiver.
 STRAY = (Kind.DROP, Kind.DUPLICATE)
 # How a node is: up, on the smaller side of a partition, or down.
@@ -47,7 +46,7 @@ class Caption:
     states: tuple[int, ...]  # and after the step
     late: bool
     details: tuple[Span, ...] = ()  # lines below it, each with its style
-    is_whole: bool = False  # whether its event must not be cut off, however long it is
+    is_whole: bool = False  # whether its texts must not be cut off, however long they are
     folded: int = 0  # how many steps before `number` it also stands for
 
     @property
@@ -137,7 +136,8 @@ class _Programs:
             if number in activities
         )
         self._narrator = Narrator([*self._observed.values()], look.becomes, look.dots)
-        self._programs = {e.actor.program for each in activities.values() for e in each.slices}
+        self._programs = programs_in(run.worlds[0])
+        self._servers = ServerEdits(run.worlds[0], look.becomes, look.dots)
         self._group: list[Observed] = []
 
     def captions(self, number: int) -> Iterator[Caption]:
@@ -154,14 +154,15 @@ class _Programs:
         for each in group:
             notes += self._values_read(each.number, text.paths)
             before, after = _around(self._run, each.number)
-            found = state_notes(first.step, before, after, self._programs) if after else ()
-            notes += _news(found, f"{text.event} {_lines_of(before, first.step)}")
-        is_empty = first.step.kind is StepKind.REPLY and not (
-            notes or text.details or number in self._look.apart
-        )
-        if is_empty and self._may_fold(number) and not first.step.picks and self._is_told(first):
-            return
-        caption = self._caption(first.number, number, text.event, [*dict.fromkeys(notes)])
+            notes += state_notes(first.step, before, after, self._programs) if after else ()
+        notes += self._servers.notes(after or before, text.event, first.step.program)
+        event = text.event
+        if first.step.kind is StepKind.REPLY and self._is_told(first):
+            has_news = notes or text.details or first.step.picks or number in self._look.apart
+            if not has_news and self._may_fold(number):
+                return
+            event = "reply"
+        caption = self._caption(first.number, number, event, [*dict.fromkeys(notes)])
         yield replace(caption, suffix=picks_text(first.step), details=text.details)
 
     def _is_told(self, reply: Observed) -> bool:
@@ -214,17 +215,6 @@ class _Programs:
         states = states_of(before, columns), states_of(after or latest, columns)
         texts = time + event, "", tuple(notes)
         return Caption(last, drawn, *texts, *states, False, is_whole=True, folded=last - first)
-
-
-def _lines_of(world: World, step: ProgramStep) -> str:
-    """Return the data of the server that `step` sends a request to."""
-    return " ".join(world[step.program].tasks) if step.commands else ""
-
-
-def _news(notes: Iterable[str], known: str) -> list[str]:
-    """Return the `notes` that have a word that is not in `known`: `SET a 1` implies `a = 1`."""
-    words = set(_WORD.findall(known))
-    return [each for each in notes if not words.issuperset(_WORD.findall(each))]
 
 
 def _event(choice: Choice) -> str:

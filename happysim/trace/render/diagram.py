@@ -226,8 +226,9 @@ class _Picture:
         if notes and self._fits(event, notes, self.note) and self.room >= _TEXT_MIN:
             lines[0] += [(" " * (self.note - event), ""), (", ".join(caption.notes), "note")]
         elif notes:
-            place = self.note if self.note + notes <= self.room else 2
-            texts = self._note_lines(caption.notes, self.width - len(margin) - place)
+            is_aligned = self.note + notes <= self.room and not caption.is_whole
+            place = self.note if is_aligned else 2
+            texts = self._note_lines(caption, self.width - len(margin) - place)
             lines += [[(" " * place, ""), (each, "note")] for each in texts]
         first = [*row, *lines.pop(0)] if self.room >= _TEXT_MIN else [row[0], (drawn, style)]
         rows = [first, *([(margin, ""), *each] for each in lines)]
@@ -251,14 +252,14 @@ class _Picture:
             lines += [[(each, style)] for each in texts]
         return lines
 
-    def _note_lines(self, notes: Sequence[str], room: int) -> list[str]:
-        """Return `notes` as lines. One is only broken if it does not fit into a line of its own."""
+    def _note_lines(self, caption: Caption, room: int) -> list[str]:
+        """Return the notes as lines. One is only broken if it does not fit into a line alone."""
         lines: list[str] = []
-        is_open = False
+        notes, is_open = caption.notes, False
         for at, note in enumerate(notes):
             if is_open and cells(f"{lines[-1]}, {note}") <= room:
                 lines[-1] += f", {note}"
-            elif len(lines) >= _NOTE_ROWS_MAX:
+            elif len(lines) >= _NOTE_ROWS_MAX and not caption.is_whole:
                 return [*lines, f"(+{len(notes) - at} more)"]
             else:
                 lines += self._wrapped(note, room)

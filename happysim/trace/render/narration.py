@@ -121,7 +121,8 @@ class Narrator:
             return "connection set-up"
         if step.kind is StepKind.REQUEST:
             commands = "; ".join(self._command(each, number) for each in step.commands)
-            return commands + (step.reply and f" => {step.reply}")
+            is_echo = step.commands[-1].partition(" ")[0] == step.reply  # as "COMMIT" is
+            return f"{commands} => {step.reply}" if step.reply and not is_echo else commands
         if step.kind is StepKind.START:
             return "start"
         if step.kind is StepKind.CONTINUE:

@@ -30,6 +30,10 @@ class Selection:
                 self._writers[each.actor.program, each.actor.restarts, path].add(each.actor)
         causes = (each.activity.cause for each in steps if each.step.kind is StepKind.CANCEL)
         self._cancelled = {each.actor for each in causes if each}
+        crashed = {each.step.program for each in steps if each.step.kind is StepKind.CRASH}
+        self._interrupted = self._cancelled | {
+            e.actor for e in slices if e.actor.program in crashed
+        }
         # The shared state of these programs is in a server.
         self._clients = {each.actor.program for each in slices if _requests(each)}
 
@@ -44,9 +48,11 @@ class Selection:
         for part in parts:
             moved |= {part.actor} if self._moves(part) else set()
             is_news = part.actor in moved and (last_of[part.actor] is part or _is_thread(part))
+            # At the end of a run many requests are in flight, and that means nothing.
+            lost = unserved if part.actor in self._interrupted else []
             is_told = _awaits_answer(part)
             shown = part._replace(
-                effects=tuple(each for each in part.effects if _is_shown(each, part, unserved)),
+                effects=tuple(each for each in part.effects if _is_shown(each, part, lost)),
                 edits=(*part.edits, *self._library_edits(part, has_room)),
                 site=Site() if is_told else part.site,
             )

@@ -204,6 +204,7 @@ def test_not_reached():
 """
 
 
+@pytest.mark.slow
 def test_pytest_stops_in_the_code_that_failed_and_q_ends_the_session(shop: Project) -> None:
     trace = shop.trace("shop.py")
     shop.write("test_failing.py", FAILING)

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from happysim import Host, Node, World, message, on, program
-from happysim.front.web.html_page import page
+from happysim import Host, Node, World, action, message, on, program
+from happysim.front.web.html_page import page, page_data
 from happysim.search.schedule import Run, follow
 from tests.support.project import Project
 
@@ -97,3 +97,21 @@ def test_a_page_that_cannot_be_written_is_told(lock: Project) -> None:
     said = lock.run("show", str(lock.trace()), "--html", "nowhere/run.html")
     assert said.code == 2
     assert "nowhere/run.html cannot be written: No such file or directory" in said.err
+
+
+class Cluster(Node):
+    primary: list[bool] = [False] * 9
+
+    @action
+    def elect(self, host: Host) -> None:
+        self.primary[2] = True
+
+
+def elected() -> Run:
+    return follow(World.of(Cluster("c")), ["act c elect"])
+
+
+def test_a_page_names_the_element_that_has_changed() -> None:
+    (step,) = page_data(elected(), "", "broken")["steps"]
+    assert step["notes"] == "primary[2]: False → True"
+    assert step["edits"] == [("c", "primary", step["notes"])]

@@ -20,9 +20,10 @@ from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import follow
 from happysim.trace.file.storage import read
 from tests.front.web.test_explorer import gets_to_three
-from tests.front.web.test_html_page import HOSTILE
+from tests.front.web.test_html_page import HOSTILE, elected
 from tests.support.project import LOCK, Project
 
+pytestmark = pytest.mark.slow
 ROOT = Path(__file__).resolve().parents[3]
 # Nothing is fetched, and nobody is told that a browser has started.
 QUIET = ["--disable-background-networking", "--disable-component-update", "--disable-sync"]
@@ -112,6 +113,12 @@ def test_no_row_is_cut_off_and_values_stay_text(tmp_path: Path, page: Any) -> No
     assert page.title() == "wordy"
 
 
+def test_a_changed_element_is_named_in_the_state(tmp_path: Path, page: Any) -> None:
+    save_page(elected(), tmp_path / "run.html", title="elected")
+    page.goto((tmp_path / "run.html").as_uri())
+    assert page.inner_text(".edit") == "primary[2]: False → True"
+
+
 def test_the_cycle_of_a_lasso_is_marked(tmp_path: Path, page: Any) -> None:
     save_page(run_of(check(gets_to_three)), tmp_path / "run.html", title="")
     page.goto((tmp_path / "run.html").as_uri())
@@ -186,7 +193,6 @@ def test_the_explorer_goes_to_a_violation_and_back_and_keeps_the_path(
     assert read(trace).schedule[6:] == ("fire lock lease",)
 
 
-@pytest.mark.slow
 def test_the_url_holds_the_path(address: str, page: Any) -> None:
     first, second = "deliver c2 -> lock Acquire()", "fire lock lease"
     open_explorer(page, address)
@@ -208,7 +214,6 @@ def test_the_url_holds_the_path(address: str, page: Any) -> None:
     assert page.locator(".row").count() == 3
 
 
-@pytest.mark.slow
 def test_a_bad_url_is_explained(address: str, page: Any) -> None:
     for rest, message in (
         ("&step=<b>fly</b>", "<b>fly</b>"),

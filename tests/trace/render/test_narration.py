@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import importlib
+import json
 import re
 import sqlite3
 import sys
@@ -12,9 +13,20 @@ from types import SimpleNamespace
 
 import pytest
 
-from happysim import Faults, World, always, check, program, quiescent, redis_server, show
+from happysim import (
+    Faults,
+    World,
+    always,
+    check,
+    postgres_server,
+    program,
+    quiescent,
+    redis_server,
+    show,
+)
 from happysim.programs.observing.observer import Observer
 from happysim.trace.render.folding import repetitions
+from tests.support.postgres import URL, needs_postgres
 from tests.support.redis import connect, needs_redis
 
 LIBRARY = """
@@ -181,6 +193,38 @@ def test_opening_a_connection_is_one_row():
     text = steps_in(verdict_of(program("server", server, daemon=True), program("client", client)))
     assert re.search(r"2-3 .* connects to port 7\n", text)
     assert "accepts" not in text
+
+
+@needs_redis
+def test_a_server_s_data_is_compared_by_structure():
+    def main():
+        store = connect()
+        for status in ("queued", "aborted"):
+            store.set("job", json.dumps({"padding": "x" * 80, "status": status}))
+        store.delete("job")
+        raise ValueError
+
+    text = steps_in(verdict_of(redis_server("cache"), program("app", main)))
+    assert "job['status']: 'queued' → 'aborted'" in text
+    assert "'aborted'} → unset" in text
+
+
+@pytest.mark.slow
+@needs_postgres
+def test_long_sql_is_shown_whole_with_the_column_that_it_changes():
+    psycopg = pytest.importorskip("psycopg")
+    update = f"update jobs set state = 'running' where {'true and ' * 40}id = 7"
+
+    def main():
+        with psycopg.connect(URL, autocommit=True) as connection:
+            connection.execute("create table jobs (id int primary key, state text)")
+            connection.execute("insert into jobs values (7, 'pending')")
+            connection.execute(update)
+        raise ValueError
+
+    text = steps_in(verdict_of(postgres_server("db"), program("app", main)), width=1000)
+    assert update in text
+    assert "jobs[7]['state']: 'pending' → 'running'" in text
 
 
 def test_the_middle_of_a_long_cycle_is_left_out():

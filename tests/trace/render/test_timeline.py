@@ -61,6 +61,7 @@ def test_what_hits_several_links_at_once_is_told_once() -> None:
     assert (time, told.count("clog"), told.count("n1 -> "), told.count("-> n1")) == (1.5, 1, 2, 2)
 
 
+@pytest.mark.slow
 def test_no_text_of_a_picture_lies_on_another(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -1,0 +1,62 @@
+"""What a step changed in the data of a real server: its keys or its committed rows."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Hashable
+
+from happysim.content.describe import describe
+from happysim.content.edits import UNSET, Edit, How, edits
+from happysim.content.painted_text import clip
+from happysim.trace.render.program_steps import local_of, programs_in
+from happysim.worlds.world import World
+
+_EDITS_MAX, _NAME_MAX = 8, 44
+_WORD = re.compile(r"\w+")
+
+
+class ServerEdits:
+    """Compares each state of a server with the last one whose data could be read."""
+
+    def __init__(self, first: World, becomes: str, dots: str) -> None:
+        self._signs = becomes, dots
+        self.names = [
+            each for each in programs_in(first) if hasattr(type(first[each]), "happysim_data")
+        ]
+        self._known: dict[str, tuple[str, dict[str, Hashable]]] = {}
+
+    def notes(self, after: World, event: str, column: str) -> list[str]:
+        """Return the changes up to `after`, but for new values that the text of `event` has."""
+        found: list[str] = []
+        said = {*_WORD.findall(event)}
+        for name in self.names:
+            news = [each for each in self._edits(after, name) if not _is_implied(each, said)]
+            news.sort(key=lambda each: UNSET in (each.before, each.after))
+            prefix = "" if name == column else f"{name}: "
+            found += [prefix + each.text(*self._signs) for each in news[:_EDITS_MAX]]
+            if len(news) > _EDITS_MAX:
+                found.append(f"(+{len(news) - _EDITS_MAX} more changes)")
+        return found
+
+    def _edits(self, world: World, name: str) -> list[Edit]:
+        state, known = local_of(world, name).name, self._known.get(name)
+        data = None if known and known[0] == state else world[name].happysim_data()
+        if data is None:
+            return []
+        self._known[name], old = (state, data), known[1] if known else {}
+        found = []
+        for key in {**old, **data}:
+            path = clip(key, _NAME_MAX, self._signs[1])
+            if key in old and key in data:
+                found += edits(path, old[key], data[key])
+            elif key in old:
+                found.append(Edit(path, describe(old[key]), UNSET))
+            elif data[key] not in ((dict,), (list,)):  # A table may be empty.
+                found.append(Edit(path, UNSET, describe(data[key]), How.ASSIGNED))
+        return found
+
+
+def _is_implied(edit: Edit, said: set[str]) -> bool:
+    """Return whether `edit` only stores words of its command, as `SET a 1` does."""
+    is_new = edit.how in (How.ASSIGNED, How.ADDED) or edit.before == UNSET
+    return is_new and said.issuperset(_WORD.findall(edit.after))
