@@ -9,6 +9,7 @@ import re
 import sqlite3
 import sys
 import threading
+import time
 from types import SimpleNamespace
 
 import pytest
@@ -202,6 +203,7 @@ def test_a_server_s_data_is_compared_by_structure():
         for status in ("queued", "aborted"):
             store.set("job", json.dumps({"padding": "x" * 80, "status": status}))
         store.delete("job")
+        time.sleep(1)
         raise ValueError
 
     text = steps_in(verdict_of(redis_server("cache"), program("app", main)))
@@ -220,6 +222,7 @@ def test_long_sql_is_shown_whole_with_the_column_that_it_changes():
             connection.execute("create table jobs (id int primary key, state text)")
             connection.execute("insert into jobs values (7, 'pending')")
             connection.execute(update)
+        time.sleep(1)
         raise ValueError
 
     text = steps_in(verdict_of(postgres_server("db"), program("app", main)), width=1000)

@@ -204,7 +204,10 @@ class _Recorded(ServedRun):
         machine: Machine = self.servers[name].server
         if self.records and (given.request or given.event):
             replies = machine.replies_text(given, move.effect)
-            text = f"{machine.input_text(given)}{replies and f' => {replies}'}"
+            commands = machine.kind.commands(given.request) if given.request else ()
+            text = ("; ".join(commands) or machine.input_text(given)) + (
+                replies and f" => {replies}"
+            )
             self.steps.append(Step(f"{text}{line and f' ({line})'}"))
         is_served = self.draw.crashes and self.draw.interrupted == self.requests - 1
         has_changed = given.request and move.after is not move.before
