@@ -86,8 +86,10 @@ class _Observation:
         """Observe `move`. It is entered inside the program, after any replay that leads to it."""
         observer = self._current = self._observers[name]
         self._slices.clear()
-        observer.read_values(reads_values)
-        causes.append(observer.cause(*move.happened[:2]))
+        with observer.guarded():
+            observer.read_values(reads_values)
+            causes.append(observer.cause(*move.happened[:2]))
         yield
-        observer.flush()
+        with observer.guarded():
+            observer.flush()
         self._current = None

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import traceback
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dis import opmap
 from types import FrameType, ModuleType
 from typing import Any
@@ -73,6 +74,14 @@ class Observer:
         running.surroundings.output.collect = self._write
 
     # -- called between moves --------------------------------------------------------------------
+
+    @contextmanager
+    def guarded(self) -> Iterator[None]:
+        """Record an exception as the `failure`, because the counterexample must still be drawn."""
+        try:
+            yield
+        except Exception as error:
+            self.failure = self.failure or error
 
     def read_values(self, is_wanted: bool) -> None:
         """Start or stop to record the changes of variables."""

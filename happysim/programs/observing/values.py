@@ -16,7 +16,14 @@ from collections.abc import Hashable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from decimal import Decimal
 from functools import lru_cache
-from types import FunctionType, MemberDescriptorType, MethodType, ModuleType, SimpleNamespace
+from types import (
+    FunctionType,
+    GetSetDescriptorType,
+    MemberDescriptorType,
+    MethodType,
+    ModuleType,
+    SimpleNamespace,
+)
 from typing import Any, NamedTuple
 
 from happysim.content.describe import in_python
@@ -33,6 +40,7 @@ _HOPS_MAX, _NESTING_MAX, _ELEMENTS_MAX, _OBJECTS_MAX = 3, 4, 200, 200
 _FIELDS_MAX = 4
 _TEXT_MAX = 60
 _PRINTED = (dt.datetime, dt.date, dt.timedelta, Decimal)
+_STORED = (GetSetDescriptorType, MemberDescriptorType)
 _CONTAINERS = (dict, list, tuple, deque, set, frozenset)
 # The attributes that hold the state of Python's locks, events, semaphores and queues.
 _OF_PRIMITIVES = {
@@ -201,7 +209,7 @@ class _Copy:
 def _label(value: Any) -> Label:
     kind = type(value)
     if issubclass(kind, enum.Enum):
-        text = f"{kind.__name__}.{dict_of(value).get('_name_')}"
+        text = f"{kind.__name__}.{_dict(value).get('_name_')}"
         return Label(text, state=text)
     if kind in _PRINTED:
         text = str(value.replace(tzinfo=None) if kind is dt.datetime else value)
@@ -222,7 +230,7 @@ def _label(value: Any) -> Label:
 
 def _is_namespace(value: Any) -> bool:
     """Return whether `value` only holds the attributes that others set, as `app.state` does."""
-    held = dict_of(value)
+    held = _dict(value)
     return type(value) is SimpleNamespace or (
         [*held] == ["_state"] and type(held["_state"]) is dict
     )
@@ -230,13 +238,20 @@ def _is_namespace(value: Any) -> bool:
 
 def _attributes(value: Any) -> dict[str, Any]:
     kind = type(value)
-    held = vars(value) if kind is threading.local else dict_of(value)
+    held = vars(value) if kind is threading.local else _dict(value)
     if (names := _OF_PRIMITIVES.get(kind.__module__)) is not None:
         return {name: held[name] for name in names if name in held}
     if kind is not SimpleNamespace and _is_namespace(value):
         held = held["_state"]
     found = {name: each for name, each in held.items() if type(name) is str}
     return {name: each for name, each in (*found.items(), *_slots(value)) if name[:2] != "__"}
+
+
+def _dict(value: Any) -> Mapping[str, Any]:
+    """Return the `__dict__` of `value`, unless its class computes it, as a proxy does."""
+    found = (vars(each).get("__dict__") for each in type(value).__mro__)
+    descriptor = next((each for each in found if each is not None), None)
+    return dict_of(value) if type(descriptor) in _STORED else {}
 
 
 def _slots(value: Any) -> Iterator[tuple[str, Any]]:

@@ -181,10 +181,8 @@ class _Programs:
         if number not in self._observed or number - 1 in self._look.apart:
             return False
         # The mark of an exception belongs into the column of the program that has raised it.
-        if (
-            number == len(self._run.worlds)
-            and self.steps[number].program != self._group[0].step.program
-        ):
+        has_raised = number == len(self._run.worlds)
+        if has_raised and self.steps[number].program != self._group[0].step.program:
             return False
         return self._may_fold(number) and continues(self._group, self._observed[number])
 
@@ -201,9 +199,8 @@ class _Programs:
         """Yield the values that the property reads, unless the edits at `paths` show them."""
         for name, source, text in self._read.get(number, ()):
             if not any(f"{path}.".startswith((f"{source}.", f"{source}[")) for path in paths):
-                yield (
-                    "" if name == self.steps[number].program else f"{name}: "
-                ) + f"{source} = {text}"
+                prefix = "" if name == self.steps[number].program else f"{name}: "
+                yield f"{prefix}{source} = {text}"
 
     def _caption(self, first: int, last: int, event: str, notes: Sequence[str]) -> Caption:
         choice, columns = self._run.schedule[first - 1], self._columns

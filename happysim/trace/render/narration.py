@@ -24,7 +24,7 @@ from happysim.trace.render.folding import Observed, is_setup
 from happysim.trace.render.site_text import Names, function_of
 from happysim.trace.render.slices import Selection, has_place
 
-_CALLS_MAX, _EDITS_MAX, _OUTPUT_LINES_MAX, _SLICES_MAX = 5, 8, 20, 16
+_CALLS_MAX, _EDITS_MAX, _OUTPUT_LINES_MAX, _SLICES_MAX = 5, 8, 20, 24
 # A command of more characters than these is only written out the first time.
 _LONG_COMMAND = 300
 # Where a task is cancelled is often the bug, so more of its stack is shown.
@@ -64,13 +64,8 @@ class Narrator:
         slices = self._selection.of(group)
         paths = tuple(edit.path for part in slices for edit in part.edits)
         # The first slice goes into the row itself if its actor is what the step is about.
-        is_resumed = (
-            cause
-            and step.kind is not StepKind.CANCEL
-            and slices[:1]
-            and slices[0].actor is cause.actor
-        )
-        if slices and (is_resumed or step.kind is StepKind.CONTINUE):
+        resumed = cause.actor if cause and step.kind is not StepKind.CANCEL else None
+        if slices and (slices[0].actor is resumed or step.kind is StepKind.CONTINUE):
             event = self._with_slice(event, first, slices[0])
             below = [*self._below(slices.pop(0))]
             if all(style == "note" for _, style in below):
@@ -91,20 +86,23 @@ class Narrator:
     def _lines(self, slices: Sequence[Slice]) -> Iterator[Span]:
         """Yield a sentence for each slice, with its effects. Equal ones in a row share one."""
         groups = [[*same] for _, same in groupby(slices, lambda each: each[1:])]
-        for first, *others in groups[:_SLICES_MAX]:
+        middle = range(_SLICES_MAX // 3, len(groups) - _SLICES_MAX * 2 // 3)
+        left_out = [
+            at for at in middle if not any(type(e) is Executed for e in groups[at][0].effects)
+        ]
+        for at, (first, *others) in enumerate(groups):
+            if at in middle and at in left_out:
+                if at == left_out[0]:
+                    yield f"({len(left_out)} switches between tasks are left out)", "dim"
+                continue
             name, clauses = self._actor(first.actor), self._clauses(first)
             alike = [self._actor(each.actor) for each in others]
             too = f"; so {'do' if alike[1:] else 'does'} {_listed(alike)}" if alike else ""
             below = [*self._below(first)]
-            if (
-                clauses
-                or not self._names.is_alone(first.actor)
-                or first.actor.program not in self._home
-            ):
+            is_obvious = self._names.is_alone(first.actor) and first.actor.program in self._home
+            if clauses or not is_obvious:
                 yield f"{name} {_listed(clauses or ['runs'])}{too}", ""
             yield from ((f"  {text}", style) for text, style in below)
-        if len(groups) > _SLICES_MAX:
-            yield f"(+{len(groups) - _SLICES_MAX} more switches between tasks)", "dim"
 
     def _interrupted(self, program: str) -> list[Span]:
         """Return where the tasks and threads of `program` were when it crashed."""
@@ -142,10 +140,8 @@ class Narrator:
         return f"{text[: _LONG_COMMAND // 5]}{self._signs[1]} (as in step {earlier})"
 
     def _cancellation(self, cause: Cause) -> str:
-        actor, site = (
-            self._actor(cause.actor),
-            self._names.site(cause.site, cause.actor, _CANCEL_DEPTH),
-        )
+        actor = self._actor(cause.actor)
+        site = self._names.site(cause.site, cause.actor, _CANCEL_DEPTH)
         woken = ", after it was woken and before it could run" * cause.was_woken
         return f"{actor} is cancelled {site}".rstrip() + woken
 
@@ -184,9 +180,8 @@ class Narrator:
         calls = [each for each in calls if each not in here]
         if len(calls) > _CALLS_MAX:
             calls[2 : 3 - _CALLS_MAX] = [self._signs[1]]
-        verb = (
-            "calls" if part.actor.role is Role.TASK or self._names.is_alone(part.actor) else "runs"
-        )
+        is_caller = part.actor.role is Role.TASK or self._names.is_alone(part.actor)
+        verb = "calls" if is_caller else "runs"
         clauses = [f"{verb} {', '.join(calls)}"] if calls else []
         if part.ending is Ending.RETURNS:
             is_thread = part.actor.role is Role.THREAD
@@ -210,10 +205,7 @@ class Narrator:
                 yield f"SQL: {each.statement}", ""
             elif isinstance(each, Sent):
                 commands, site = "; ".join(each.commands), self._sending(each.site, part.actor)
-                yield (
-                    f"never reaches the server: {commands}, sent {site}",
-                    "fault",
-                )
+                yield f"never reaches the server: {commands}, sent {site}", "fault"
             elif isinstance(each, Written):
                 lines = each.text.removesuffix("\n").expandtabs().split("\n")
                 room = max(_OUTPUT_LINES_MAX - written, 0)
@@ -227,8 +219,5 @@ class Narrator:
 
 
 def _listed(clauses: Sequence[str]) -> str:
-    return (
-        " and ".join(clauses)
-        if len(clauses) < 3
-        else f"{', '.join(clauses[:-1])} and {clauses[-1]}"
-    )
+    *first, last = clauses
+    return f"{', '.join(first)} and {last}" if first else last

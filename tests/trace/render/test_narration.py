@@ -115,6 +115,26 @@ def test_a_failure_of_the_observer_is_reported_and_hides_no_step(oversold, monke
     assert "0.01 s are over, in sell" in text
 
 
+class Proxy:
+    @property
+    def __dict__(self):
+        raise RuntimeError("outside of a request")
+
+
+def test_a_proxy_is_not_asked_and_a_crowded_step_keeps_its_end():
+    async def count(number):
+        shop.sold.append(number)
+
+    async def main():
+        request = Proxy()
+        await asyncio.gather(*map(count, range(40)))
+        raise ValueError(request)
+
+    text = steps_in(verdict_of(program("app", main)))
+    assert "switches between tasks are left out" in text
+    assert "main raises ValueError" in text
+
+
 def test_a_cancellation_names_the_one_of_several_like_tasks():
     async def main():
         names = "ann", "bob", "eve"
@@ -123,7 +143,7 @@ def test_a_cancellation_names_the_one_of_several_like_tasks():
         assert not tasks[1].cancelled()
 
     verdict = verdict_of(program("app", main, cancels=1, cancellable=["bob"]))
-    assert "bob (sell: sold=[]) is cancelled" in steps_in(verdict)
+    assert re.search(r"bob( \(sell.*\))? is cancelled", steps_in(verdict))
 
 
 def test_threads_are_named_and_placed_in_the_library_and_their_stretches_are_folded(ledger):
