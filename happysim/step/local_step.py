@@ -146,14 +146,17 @@ def raised_by(where: str, error: BaseException, handler: Any = None) -> Raised:
         and frame.f_globals.get("__name__") != _STAND_IN
     )
     file, name = frame.f_code.co_filename, frame.f_code.co_name
-    code = getattr(handler, "__code__", None)
+    code, advice = getattr(handler, "__code__", None), ""
     if frame.f_globals.get("__name__") in _RUNNERS and code is not None:
         # The call itself failed: the handler takes other arguments.
         file, line, name = code.co_filename, code.co_firstlineno, code.co_name
+        is_of_timer = any(kind == "timer" for kind, _ in getattr(handler, "_happysim_handles", ()))
+        if is_of_timer and code.co_argcount == 3:
+            advice = "; without seconds=, the second argument of set_timer is the delay, not data"
     place = getattr(error, "happysim_place", f"{Path(file).name}, line {line}, in {name}")
     is_deadlock = getattr(error, "happysim_is_deadlock", False)
     text = "".join(traceback.format_exception_only(error)).strip()
-    message = getattr(error, "happysim_waits", text)
+    message = getattr(error, "happysim_waits", text + advice)
     return Raised(getattr(error, "happysim_where", where), message, place, is_deadlock)
 
 

@@ -35,6 +35,7 @@ def test_classes_sizes_and_faults_are_those_given() -> None:
         ((), {"faults": 1}, "faults=1"),
         ((), {"patient": False}, "the suite sets this"),
         ((), {"prevote": False}, "no such option"),
+        ((), {"nodes": 3}, "write servers="),
     ],
 )
 def test_a_bad_argument_is_an_error(kinds: Any, arguments: dict[str, Any], said: str) -> None:

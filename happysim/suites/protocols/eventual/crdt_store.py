@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from functools import cache, partial
 from typing import Any
 
+from happysim.errors import ScenarioError
 from happysim.invariants import converges
 from happysim.model.choice import Faults
 from happysim.model.map_operations import Put
@@ -82,6 +83,8 @@ def crdt_store(
     """
     names = server_names("crdt_store", "stores", stores)
     role = Role("crdt_store", CRDTStore, kind, options)
+    if "nodes" in options and "nodes" not in role.given:
+        raise ScenarioError("suites.crdt_store(nodes=...): write stores= for the number of stores")
     check_options("crdt_store", options, ("name", "node_id", "peers", "network"), role)
     cluster = _Cluster(role, names, Environment("crdt_store", stores, faults, effort))
     cases = [*cluster.exhaustive(), *cluster.guided(), cluster.simulated()]

@@ -119,6 +119,8 @@ def _check_options(server: Any, options: Mapping[str, Any]) -> None:
     for name in options:
         if name in _SET_BY_SUITE:
             raise ScenarioError(f"suites.lock({name}=...): the suite sets this; leave it out")
+        if name == "nodes" and name not in known:
+            raise ScenarioError("suites.lock(nodes=...): write servers= or clients=")
         if name not in known:
             raise ScenarioError(
                 f"suites.lock({name}=...): {server.__name__} has no such option; its fields are "
