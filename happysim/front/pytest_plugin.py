@@ -249,7 +249,8 @@ def _loaded(module: str) -> Any:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Register the plugin's marks."""
+    """Register the plugin's marks and its other hooks."""
+    config.pluginmanager.register(_loaded("plugin.unchecked"))
     config.addinivalue_line(
         "markers",
         "happysim(collect): whether to collect a property as a test, even if its module uses it",

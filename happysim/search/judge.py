@@ -229,7 +229,7 @@ class PropertyJudge:
         said = self._ask_deadlocks(index, world)
         prop = self.raised_property
         is_open = prop is not None and prop not in self.findings and not said & DONE
-        if self.tables.joint and prop and is_open and (why := stuck_in(world)):
+        if self.tables.joint and prop is not None and is_open and (why := stuck_in(world)):
             self.findings[prop] = Finding(index, why)
             said |= FOUND | self._done()
         if not world.is_quiescent:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Sequence
 from typing import Any
 
@@ -10,6 +11,7 @@ from happysim.sim.nemesis import At, Randomly, plans_of
 from happysim.sim.policy import check_time
 from happysim.sim.simulation import Simulation
 from happysim.sim.single_run import Knobs, run_once, start_of
+from happysim.spec.call_sites import caller_of, warn_if_dropped
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario, scenario_of
 from happysim.worlds.world import World
@@ -53,4 +55,7 @@ def simulate(
     knobs = Knobs(seed, until, plans_of(faults, until), calm)
     simulation, broken = run_once(world, properties, knobs, trace=trace)
     simulation.broken = broken[0] if broken else None
+    if broken:
+        text = f"{broken[0][0].name} is violated, but the run is dropped; test its `broken`"
+        warn_if_dropped(caller_of(sys._getframe()), text)
     return simulation

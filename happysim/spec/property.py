@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import enum
 import inspect
+import sys
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from importlib import import_module
@@ -22,6 +23,8 @@ from happysim.sandbox.refusal import refusal_of_judges
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.spec.assertion_text import explain
 from happysim.spec.assertions import is_failed_assertion, may_return_none, only_asserts
+from happysim.spec.call_sites import guarded_truth, warn_if_dropped
+from happysim.spec.declarations import Declaration, declare_property, user_frame
 from happysim.spec.fairness import Fairness, Liveness, Strength
 from happysim.spec.scenario import Scenario, ScenarioLike, scenario_of
 from happysim.spec.witness import witnesses_of
@@ -117,6 +120,8 @@ class Property:
     case_of: Property | None = field(default=None, repr=False)
     # Whether it was collected from a `Suite`, and so is named `suite.invariant[scenario]`.
     is_in_suite: bool = field(default=False, repr=False)
+    # Set if a module created it, or the property that it is a copy of, while it was imported.
+    declaration: Declaration | None = field(default=None, repr=False)
 
     def __post_init__(self) -> None:
         self.name = self.name or getattr(self.function, "__name__", "property")
@@ -125,12 +130,18 @@ class Property:
         self._surroundings = refusal_of_judges()
         self._prepared_in: object = None
         self._may_return_none = False
+        self.declaration = declare_property(self, self.declaration)
+
+    def __bool__(self) -> bool:
+        problem = f"{self.name} is a property, not a result; write `check({self.name}).holds`"
+        return guarded_truth(sys._getframe(1), problem)
 
     def prepare(self) -> None:
         """For the engine: call before `function`. Its helpers may be defined after the property."""
         if self._prepared_in is not _THIS_PROCESS:
             redirect_type_calls([self.function, self.liveness.when, self.liveness.view])
             self._prepared_in = _THIS_PROCESS
+            check_property(self)
 
     def __call__(self, *worlds: World) -> Any:
         self.prepare()
@@ -145,7 +156,8 @@ class Property:
             arguments: Keyword arguments for the scenario.
         """
         made = scenario_of(scenario, arguments)
-        return Property(self.sort, made, self.function, name or self.name, liveness=self.liveness)
+        kept: dict[str, Any] = {"liveness": self.liveness, "declaration": self.declaration}
+        return Property(self.sort, made, self.function, name or self.name, **kept)
 
     def assuming(self, *fair: Fairness | Strength) -> Property:
         """Return the same property under other fairness rules: `prop.assuming(patient("retry"))`.
@@ -309,7 +321,7 @@ def noted(error: PropertyError, world: World) -> str:
 
 
 def check_property(prop: object) -> Property:
-    """Return `prop`, or raise `PropertyError` if it is not a property."""
+    """Return `prop` and note that it is used. Raises `PropertyError` if it is not a property."""
     if not isinstance(prop, Property):
         if hasattr(type(prop), "invariants"):
             raise PropertyError(
@@ -320,6 +332,8 @@ def check_property(prop: object) -> Property:
             f"a {type(prop).__name__} is not a property; decorate the function with "
             "@always(scenario), @reachable(scenario) or another property decorator"
         )
+    if prop.declaration is not None:
+        prop.declaration.is_used = True
     return prop
 
 
@@ -332,6 +346,7 @@ def _decorator(
         ours = given - inspect.signature(scenario_of(scenario).function).parameters.keys()
         liveness = Liveness.of(**{name: arguments.pop(name) for name in ours})
     made = scenario_of(scenario, arguments)
+    warn_if_dropped(user_frame(sys._getframe()), "this declares no property; is an `@` missing?")
 
     def stated(function: Callable[..., Any]) -> Property:
         marks = getattr(function, "pytestmark", [])
@@ -501,7 +516,7 @@ def together(
     made = scenario_of(scenario, arguments)
     hold_together.__doc__ = f"Each of {', '.join(each.name for each in props)}."
     hold_together.happysim_parts = props  # type: ignore[attr-defined]
-    for past in (past for each in props for past in pasts_of(each.function)):
+    for past in (past for each in map(check_property, props) for past in pasts_of(each.function)):
         past.reader(hold_together)
     witnesses = tuple(witness for each in props for witness in witnesses_of(each.function))
     hold_together.happysim_witnesses = witnesses  # type: ignore[attr-defined]

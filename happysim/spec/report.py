@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from happysim.model.note import Note, NoteKind, as_notes
 from happysim.spec.assumed import assumption
+from happysim.spec.call_sites import guarded_truth
 from happysim.spec.coverage import Coverage
-from happysim.spec.property import Property
+from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.spec.stopped import stop_in
 from happysim.spec.verdict import Unknown, Verdict
@@ -88,6 +90,17 @@ class Report:
 
     def __getitem__(self, prop: Property) -> Verdict:
         return self.verdicts[prop]
+
+    def __bool__(self) -> bool:
+        """True, but an assertion raises `TypeError` unless each verdict is the expected one."""
+        for prop, verdict in self.verdicts.items():
+            if not (verdict.broken if prop.must_break else verdict.holds):
+                # The search ends without a verdict on exceptions once all properties are decided.
+                if prop.sort is Sort.NO_RAISE and verdict.unknown and len(self.verdicts) > 1:
+                    continue
+                problem = f"{prop.name}: {verdict}; test `report[prop].holds`, not the report"
+                return guarded_truth(sys._getframe(1), problem, warns=True)
+        return True
 
     def stopped_by(self, cause: str) -> Report:
         """For the engine.

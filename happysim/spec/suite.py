@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Any
 
+from happysim.spec.call_sites import guarded_truth
+from happysim.spec.declarations import declare_suite
 from happysim.spec.property import Property, PropertyError, check_property
+from happysim.spec.scenario import Scenario
 
 
 class Suite:
@@ -33,6 +36,7 @@ class Suite:
                     raise PropertyError(f"the suite {name} has two properties named {prop.name}")
         if not self._members:
             raise PropertyError(f"the suite {name} has no properties, so it would check nothing")
+        self.declaration = declare_suite(self)
 
     @property
     def invariants(self) -> tuple[str, ...]:
@@ -40,7 +44,16 @@ class Suite:
         return tuple(dict.fromkeys(map(invariant_of, self._members)))
 
     def __iter__(self) -> Iterator[Property]:
+        self._note_use()
         return iter(self._members.values())
+
+    def _note_use(self) -> None:
+        if self.declaration is not None:
+            self.declaration.is_used = True
+
+    def __bool__(self) -> bool:
+        problem = "a suite is not a result; write `check(suite).holds`"
+        return guarded_truth(sys._getframe(1), problem)
 
     def __len__(self) -> int:
         return len(self._members)
@@ -52,6 +65,7 @@ class Suite:
             ]
             known = ", ".join(alike or self.invariants)
             raise PropertyError(f"the suite {self.name} has no property {name!r}; it has {known}")
+        self._note_use()
         return self._members[name]
 
     def __getattr__(self, invariant: str) -> Suite:
@@ -101,12 +115,9 @@ def members_in(name: str, value: object) -> Iterator[tuple[str, Property, Suite 
                 yield from members_in(f"{name}[{key}]", each)
 
 
-def stated_in(namespace: Mapping[str, Any]) -> Iterator[tuple[str, Property]]:
-    """Yield each property in the `namespace` of a module by name: variables first, then members."""
-    variables = list(namespace.items())
-    yield from ((name, each) for name, each in variables if issubclass(type(each), Property))
-    for name, value in variables:
-        yield from ((full, prop) for full, prop, _ in members_in(name, value))
+def is_of_suite(scenario: Scenario) -> bool:
+    """Return whether `scenario` is that of a `Case` of a suite."""
+    return scenario.function.__module__ == "happysim.suites"
 
 
 def _calling_module() -> str:

@@ -210,7 +210,8 @@ class CheckResults:
         self._report_rest(summary.rows, reports, interrupted)
         if self.errors or self.traced_errors:
             codes.add(BAD_INPUT)
-        if interrupted or (self.options.strict and not reports):
+        is_partial = not reports or any(self.expected[prop].is_strict for prop in skipped)
+        if interrupted or (self.options.strict and is_partial):
             codes.add(ResultStatus.UNDECIDED.value)
         return next((code for code in (1, BAD_INPUT, 3) if code in codes), 0)
 

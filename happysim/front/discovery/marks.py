@@ -19,13 +19,18 @@ from happysim.spec.property import Property
 
 @dataclass(frozen=True)
 class Expectation:
-    """That a property is not to be judged, or else that it is known to fail."""
+    """That a property is not to be judged, or else that it is known to fail.
+
+    If it `is_strict`, a pass of the latter fails, and strict mode does not accept the former.
+    """
 
     is_skipped: bool
     reason: str
     is_strict: bool = False
 
     def __str__(self) -> str:
+        if self.is_skipped and self.is_strict:
+            return f"not checked: {self.reason}"
         what = "skipped" if self.is_skipped else "expected to fail"
         return f"{what} ({self.reason})" if self.reason else what
 
@@ -46,6 +51,8 @@ def marks_of(prop: Property, module: ModuleType, name: str) -> list[Any]:
 
 def expectation_of(prop: Property, module: ModuleType) -> Expectation | None:
     """What its marks expect of a property. Raises `ScenarioError` for a condition that raises."""
+    if prop.declaration is not None and prop.declaration.why_unchecked:
+        return Expectation(True, prop.declaration.why_unchecked, is_strict=True)
     for mark in marks_of(prop, module, "skipif"):
         if _applies(mark, prop, module):
             return Expectation(True, mark.kwargs.get("reason", ""))
@@ -60,7 +67,8 @@ def expectation_of(prop: Property, module: ModuleType) -> Expectation | None:
             is_meant = isinstance(raises, type | tuple) and issubclass(AssertionError, raises)
             if not (is_skipped or is_meant):
                 return None
-            return Expectation(is_skipped, given.get("reason", ""), bool(given.get("strict")))
+            is_strict = bool(given.get("strict")) and not is_skipped
+            return Expectation(is_skipped, given.get("reason", ""), is_strict)
     return None
 
 

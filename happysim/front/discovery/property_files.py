@@ -20,6 +20,7 @@ from happysim.front.reporting.errors_as_text import short_path
 from happysim.sandbox.intercept import watch
 from happysim.spec.property import Property, always
 from happysim.spec.scenario import Scenario
+from happysim.spec.stated import Unnamed, unnamed_in
 from happysim.spec.suite import Suite, invariant_of, members_in
 
 
@@ -109,12 +110,17 @@ def _import_alone(path: Path) -> ModuleType:
     return module
 
 
-def properties_in(module: ModuleType) -> Iterator[Property]:
+def properties_in(
+    module: ModuleType, is_left_out: Callable[[type], bool] = lambda kind: False
+) -> Iterator[Property]:
     """The properties that a module defines, in order, each named as it is there.
+
+    Those that have no variable come last, except for the attributes of a class that `is_left_out`.
 
     Raises `CollectError` for a function whose decorator was given no scenario.
     """
     seen: set[int] = set()
+    unnamed = unnamed_in(module)
     for name, value in vars(module).items():
         check_has_scenario(name, value, module)
         if not isinstance(value, Property) or id(value) in seen or name.startswith("_"):
@@ -129,6 +135,14 @@ def properties_in(module: ModuleType) -> Iterator[Property]:
             if id(case.case_of) not in seen:
                 seen.add(id(case.case_of))
                 yield case
+    for each in unnamed:
+        if each.holder is None or not is_left_out(each.holder):
+            yield named(each)
+
+
+def named(found: Unnamed) -> Property:
+    """Return a copy of the property under its id."""
+    return replace(found.prop, name=found.name, case_of=found.prop, is_in_suite=found.is_in_suite)
 
 
 def members_of(name: str, value: object, module: ModuleType) -> Iterator[Property]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 FOLDER = "properties"
@@ -16,6 +17,13 @@ _STATES = re.compile(
     rb"|\bhappysim\.(invariants|suites)\b|\b(invariants|suites)\.\w+\s*\("
 )
 _DECORATED = re.compile(rb"^@(always|step_always|reachable|quiescent|eventually)\(", re.MULTILINE)
+# The public name under a property decorator, and a name that is not being defined.
+_DECLARED = re.compile(
+    rb"^@(?:happysim\.)?(?:always|step_always|reachable|quiescent|eventually\w*|leads_to|recovers"
+    rb"|monitor)\(.*?^(?:def|class) (?:_|([A-Za-z]\w*))",
+    re.MULTILINE | re.DOTALL,
+)
+_USED = re.compile(rb"(?<!def )(?<!class )\b\w+")
 
 # So much is read of a file to know it for a trace.
 _HEAD_BYTES = 4096
@@ -78,3 +86,21 @@ def files_of(path: Path) -> list[Path]:
     found = python_files(path)
     placed = [each for each in found if FOLDER in each.resolve().parts[:-1]]
     return placed or [each for each in found if mentions_us(each)]
+
+
+def unused_declarations(
+    files: Iterable[Path], project: Sequence[Path]
+) -> Iterator[tuple[Path, list[str]]]:
+    """Yield each of `files` that declares properties which no file of the `project` mentions again.
+
+    Only functions and classes under a property decorator count. Their names come with the file.
+    """
+    used: set[bytes] = set()
+    for path in sorted(filter(has_name_for_properties, files)):
+        text = _text(path)
+        if b"happysim" in text and b"collect=False" not in text:
+            declared = dict.fromkeys(filter(None, _DECLARED.findall(text)))
+            if declared and not used:
+                used = {word for each in project for word in _USED.findall(_text(each))}
+            if names := [name.decode() for name in declared if name not in used]:
+                yield path, names

@@ -11,10 +11,22 @@ import pytest
 
 from happysim.errors import HappysimError
 from happysim.front.discovery.module_names import ModuleNames, attributes_read_by, names_of
-from happysim.front.discovery.property_files import check_has_scenario, is_imported, members_of
-from happysim.front.plugin.property_items import PropertyFile, PropertyItem, items_of, wish_of
+from happysim.front.discovery.property_files import (
+    check_has_scenario,
+    is_imported,
+    members_of,
+    named,
+)
+from happysim.front.plugin.property_items import (
+    PropertyFile,
+    PropertyItem,
+    is_test_class,
+    items_of,
+    wish_of,
+)
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.spec.property import Property
+from happysim.spec.stated import unnamed_in
 
 
 @dataclass
@@ -40,7 +52,7 @@ def items_in(
     if isinstance(parent, PropertyFile):
         return None
     module = parent.module
-    value = value.__func__ if isinstance(value, staticmethod) else value
+    value = _unwrapped(value)
     try:
         check_has_scenario(name, value, module)
     except HappysimError as error:
@@ -51,10 +63,11 @@ def items_in(
     elif issubclass(value, TestCase):
         _check_test_case(value, parent, _names_in(module, seen))
         return None
-    elif parent.istestclass(value, name) or type.__subclasses__(value):
+    elif parent.istestclass(value, name) or is_test_class(value, parent):
         return None  # pytest looks into it, or into the test classes derived from it.
     else:
-        found = [*members_of(name, dict(vars(value)), module)]
+        public = {key: _unwrapped(each) for key, each in vars(value).items() if key[0] != "_"}
+        found = [*members_of(name, public, module)]
     if not found:
         return None
     names = _names_in(module, seen)
@@ -73,6 +86,29 @@ def items_in(
             prop.name = title
             items += items_of(prop, parent)
     return items
+
+
+def unnamed_items(parent: pytest.Module) -> list[PropertyItem]:
+    """Return the items for the properties of a test module that `items_in` is never shown."""
+    seen, items = parent.config.stash.setdefault(_SEEN, _Seen()), list[PropertyItem]()
+    for each in unnamed_in(parent.obj):
+        if each.holder is not None and each.holder is vars(parent.obj).get(each.variable):
+            continue
+        if each.holder is not None and is_test_class(each.holder, parent):
+            continue
+        prop = named(each)
+        wish = wish_of(prop, parent)
+        names = _names_in(parent.obj, seen)
+        is_used = each.is_held and names.uses(each.variable)
+        if wish is None and is_used and not parent.funcnamefilter(each.variable):
+            seen.left.setdefault(prop, f"{parent.nodeid}::{each.name}")
+        elif wish is not False:
+            items += items_of(prop, parent)
+    return items
+
+
+def _unwrapped(value: object) -> object:
+    return value.__func__ if isinstance(value, staticmethod) else value
 
 
 def _is_used(name: str, names: ModuleNames, kind: type | None) -> bool:

@@ -9,6 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 from types import ModuleType
 from typing import Any
+from unittest import TestCase
 
 import pytest
 
@@ -56,7 +57,7 @@ class PropertyFile(pytest.Module):
     def collect(self) -> Iterable[pytest.Item | pytest.Collector]:
         """An item for each property of the file, and for each of its tests."""
         try:
-            properties = list(properties_in(self.obj))
+            properties = list(properties_in(self.obj, self._collects))
         except HappysimError as error:
             raise self.CollectError(error_as_text(error)) from error
         # Also finds the fixtures of the module.
@@ -67,6 +68,10 @@ class PropertyFile(pytest.Module):
         if self.has_tests:
             yield from tests
 
+    def _collects(self, kind: type) -> bool:
+        """Return whether pytest looks into the class `kind`, and so finds its properties."""
+        return self.has_tests and is_test_class(kind, self)
+
     def istestfunction(self, obj: object, name: str) -> bool:
         """See `pytest.Module`."""
         if isinstance(obj, Property):
@@ -76,6 +81,13 @@ class PropertyFile(pytest.Module):
     def istestclass(self, obj: object, name: str) -> bool:
         """See `pytest.Module`."""
         return self.has_tests and super().istestclass(obj, name)
+
+
+def is_test_class(kind: type, parent: pytest.Module | pytest.Class) -> bool:
+    """Return whether pytest collects the class `kind`, or one that is derived from it."""
+    if issubclass(kind, TestCase) or parent.istestclass(kind, kind.__name__):
+        return True
+    return any(is_test_class(each, parent) for each in type.__subclasses__(kind))
 
 
 def items_of(prop: Property, parent: pytest.Module | pytest.Class) -> Iterator[PropertyItem]:

@@ -12,6 +12,7 @@ from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run
 from happysim.spec.property import NO_RAISE, Property, Sort
 from happysim.spec.scenario import Scenario
+from happysim.spec.stated import unnamed_in
 from happysim.spec.suite import Suite, invariant_of, members_in
 from happysim.spec.verdict import Broken, Course, Holds
 from happysim.trace.changes import changes, times_of_sending
@@ -154,6 +155,8 @@ def _stated_in(modules: list[str]) -> Iterator[tuple[str, str, Property]]:
                     for name, member, _ in members_in(variable, value):
                         if NAME.fullmatch(f"m:{name}"):
                             yield module_name, name, member
+            for each in unnamed_in(sys.modules.get(module_name)):
+                yield module_name, each.name, each.prop
 
 
 def no_raise_beside(member: str) -> str:

@@ -16,7 +16,8 @@ from happysim.errors import HappysimError
 from happysim.search.schedule import first_world
 from happysim.spec.property import NO_RAISE, Property, no_handler_raises
 from happysim.spec.scenario import Scenario
-from happysim.spec.suite import invariant_of, stated_in
+from happysim.spec.stated import stated_in
+from happysim.spec.suite import invariant_of
 from happysim.trace.file.class_names import class_of
 from happysim.trace.file.commands import check_commands
 from happysim.trace.file.format import ClassName, Trace, TraceError
@@ -97,7 +98,7 @@ def _check_not_reused(written: Trace, prop: Property, root: Path) -> None:
         module = import_below(root, module_name, written.where("property"), name)
     except TraceError:
         return
-    other = dict(stated_in(vars(module))).get(name)
+    other = dict(stated_in(module)).get(name)
     if other is not None and other is not prop and other is not prop.case_of:
         raise TraceError(
             f"{written.where('property')}: {FILE} renames {written.prop}, but a property of that "
@@ -106,7 +107,7 @@ def _check_not_reused(written: Trace, prop: Property, root: Path) -> None:
 
 
 def _find(module: ModuleType, name: str, trace: Trace) -> Property:
-    stated = dict(stated_in(vars(module)))
+    stated = dict(stated_in(module))
     for key, each in stated.items():
         if key not in vars(module):
             if name == key:

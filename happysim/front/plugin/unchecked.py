@@ -1,0 +1,97 @@
+"""Hooks that collect the properties which have no variable, and report those left unchecked.
+
+Every run of pytest loads this module, so it imports only what takes no time.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Generator
+from importlib import import_module
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from happysim.front.discovery.source_files import unused_declarations
+
+_FILES = pytest.StashKey[dict[Path, bool]]()
+_LINES = pytest.StashKey[list[str]]()
+_NAMES_MAX = 3
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collect_file(
+    file_path: Path, parent: pytest.Collector
+) -> Generator[None, list[Any], list[Any]]:
+    """Note each Python file that pytest comes across, and whether it is collected."""
+    collectors = yield
+    if file_path.suffix == ".py":
+        is_module = any(isinstance(each, pytest.Module) for each in collectors)
+        parent.config.stash.setdefault(_FILES, {})[file_path] = is_module
+    return collectors
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(
+    collector: pytest.Collector,
+) -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
+    """Add the properties of a test module that none of its variables shows."""
+    report = yield
+    declarations = sys.modules.get("happysim.spec.declarations")
+    if not (declarations and report.passed and type(collector) is pytest.Module):
+        return report
+    if declarations.records_of(collector.obj):
+        among_tests = import_module("happysim.front.plugin.among_tests")
+        try:
+            report.result += among_tests.unnamed_items(collector)
+        except collector.CollectError as error:
+            return pytest.CollectReport(collector.nodeid, "failed", str(error), [])
+    return report
+
+
+def pytest_collection_finish(session: pytest.Session) -> None:
+    """Skip the properties that cannot be checked, and look for files that were not collected."""
+    config, lines = session.config, []
+    for item in session.items:
+        if why := _why_unchecked(item):
+            item.add_marker(pytest.mark.skip(reason=why))
+            lines.append(f"{item.nodeid} was not checked: {why}")
+    files = config.stash.get(_FILES, {})
+    # pytest also comes across the neighbors of a file that it is given.
+    folders = [Path(config.invocation_params.dir, each).resolve() for each in config.args]
+    others = [path for path, is_collected in files.items() if not is_collected]
+    for path, names in unused_declarations(others, [*files]):
+        if any(folder in path.resolve().parents for folder in folders):
+            shown = path.relative_to(config.rootpath) if config.rootpath in path.parents else path
+            some = ", ".join(names[:_NAMES_MAX]) + ", ..." * (len(names) > _NAMES_MAX)
+            lines.append(
+                f"pytest did not collect {shown} ({some}); move it to a folder `properties`, "
+                "or name it on the command line"
+            )
+    config.stash[_LINES] = getattr(config, "workeroutput", {})["happysim_unchecked"] = lines
+
+
+def _why_unchecked(item: pytest.Item) -> str:
+    declaration = getattr(getattr(item, "prop", None), "declaration", None)
+    return str(getattr(declaration, "why_unchecked", ""))
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """In strict mode, fail a property that cannot be checked."""
+    if (why := _why_unchecked(item)) and item.config.getoption("happysim_strict"):
+        pytest.fail(f"{item.name} was not checked: {why}", pytrace=False)
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_testnodedown(node: Any) -> None:
+    """Take the lines from a worker of xdist."""
+    if lines := getattr(node, "workeroutput", {}).get("happysim_unchecked"):
+        node.config.stash[_LINES] = lines
+
+
+def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
+    """Print what was left unchecked."""
+    for line in () if config.getoption("collectonly") else config.stash.get(_LINES, []):
+        terminalreporter.line(f"happysim: warning: {line}")

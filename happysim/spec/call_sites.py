@@ -1,0 +1,90 @@
+"""Guards against results that pass by accident: one that is dropped, or asserted as a whole."""
+
+from __future__ import annotations
+
+import dis
+import sys
+import warnings
+from functools import lru_cache
+from types import CodeType, FrameType
+
+from happysim.sandbox.ownership import Owner, owner_of_file
+
+_MAY_DROP = frozenset(dis.opmap[name] for name in ("POP_TOP", "STORE_FAST", "LOAD_ATTR"))
+
+
+def caller_of(frame: FrameType) -> FrameType | None:
+    """Return the frame that called the function of `frame`, past context managers as decorators."""
+    caller = frame.f_back
+    while caller is not None and caller.f_globals.get("__name__") == "contextlib":
+        caller = caller.f_back
+    return caller
+
+
+def warn_if_dropped(frame: FrameType | None, text: str) -> None:
+    """Warn if the user's code in `frame` does nothing with the result of the call that it is in."""
+    if frame is None or _is_ours(frame):
+        return
+    # An instruction is two bytes, and the caches behind it are zeros.
+    following = next(filter(None, frame.f_code.co_code[frame.f_lasti + 2 :: 2]), 0)
+    if following in _MAY_DROP and _drops(frame.f_code, frame.f_lasti):
+        _warn(frame, text)
+
+
+def guarded_truth(frame: FrameType, problem: str, warns: bool = False) -> bool:
+    """Return True as the truth value of an object that says nothing by it.
+
+    `if value:` and `value or default` may only tell it from None, so they go on working.
+
+    Args:
+        frame: The frame that asks for the truth value.
+        problem: What is wrong with relying on the answer.
+        warns: Whether to warn if the user's code branches on it.
+
+    Raises:
+        TypeError: In an assertion, and in a call of `bool`.
+    """
+    if _is_ours(frame):
+        return True
+    if frame.f_code.co_name.startswith("assert") or _wants_answer(frame.f_code, frame.f_lineno):
+        raise TypeError(problem)
+    if warns and owner_of_file(frame.f_code.co_filename) in (Owner.USER, Owner.GENERATED):
+        _warn(frame, problem)
+    return True
+
+
+def _is_ours(frame: FrameType) -> bool:
+    return owner_of_file(frame.f_code.co_filename) in (Owner.ENGINE, Owner.PROTOCOL)
+
+
+def _warn(frame: FrameType, text: str) -> None:
+    level, inner = 1, sys._getframe()
+    while inner is not frame and inner.f_back is not None:
+        level, inner = level + 1, inner.f_back
+    warnings.warn(text, stacklevel=level)
+
+
+@lru_cache(maxsize=256)
+def _drops(code: CodeType, offset: int) -> bool:
+    steps = [*dis.get_instructions(code)]
+    use = next(each for each in steps if each.offset > offset and each.opname != "LOAD_ATTR")
+    if use.opname != "STORE_FAST":
+        return use.opname == "POP_TOP"
+    loads = (each.argval for each in steps if "LOAD_FAST" in each.opname)
+    is_read = any(use.argval in (each if isinstance(each, tuple) else [each]) for each in loads)
+    return not (is_read or use.argval.startswith("_") or "locals" in code.co_names)
+
+
+@lru_cache(maxsize=256)
+def _wants_answer(code: CodeType, line: int) -> bool:
+    """Return whether `line` is in an assertion, also as pytest rewrites it, or calls `bool`."""
+    for step in dis.get_instructions(code):
+        first, last, *_ = step.positions or (None, None)
+        if first is not None and first <= line <= (last or first):
+            is_named = step.argval is AssertionError or (
+                step.opname in ("LOAD_GLOBAL", "LOAD_NAME")
+                and step.argval in ("AssertionError", "bool")
+            )
+            if is_named or step.opname == "LOAD_ASSERTION_ERROR":
+                return True
+    return False
