@@ -97,8 +97,8 @@ ORDERS = {
         "server",
     ],
     "sim": [
-        "covered losses runtime slow_links",
-        "faults step_checker summary",
+        "losses runtime slow_links",
+        "covered faults step_checker summary",
         "nemesis timed_text",
         "controls",
         "simulation",
@@ -118,7 +118,7 @@ ORDERS = {
     "histories": ["recording", "fields", "formats", "calls", "files", "check", "render"],
     "front": [
         "hypothesis_strategies options reporting turns",
-        "debugging discovery policies web",
+        "debugging discovery other_scenarios policies web",
         "commands pytest_plugin",
         "cli plugin",
     ],

@@ -17,6 +17,11 @@ unlimited = math.inf
 """A budget of `Faults` that never runs out."""
 
 
+def budget_text(name: str, budget: float) -> str:
+    """Return one budget as a scenario declares it: `Faults(drops=1)`."""
+    return f"Faults({name}={'unlimited' if budget == unlimited else int(budget)})"
+
+
 class Kind(enum.StrEnum):
     """The type of a `Choice`. Its value is the first word of the choice's text.
 

@@ -8,8 +8,9 @@ states turns out to be too coarse.
 from __future__ import annotations
 
 import math
+import sys
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from functools import partial
@@ -20,7 +21,6 @@ from happysim.content.freeze import Frozen, freeze
 from happysim.errors import FreezeError, ScenarioError
 from happysim.kernel.memory import machine_mib
 from happysim.model.external_control import children_stopped
-from happysim.model.note import NoteKind
 from happysim.model.program_control import WrongMerge
 from happysim.sandbox.watchdog import OutOfBudget, Watch
 from happysim.search.covered import coverage_of, handlers_run, tracing_handlers
@@ -31,8 +31,10 @@ from happysim.search.judged_search import Progress
 from happysim.search.liveness.policies import with_runs
 from happysim.search.programs.sampling import with_samples
 from happysim.search.strategies.portfolio import Portfolio
-from happysim.search.witnesses import Witnesses
+from happysim.search.vacuity.notes import is_certain, starts_of, with_vacuity_notes
+from happysim.search.vacuity.witnesses import Witnesses
 from happysim.spec.branches import Arcs
+from happysim.spec.call_sites import warn_if_dropped
 from happysim.spec.kept_outside import ownership_of
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, PropertyError, Sort, check_property
@@ -62,9 +64,19 @@ def check(prop: Property | type | Suite, **options: Any) -> Verdict:
         PropertyError: If the property raises or returns an invalid value.
     """
     if isinstance(prop, Suite):
-        return _worst_of(prop, options)
-    prop = check_property(prop)
-    return _verdict_in(explore(prop.scenario, prop, **options), prop)
+        verdict = _worst_of(prop, options)
+    else:
+        prop = check_property(prop)
+        verdict = _verdict_in(explore(prop.scenario, prop, **options), prop)
+    _warn_if_dropped([verdict])
+    return verdict
+
+
+def _warn_if_dropped(verdicts: Iterable[Verdict]) -> None:
+    """Warn if the caller of our caller drops a violation, as if it expected an exception."""
+    for each in [each for each in verdicts if each.broken and not each.of.must_break][:1]:
+        text = f"{each.of.name} is violated, but the verdict is dropped; assert that it `holds`"
+        warn_if_dropped(sys._getframe(2), text)
 
 
 def _worst_of(suite: Suite, options: dict[str, Any]) -> Verdict:
@@ -93,7 +105,7 @@ def _verdict_in(report: Report, prop: Property) -> Verdict:
             if other.sort is Sort.NO_RAISE and found.broken:
                 return found
     notes = (*verdict.notes, *report.notes_on(prop))
-    gaps = [note for note in notes if note.kind.is_gap or note.kind is NoteKind.VACUOUS]
+    gaps = [note for note in notes if note.kind.is_gap or is_certain(note)]
     if isinstance(verdict, Holds) and gaps:
         verdict = replace(verdict, assumed=", ".join(filter(None, [verdict.assumed, *gaps])))
     return replace(verdict, notes=notes)
@@ -229,6 +241,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
                 with external_nodes_used() as used:
                     report = search(subject, bounds, progress)
                 report = audited(report, used)
+            starts = starts_of(report)
         except OutOfBudget:
             if watch.ended is None:
                 raise
@@ -239,7 +252,9 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         # Workers have tables of their own.
         ran = {name: True for name, has_run in report.handlers.items() if has_run}
         report = replace(report, handlers=handlers_run(tables) | ran, coverage=covered)
-    return _with_stop_cause(report, watch)
+    report = _with_stop_cause(with_vacuity_notes(report, properties, bounds, starts), watch)
+    _warn_if_dropped(report.verdicts.values())
+    return report
 
 
 def _tables(scenario: Scenario) -> Tables:
@@ -249,7 +264,7 @@ def _tables(scenario: Scenario) -> Tables:
 def _search_with_witnesses(
     scenario: Scenario, bounds: Bounds, progress: Progress | None, properties: Sequence[Property]
 ) -> Report:
-    witnesses = Witnesses(properties, capabilities(bounds.by))
+    witnesses = Witnesses(scenario, properties, bounds)
     one = partial(_search, scenario, progress=witnesses.hidden_from(progress))
     return witnesses.applied(with_runs((*properties, *witnesses.companions), bounds, one))
 

@@ -10,7 +10,7 @@ from functools import cached_property
 from typing import Any
 
 from happysim.kernel.contract import Exploration
-from happysim.model.choice import BUDGETS
+from happysim.model.choice import BUDGETS, budget_text
 from happysim.model.note import vacuous
 from happysim.search.judge import Finding, PropertyJudge
 from happysim.spec.assumed import ignored_of_links
@@ -152,7 +152,7 @@ class JudgedSearch:
             if name == "restarts" and self.tables.faults.fills and not self._fell():
                 continue
             if first[at] and not self.tables.fault_budgets.was_paid(at) and name not in self.hidden:
-                found.append(vacuous(f"the faults declare {name}, but none ever happened"))
+                found.append(vacuous(f"{budget_text(name, first[at])} was never injected"))
         sorts = {prop.sort for prop in self.properties}
         histories = self.tables.histories.values
         unanswered = not any(each.completed for each in histories)
@@ -161,6 +161,7 @@ class JudgedSearch:
                 found.append(
                     vacuous(f"no client was ever answered, so any history is {sort.value}")
                 )
-        if not exploration.steps and sorts - {Sort.NO_RAISE}:
+        # A liveness search does not go beyond a goal, which may be true from the start.
+        if not exploration.steps and sorts - {Sort.NO_RAISE, Sort.EVENTUALLY}:
             found.append(vacuous("there is no step, so only the initial state was checked"))
         return tuple(found)

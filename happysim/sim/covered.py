@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from functools import partial
@@ -13,13 +13,15 @@ from types import CodeType, FrameType
 from happysim.model.actions import action_name
 from happysim.model.choice import Choice, Kind
 from happysim.model.timer import is_named
-from happysim.sandbox.ownership import Ownership
+from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
+from happysim.sim.runtime.node import LiveNode
 from happysim.spec.branches import Arcs, tracing
 from happysim.spec.coverage import Coverage
 from happysim.spec.coverage_goals import (
     Lacks,
     branch_goals,
     handler_goal,
+    home_of_handler,
     node_classes,
     traced_files,
 )
@@ -66,6 +68,20 @@ class RunCoverage:
     def whole(self) -> Coverage:
         """The coverage report."""
         return self.declared | Coverage(dict(branch_goals(self.traced)))
+
+
+def actions_taken(nodes: Sequence[LiveNode]) -> dict[str, bool]:
+    """Return whether each action of the user's was taken or is due, as in `Report.handlers`."""
+    declared = {(live.kind, name): False for live in nodes for name in live.guards}
+    for live in nodes:
+        due = ((live.kind, action_name(step)) for step in live.actions)
+        declared |= dict.fromkeys((*live.taken, *due), True)
+    found: dict[str, bool] = {}
+    for (kind, name), was_enabled in declared.items():
+        title, file, _ = home_of_handler(kind, name)
+        if owner_of_file(file) not in (Owner.ENGINE, Owner.PROTOCOL):
+            found[title] = found.get(title, False) or was_enabled
+    return dict(sorted(found.items()))
 
 
 def _entries(process: NodeProcess) -> Iterator[CodeType]:

@@ -13,12 +13,13 @@ from happysim.cluster.executors import check_executor
 from happysim.cluster.runs import results_on
 from happysim.cluster.workers import results
 from happysim.errors import NotReproduced, ScenarioError
+from happysim.model.choice import budget_text
 from happysim.model.external_control import children_stopped
 from happysim.model.note import info, vacuous
 from happysim.model.raised import is_deadlock
 from happysim.sandbox.hidden_state import HiddenState
 from happysim.sandbox.watchdog import OutOfBudget, Watch, end_with, ended_by_the_watch
-from happysim.sim.covered import RunCoverage
+from happysim.sim.covered import RunCoverage, actions_taken
 from happysim.sim.liveness import check_core
 from happysim.sim.losses import losses
 from happysim.sim.nemesis import At, Randomly, plans_of
@@ -29,7 +30,9 @@ from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stopped import after_runs
+from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.spec.witness import in_runs
 from happysim.worlds.program_forms import in_form
 
 # The sorts of property that a report warns of where they had nothing to check.
@@ -57,6 +60,9 @@ class RunResult:
     covered: RunCoverage | None = None
     # Names of the monitors that keep a node or a field without copying it.
     aliasing: tuple[str, ...] = ()
+    # For each action of the user's, whether it was taken.
+    actions: tuple[tuple[str, bool], ...] = ()
+    has_crashed: bool = False
 
     def agrees_with(self, other: RunResult) -> bool:
         """True where both can be of one run."""
@@ -203,6 +209,8 @@ class _Runs:
         self.stopped: str | None = None
         self.covered = RunCoverage()
         self.aliasing: list[str] = []
+        self.actions: dict[str, bool] = {}
+        self.has_crashed = False
         self.began = time.perf_counter()
         self.memory_mib = bounds.memory_mib
 
@@ -248,6 +256,8 @@ class _Runs:
             world.tables.allows,
             covered=covered,
             aliasing=() if number else tuple(p.name for p in simulation.keeping_live_state()),
+            actions=tuple(actions_taken(simulation.nodes).items()),
+            has_crashed=any(live.life for live in simulation.nodes),
         )
 
     def _scenario(self, knobs: Knobs) -> Scenario:
@@ -298,6 +308,7 @@ class _Runs:
             stopped=self.stopped or "runs",
             handler_calls=self.handled,
             evaluations=sum(self.judged),
+            handlers=self.actions,
             warnings=self.warnings(),
             allows=tuple(sorted(self.allows)),
         )
@@ -309,6 +320,8 @@ class _Runs:
         self.faults += result.faults
         self.allows.update(result.allows)
         self.aliasing += result.aliasing
+        self.has_crashed |= result.has_crashed
+        self.actions |= {name: was or self.actions.get(name, False) for name, was in result.actions}
         if result.covered is not None:
             self.covered.add(result.covered)
         for at in result.reached:
@@ -384,7 +397,30 @@ class _Runs:
         ]
         if self.policy.faults and not self.faults:
             found.append(vacuous("no fault ever happened, although some were declared"))
+        elif budget := self._unused_budget():
+            found.append(
+                vacuous(
+                    f"{budget} was never injected{in_runs(self.made)}; "
+                    "a simulation injects the faults of its own faults= or menu=",
+                    f"{budget} was never injected",
+                )
+            )
         return tuple(found)
+
+    def _unused_budget(self) -> str:
+        """Return a fault budget of the scenario that no run has used, if any."""
+        if self.stopped or not self.made or self.scenario.loose or is_of_suite(self.scenario):
+            return ""
+        knobs = self.knobs(0)
+        tables = start_of(self._scenario(knobs), knobs.seed)[1].tables
+        if (
+            tables.faults.crashes
+            and not self.has_crashed
+            and not (tables.has_programs and self.faults)
+        ):
+            return budget_text("crashes", tables.faults.crashes)
+        is_unused = tables.faults.partitions and not self.faults
+        return budget_text("partitions", tables.faults.partitions) if is_unused else ""
 
 
 @dataclass(frozen=True)

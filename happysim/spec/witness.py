@@ -13,12 +13,24 @@ class Witness(NamedTuple):
 
     It must also be true in or before each state that violates its invariant, because a search ends
     only when both are decided.
+
+    Attributes:
+        holds: A predicate on states.
+        lack: What never happened if no state satisfies it.
+        is_inferred: True if the property did not declare it. It is then reported only after a
+            complete search, or after all the runs of a sample.
     """
 
     holds: Callable[[World], bool]
     lack: str
+    is_inferred: bool = False
 
 
 def witnesses_of(function: object) -> tuple[Witness, ...]:
     """Return the witnesses that the function of a property has declared."""
     return getattr(function, "happysim_witnesses", ())
+
+
+def in_runs(runs: int) -> str:
+    """Return the words that limit a "never" to a sample of so many `runs`."""
+    return f" in {runs:,} run{'s' * (runs != 1)}"

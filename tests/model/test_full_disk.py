@@ -203,7 +203,7 @@ def test_a_budget_that_is_never_used_is_told() -> None:
     lonely = World.of(Store("s"), faults=Faults(fills=1, frees=0))
     assert not explore(lonely).warnings
     unused = World.of(Store("s"), faults=Faults(fills=0, frees=1))
-    assert explore(unused).warnings == ("the faults declare frees, but none ever happened",)
+    assert explore(unused).warnings == ("Faults(frees=1) was never injected",)
 
 
 # -- in virtual time -----------------------------------------------------------------------------

@@ -17,6 +17,8 @@ _NATIVE_FIRST = {
         "test_covered.py",
         "strategies/test_portfolio.py",
         "shrinking/test_shrink.py",
+        "vacuity/test_notes.py",
+        "vacuity/test_triggers.py",
     )
 }
 

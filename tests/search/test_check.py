@@ -497,7 +497,7 @@ def test_a_fault_that_is_declared_and_never_happens_is_reported(
     faults: Faults, missing: list[str]
 ) -> None:
     report = explore(World.of(Counter("n"), faults=faults))
-    assert [warning.split()[3].rstrip(",") for warning in report.warnings] == missing
+    assert report.warnings == tuple(f"Faults({name}=1) was never injected" for name in missing)
 
 
 @pytest.mark.parametrize(

@@ -65,7 +65,7 @@ def test_several_say_what_one_function_of_them_says(sort, most):
 
 
 def test_the_messages_for_one_process_are_read_alone():
-    few = always(three)(lambda world: len(world.in_flight_to("b")) < 4)
+    few = always(three)(lambda world: len(world.in_flight_to("b")) in range(4))
     assert explore(three, few).evaluations == 4
     ticked = three().after("act a tick", "act b tick", "act b tick")
     for world in ticked, Simulation(ticked).world:

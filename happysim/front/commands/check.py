@@ -14,6 +14,7 @@ from happysim.front.commands.scenario_search import ScenarioSearch
 from happysim.front.discovery.property_files import collect_properties, expectations, parse_target
 from happysim.front.discovery.source_files import FOLDER
 from happysim.front.options import EXIT_CODES
+from happysim.front.other_scenarios import OtherScenarios
 from happysim.front.policies import (
     PolicyOptions,
     add_search,
@@ -108,7 +109,8 @@ def _check(options: argparse.Namespace, console: Console) -> int:
         for number, (scenario, group, policy) in enumerate(groups)
     ]
     reporter.write(dict.fromkeys(plain(each.policy_note) for each in searches if each.policy_note))
+    others = OtherScenarios(wanted)
     for search, report in interleave(searches):
-        search.report = report
-        results.note_end(search, report)
+        search.report = others.applied(report)
+        results.note_end(search, search.report)
     return results.conclude(searches, skipped)

@@ -13,6 +13,7 @@ import pytest
 
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
+from happysim.front.other_scenarios import OtherScenarios
 from happysim.front.plugin.settings import search_settings
 from happysim.front.plugin.terminal import exit_if_interrupted, has_terminal, reporter_of
 from happysim.front.policies import group_by_policy, policy_text
@@ -147,6 +148,7 @@ class SharedSearches:
         # Scenarios of which it was said why they have no end.
         self.grown: set[str] = set()
         self._by_fixtures: dict[frozenset[str], list[_Group]] = {}
+        self._others = OtherScenarios(each.prop for each in session.items if _is_judged(each))
 
     def report(self, item: Judged) -> Report:
         """The report that judges an item's property. Raises what the search raised."""
@@ -160,7 +162,8 @@ class SharedSearches:
             for search, made in interleave([_GroupSearch(self, *group) for group in groups]):
                 if self.fatal:
                     break
-                self.reports.update((id(prop), made) for prop in search.properties)
+                whole = self._others.applied(made)
+                self.reports.update((id(prop), whole) for prop in search.properties)
                 if id(item.prop) in self.reports:
                     break
                 # Its own test comes once the search that is waited for has ended.

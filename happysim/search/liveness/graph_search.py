@@ -200,19 +200,13 @@ class GraphSearch:
         return f"every run leaves {bounds} before it reaches the goal" if is_never_met else ""
 
     def vacuous(self) -> list[str]:
-        """That nothing was ever waited for, if so."""
-        prop, graph, space = self.search.prop, self.graph, self.space
-        if self.search.found or self.exploration.stopped or not prop.is_of_liveness:
-            return []
-        if not space.anew:
-            lack = "it never had anything to wait for"
-            note = vacuous(f"{prop.name} is vacuous: {lack}", lack, prop.name)
-            return [] if graph.count(ASKED) else [note]
-        if space.stays:
-            lack = "true in every state; use always"
-            note = vacuous(f"{prop.name} is {lack}", lack, prop.name)
-            return [note] if graph.count(ASKED) == graph.worlds else []
-        if all(space.lacks(state) is None for _, state in self.search.firsts):
-            lack = "true from the start; use leads_to to check that it recurs"
-            return [vacuous(f"{prop.name} is {lack}", lack, prop.name)]
-        return []
+        """Return a warning if the property never had to wait for its goal."""
+        search, graph, done = self.search, self.graph, self.exploration
+        if done.stopped:
+            return search.never_waited(ASKED | HOT, "")
+        if self.space.stays and not search.found and graph.count(ASKED) == graph.worlds:
+            name, lack = search.prop.name, "true in every state; use always"
+            return [vacuous(f"{name} is {lack}", "true in every state", name)]
+        marks = sum(mark for mark in (ASKED, HOT) if graph.count(mark))
+        is_bounded = done.depth_limited or done.outside
+        return search.never_waited(marks, " within the bounds" * is_bounded)

@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from happysim.sandbox.watchdog import ended_by_the_watch
+from happysim.search.liveness.graph import ASKED, HOT
 from happysim.search.liveness.graph_search import GraphSearch
 from happysim.search.liveness.run_search import RunSearch
 from happysim.search.runs.random_runs import RandomRuns
@@ -22,6 +23,7 @@ from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stopped import INTERRUPTED, STOPPED, after_runs
 from happysim.spec.verdict import Unknown
+from happysim.spec.witness import in_runs
 
 # Seconds for which the graph may still be judged once the time has run out.
 _PATIENCE = 2.0
@@ -105,7 +107,11 @@ class _OfRuns:
         is_safety = not (prop.is_of_liveness or prop.liveness.rules or search.tables.has_programs)
         guided: Any = self.how.monitors if is_safety else None
         if not self.how.is_exhaustive and guided is None:
-            return search.conclude(_at_random(search, self.how.runs), *limitations)
+            verdict = _at_random(search, self.how.runs)
+            is_whole = search.exploration.stopped == "runs"
+            marks = search.marks_in_runs if is_whole else ASKED | HOT
+            warnings = [*search.never_waited(marks, in_runs(search.runs)), *limitations]
+            return search.conclude(verdict, *warnings)
         if not self.how.is_exhaustive:
             report: Report = guided.report(search, progress)
             search.check_monitor_class()

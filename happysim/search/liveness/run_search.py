@@ -9,10 +9,12 @@ from happysim.content.prng import Random
 from happysim.kernel.contract import Exploration
 from happysim.kernel.memory import machine_mib, used_mib
 from happysim.model.network import reject_causal
+from happysim.model.note import vacuous
 from happysim.search.exhaustive import SHARE_OF_MEMORY
 from happysim.search.judge import Finding
 from happysim.search.judged_search import JudgedSearch, Progress
 from happysim.search.liveness.explorer import new_graph
+from happysim.search.liveness.graph import ASKED, HOT
 from happysim.search.liveness.memory import shared_by
 from happysim.search.liveness.space import Offer, Space
 from happysim.search.liveness.walk import HOT_STEPS, Lasso, Walk
@@ -48,6 +50,8 @@ class RunSearch(JudgedSearch):
         self.exploration = Exploration(outside=len(self.firsts) < len(self.starts))
         self.found: dict[Property, Verdict] = {}
         self.runs = 0
+        # The marks of the states of all random runs; see `graph.py`.
+        self.marks_in_runs = 0
 
     def goes_on(self) -> bool:
         """Say how far the search is; False once it has its answer, or a budget is used up."""
@@ -89,6 +93,7 @@ class RunSearch(JudgedSearch):
             lasso = walk.closed()
         if lasso is None and not self.found:
             lasso = walk.go_on_fairly(policy.steps if needs_proof else max(policy.steps, HOT_STEPS))
+        self._note_marks(walk)
         if walk.states[-1].wrong is not None:
             self.note_objection(start, walk)
         elif lasso is not None and not (lasso.hot and needs_proof):
@@ -96,6 +101,29 @@ class RunSearch(JudgedSearch):
         elif not self.found and (offer := walk.raising()):
             self.note_raise(start, walk, offer)
         return len(walk.taken)
+
+    def _note_marks(self, walk: Walk) -> None:
+        if self.prop.is_of_liveness and not self.space.anew and self.marks_in_runs != ASKED | HOT:
+            for state in walk.states:
+                self.marks_in_runs |= self.space.marks(state)
+
+    def never_waited(self, marks: int, scope: str) -> list[str]:
+        """Return a warning if the property never had to wait for its goal.
+
+        `marks` are those that some state had, and `scope` says which states were looked at.
+        """
+        prop, space = self.prop, self.space
+        if self.found or not prop.is_of_liveness or self.exploration.stopped == "interrupt":
+            return []
+        if space.anew:
+            if space.stays or any(space.lacks(state) is not None for _, state in self.firsts):
+                return []
+            lack = "true from the start; use leads_to to check that it recurs"
+            return [vacuous(f"{prop.name} is {lack}", "true from the start", prop.name)]
+        if marks == ASKED | HOT:
+            return []
+        lack = "its goal was never false" if marks & ASKED else "it never had anything to wait for"
+        return [vacuous(f"{prop.name} is vacuous: {lack}{scope}", lack, prop.name)]
 
     def _step(self, start: str, walk: Walk, picker: Picker) -> bool:
         """Take a step that stays inside the bounds; False where the run is over."""

@@ -81,6 +81,7 @@ class LiveNode:
         "raised",
         "slot",
         "status",
+        "taken",
         "timer_handlers",
         "timers",
         "values",
@@ -118,6 +119,8 @@ class LiveNode:
         self._standstill = Standstill()
         # Actions on the agenda.
         self.actions: set[str] = set()
+        # The actions that it has taken, each with the class that it had then.
+        self.taken: set[tuple[type, str]] = set()
         # A value of `calls`, and the actions that had nothing to choose from in that state.
         self._disabled: tuple[int, set[str]] = -1, set()
         # What waits at the gate of a node that stands still or is busy: calls, in order.
@@ -355,6 +358,7 @@ class LiveNode:
                 calls, disabled = self._disabled
                 self._disabled = self.calls, {step, *(disabled if calls == self.calls else ())}
             return False
+        self.taken.add((self.kind, call.__name__))
         return True
 
     def has_outcome(self, step: str) -> bool:

@@ -158,9 +158,7 @@ def test_a_fault_that_never_happened_is_reported_and_undecided_where_strict() ->
     for strict, status in ((False, ResultStatus.PASSED), (True, ResultStatus.UNDECIDED)):
         found = result(prop, strict=strict)
         assert found.status is status
-        assert found.text == (
-            "Holds (exhaustive); warning: the faults declare drops, but none ever happened"
-        )
+        assert found.text == ("Holds (exhaustive); warning: Faults(drops=1) was never injected")
     assert result(below_four, strict=True).status is ResultStatus.PASSED
 
 

@@ -1,0 +1,73 @@
+"""Finds the classes in the calls `world.nodes(Class)` of a property, from its source."""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Iterable, Iterator
+from types import FunctionType
+
+from happysim.model.node import Node
+from happysim.sandbox.cpython import names_in
+from happysim.sandbox.reachable_code import ReachableCode
+from happysim.search.vacuity.sources import definition_of, is_users, value_of
+from happysim.spec.property import Property
+from happysim.worlds.world import World
+
+
+def absent_classes(prop: Property, starts: Iterable[World]) -> list[type[Node]]:
+    """Return the classes that `prop` asks for, and that no node has or can be upgraded to."""
+    present = classes_in(starts)
+    return [
+        group[0]
+        for group in classes_asked_for(prop)
+        if not any(issubclass(kind, group) for kind in present)
+    ]
+
+
+def classes_in(starts: Iterable[World]) -> list[type[Node]]:
+    """Return the classes that the nodes of these worlds may have."""
+    every = (kind for world in starts for kinds in world.node_classes.values() for kind in kinds)
+    return [*dict.fromkeys(every)]
+
+
+def classes_asked_for(prop: Property) -> list[tuple[type[Node], ...]]:
+    """Return the classes that `prop` and its helpers pass to `nodes`.
+
+    Alternatives, as in `world.nodes(A) + world.nodes(B)`, are in one tuple.
+    """
+    parts = getattr(prop.function, "happysim_parts", ())
+    roots = [prop.function, prop.liveness.when, *(each.function for each in parts)]
+    found: list[tuple[type[Node], ...]] = []
+    for function in filter(is_users, ReachableCode(roots).functions):
+        code = function.__code__
+        if "nodes" in names_in(code) and (definition := definition_of(code, code.co_filename)):
+            found += _groups(definition, function)
+    return sorted(set(found), key=lambda group: [each.__qualname__ for each in group])
+
+
+def _groups(node: ast.AST, function: FunctionType) -> Iterator[tuple[type[Node], ...]]:
+    if kinds := _alternatives(node, function):
+        yield tuple(kinds)
+        return
+    for child in ast.iter_child_nodes(node):
+        yield from _groups(child, function)
+
+
+def _alternatives(node: ast.AST, function: FunctionType) -> list[type[Node]]:
+    """Return the classes of the nodes that the expression `node` lists."""
+    parts: list[ast.expr] = []
+    match node:
+        case ast.Call(ast.Attribute(attr="nodes"), [argument]):
+            kind = value_of(argument, function)
+            return [kind] if isinstance(kind, type) and issubclass(kind, Node) else []
+        case ast.BinOp(left, ast.Add(), right) | ast.IfExp(body=left, orelse=right):
+            parts = [left, right]
+        case ast.BoolOp(ast.Or(), values) | ast.Call(ast.Name("chain" | "list" | "tuple"), values):
+            parts = values
+        case ast.Call(ast.Attribute(attr="chain"), values):
+            parts = values
+        case ast.List(elts=values) | ast.Tuple(elts=values):
+            parts = [each.value for each in values if isinstance(each, ast.Starred)]
+    found = [_alternatives(each, function) for each in parts]
+    # Beside nodes from elsewhere, such as `world["a"]`, any node will do.
+    return [kind for kinds in found for kind in kinds or [Node]] if any(found) else []

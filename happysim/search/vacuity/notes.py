@@ -1,0 +1,148 @@
+"""Adds the vacuity warnings that need no search of their own to a report."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from typing import NamedTuple
+
+from happysim.errors import ScenarioError
+from happysim.model.node import Node
+from happysim.model.note import Note, NoteKind, vacuous
+from happysim.search.vacuity.absent_classes import absent_classes, classes_in
+from happysim.search.vacuity.idle_handlers import Idle, idle_handlers
+from happysim.search.vacuity.sources import (
+    attributes_read_by,
+    ignores_arguments,
+    is_users,
+    unused_parameters,
+)
+from happysim.search.vacuity.unused_methods import unused_in_monitor, unused_in_node
+from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.remember import Remembered
+from happysim.spec.report import Report
+from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.suite import is_of_suite
+from happysim.spec.witness import in_runs
+from happysim.worlds.world import World
+from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
+
+# How many worlds the function of a property is given.
+_WORLDS = {Sort.ALWAYS: 1, Sort.QUIESCENT: 1, Sort.STEP_ALWAYS: 2}
+
+
+class Absent(NamedTuple):
+    """The `Note.detail` if a property that also reads other nodes finds none of this `kind`."""
+
+    kind: type[Node]
+
+
+def is_certain(note: Note) -> bool:
+    """Return whether `note` calls a pass vacuous whatever the model's other scenarios do."""
+    return note.kind is NoteKind.VACUOUS and not isinstance(note.detail, Absent | Idle)
+
+
+def starts_of(report: Report) -> list[World]:
+    """Return the initial states of a search; none if it drew arguments that the scenario needs."""
+    if report.is_simulated and report.stopped == "runs":
+        with suppress(ScenarioError):
+            return [*report.scenario.worlds.values()]  # Only its workers may have made them.
+    return [*vars(report.scenario).get("worlds", {}).values()]
+
+
+def with_vacuity_notes(
+    report: Report, properties: Sequence[Property], bounds: Bounds, starts: list[World]
+) -> Report:
+    """Return `report` with warnings on those `properties` that it does not show to be violated."""
+    scenario = report.scenario
+    has_raised = any(p.sort is Sort.NO_RAISE and v.broken for p, v in report.verdicts.items())
+    passing = [prop for prop in properties if not (report[prop].broken or prop.must_break)]
+    if has_raised or not passing or report.stopped == "interrupt":
+        return report
+    classes = classes_in(starts)
+    users = [scenario.function, bounds.within, *(prop.function for prop in properties)]
+    notes = [note for kind in classes for note in unused_in_node(kind, users)]
+    if not is_of_suite(scenario):
+        notes += _ignored_arguments(scenario)
+        notes += (note for prop in passing for note in _of_property(prop, report, starts))
+        if starts and (scope := _scope(report, passing, bounds, starts[0])) is not None:
+            notes += idle_handlers(report, classes, scope)
+    return replace(report, warnings=tuple(dict.fromkeys((*report.warnings, *notes))))
+
+
+def _scope(
+    report: Report, properties: Sequence[Property], bounds: Bounds, start: World
+) -> str | None:
+    """Return the words that limit what "never" happened; None if the search is too short to say."""
+    tables = start.tables
+    if not (report.is_simulated or any(_follows_runs(each, start) for each in properties)):
+        return None
+    within = " within the state constraint" * (bounds.within is not None)
+    if report.complete:
+        return None if tables.gap else within
+    is_sample = report.stopped == "runs" and report.runs and not tables.has_programs
+    is_cut = bounds.max_depth is not None or any(each.broken for each in report.verdicts.values())
+    return in_runs(report.runs) if is_sample and not is_cut else None
+
+
+def _follows_runs(prop: Property, start: World) -> bool:
+    """Return whether the search for `prop` goes on beyond its goal, and merges no states."""
+    liveness = prop.liveness
+    ends_at_goal = not (liveness.when or liveness.stays or any(start.tables.budgets))
+    return not (liveness.view or (prop.sort is Sort.EVENTUALLY and ends_at_goal))
+
+
+def _ignored_arguments(scenario: Scenario) -> Iterator[Note]:
+    if is_users(scenario.function):
+        unused = unused_parameters(scenario.function.__code__)
+        for name, _ in scenario.arguments:
+            if name in unused and not name.startswith("_"):
+                said = f"{scenario.function.__name__} never uses its argument {name}"
+                yield vacuous(f"the scenario {said}", said)
+
+
+def _of_property(prop: Property, report: Report, starts: list[World]) -> Iterator[Note]:
+    def note(lack: str, advice: str = "", detail: object = None) -> Note:
+        return vacuous(f"{prop.name} is vacuous: {lack}{advice}", lack, prop.name, detail)
+
+    yield from unused_in_monitor(prop)
+    if prop.declaration is not None and (late := prop.declaration.late_binding):
+        yield Note(NoteKind.WARNING, f"{prop.name} {late}", "a late binding", prop.name)
+    if prop.sort is Sort.REACHABLE and report[prop].holds:
+        if report[prop].schedule == () and (len(starts) < 2 or _is_true_of_all(prop, starts)):
+            lack = "true from the start"
+            yield vacuous(f"{prop.name} is {lack}, so it shows no step", lack, prop.name)
+        return
+    if not starts or starts[0].tables.has_programs:
+        return
+    is_constant = all(_reads_nothing(prop, each) for each in starts)
+    absent = absent_classes(prop, starts)
+    for kind in absent:
+        there = ", ".join(each.__name__ for each in classes_in(starts)) or "only scripts"
+        lack = f"world.nodes({kind.__name__}) is always empty"
+        yield note(lack, f"; the scenario has {there}", None if is_constant else Absent(kind))
+    if is_constant and not absent:
+        yield note("it reads no field of any node, so no step can change its result")
+
+
+def _is_true_of_all(goal: Property, starts: list[World]) -> bool:
+    try:
+        return all(goal.ask(goal.function, each) is not None for each in starts)
+    except PropertyError:
+        return False  # It needs the clock of a simulation.
+
+
+def _reads_nothing(prop: Property, start: World) -> bool:
+    """Return whether `prop` takes a world but reads no part of it, and so is the same in all."""
+    function = prop.function
+    if prop.sort not in _WORLDS or not is_users(function) or ignores_arguments(function):
+        return False
+    asked = Remembered(prop.name, partial(prop.ask, function))
+    try:
+        is_constant = not asked(*[start] * _WORLDS[prop.sort]).reads
+    except (PropertyError, HistoryNotKept, IgnoredNotUsedUp):
+        return False  # It reads something that this world lacks, such as a simulation's clock.
+    # A property may be meant to say only which nodes there are.
+    return is_constant and not attributes_read_by(function) <= {"name", "nodes"}

@@ -1,0 +1,258 @@
+"""Antecedent failure: finds the conditions under which an invariant checks anything.
+
+`if node.leads: assert ...` checks nothing unless some node leads, `all(... for e in node.log)`
+unless a log has an entry, and `len(leaders) <= 1` unless there is a leader. Such a condition is a
+*trigger*. If each check of a function is behind one, a copy of the function is compiled that stops
+as soon as one fires.
+
+Only simple conditions on one field count. `if len(leaders) > 1: assert ...` is never entered in a
+correct protocol, and is not vacuous for that.
+"""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Iterable, Sequence
+from copy import deepcopy
+from functools import lru_cache
+from types import CellType, CodeType, FunctionType
+from typing import Any, Literal, NamedTuple
+
+from happysim.sandbox.type_calls import with_redirected_calls
+from happysim.search.vacuity.sources import definition_of, is_users
+from happysim.spec.witness import Witness
+from happysim.worlds.world import World
+
+_How = Literal["true", "false", "nonempty", "nonzero"]
+_NEVER = {
+    "true": "never true",
+    "false": "never false",
+    "nonempty": "always empty",
+    "nonzero": "always 0",
+}
+_PROBE = "happysim_probe"
+_TEXT_MAX = 60
+_COLLECTS = frozenset({"add", "append", "extend", "setdefault", "update"})
+
+
+class _Trigger(NamedTuple):
+    """It fires if the expression `node` is as `how` says."""
+
+    node: ast.expr
+    how: _How
+
+
+# The triggers in front of the checks of some code. None if a check is behind no trigger.
+_Guards = list[_Trigger] | None
+
+
+class _Fired(BaseException):
+    """Ends the copy of a function. The user's `except Exception` does not catch it."""
+
+
+def trigger_witness(function: object) -> Witness | None:
+    """Return the witness that a trigger of `function` fires, if all its checks are behind one."""
+    if not is_users(function) or hasattr(function, "__wrapped__"):
+        return None
+    probed = _probed(function.__code__, function.__code__.co_filename)
+    return probed and Witness(_Fires(function), probed[1], is_inferred=True)
+
+
+class _Fires:
+    """Whether a trigger of `function` fires in a world, or the function does not pass there."""
+
+    def __init__(self, function: FunctionType) -> None:
+        self._function = function
+
+    def __call__(self, world: World) -> bool:
+        function, own = self._function, self._function.__code__
+        probed = _probed(own, own.co_filename)
+        if probed is None:
+            return True  # A worker on another machine lacks the source.
+        code = probed[0] if "type" in function.__globals__ else probed[2]
+        cells = dict(zip(own.co_freevars, function.__closure__ or (), strict=True))
+        cells[_PROBE] = CellType(_probe)
+        closure = tuple(cells[name] for name in code.co_freevars)
+        copy = FunctionType(code, function.__globals__, None, function.__defaults__, closure)
+        copy.__kwdefaults__ = function.__kwdefaults__
+        try:
+            said = copy(world)
+        except (_Fired, Exception):  # The property itself reports its errors.
+            return True
+        return not (said is True or said is None)
+
+
+def _probe(value: Any, how: _How) -> Any:
+    has_fired = any(True for _ in value) if how == "nonempty" else bool(value) is (how != "false")
+    if has_fired:
+        raise _Fired
+    return value
+
+
+@lru_cache(maxsize=1024)
+def _probed(code: CodeType, file: str) -> tuple[CodeType, str, CodeType] | None:
+    """Return the probed copy of `code`, the lack, and the copy in which `type` knows views."""
+    found = definition_of(code, file)
+    if found is None or not _of_block(_body(found)):
+        return None
+    definition = deepcopy(found)
+    triggers = _of_block(_body(definition)) or []
+    first, how = triggers[0]
+    text = ast.unparse(first)
+    text = text if len(text) <= _TEXT_MAX else f"{text[: _TEXT_MAX - 3]}..."
+    outer: Any = ast.parse(f"def outer({', '.join((_PROBE, *code.co_freevars))}):\n def copy(): 0")
+    inner = outer.body[0].body[0]
+    inner.args, inner.body = definition.args, [*map(_Probing(triggers).visit, _body(definition))]
+    inner.args.defaults, inner.args.kw_defaults = [], [None] * len(inner.args.kwonlyargs)
+    made = compile(ast.fix_missing_locations(outer), "<triggers>", "exec", dont_inherit=True)
+    for name in ("outer", "copy"):
+        made = next(each for each in made.co_consts if getattr(each, "co_name", "") == name)
+    return made, f"`{text}` was {_NEVER[how]}", with_redirected_calls(made)
+
+
+def _body(definition: ast.FunctionDef | ast.Lambda) -> list[ast.stmt]:
+    body = definition.body
+    return body if isinstance(body, list) else [ast.Return(body)]
+
+
+class _Probing(ast.NodeTransformer):
+    def __init__(self, triggers: Iterable[_Trigger]) -> None:
+        self._hows = dict(triggers)
+
+    def visit(self, node: ast.AST) -> Any:
+        if not isinstance(node, ast.expr) or node not in self._hows:
+            return self.generic_visit(node)
+        return ast.Call(ast.Name(_PROBE, ast.Load()), [node, ast.Constant(self._hows[node])], [])
+
+
+def _of_block(block: Sequence[ast.stmt]) -> _Guards:
+    found: list[_Trigger] = []
+    for at, statement in enumerate(block):
+        match statement:
+            case ast.If(test, [ast.Continue() | ast.Return(None | ast.Constant(True))], []):
+                if _is_negative(test) and _has_check(block[at + 1 :]):
+                    return [*found, _Trigger(test, "false")]
+        guards = _of_statement(statement)
+        if guards is None:
+            return None
+        found += guards
+    return found
+
+
+def _of_statement(statement: ast.stmt) -> _Guards:
+    match statement:
+        case ast.Return(None | ast.Constant(True | None)) | ast.Expr(ast.Constant()):
+            return []
+        case ast.Assign() | ast.AnnAssign() | ast.AugAssign() | ast.Pass():
+            return []
+        case ast.Expr(ast.Call(ast.Attribute(attr=method))) if method in _COLLECTS:
+            return []
+        case ast.Return(ast.expr() as test) | ast.Assert(test):
+            return _of_test(test)
+        case ast.If(test, body, []) if _is_simple(test) and _has_check(body):
+            return [_Trigger(test, "true")]
+        case ast.If(test, body, []) if not _has_check(body):
+            return [] if _of_block(body) == [] else _of_failure(test)
+        case ast.For(iter=items, body=body, orelse=[]):
+            is_trigger = _is_collection(items) and _has_check(body)
+            return [_Trigger(items, "nonempty")] if is_trigger else _of_block(body)
+    return None
+
+
+def _of_test(test: ast.expr) -> _Guards:
+    """Return the triggers of an expression that has to be true."""
+    match test:
+        case ast.UnaryOp(ast.Not(), operand):
+            return _of_failure(operand)
+        case ast.BoolOp(ast.And(), parts):
+            guards = [_of_test(each) for each in parts]
+            return [each for some in guards for each in some or ()] if all(guards) else None
+        case ast.BoolOp(ast.Or(), [first, ast.Constant() | ast.JoinedStr()]):
+            return _of_test(first)
+        case ast.BoolOp(ast.Or(), [first, then, *_]) if _is_negative(first) and _is_test(then):
+            return [_Trigger(first, "false")]
+        case ast.Call(ast.Name("all"), [ast.GeneratorExp() | ast.ListComp() as each]):
+            return _of_loops(each.elt, each.generators) or _of_test(each.elt)
+        case ast.Compare(count, [ast.LtE() | ast.Lt() as sign], [ast.Constant(int(limit))]):
+            return _of_count(count, limit - isinstance(sign, ast.Lt))
+    return None
+
+
+def _of_failure(test: ast.expr) -> _Guards:
+    """Return the triggers of an expression that has to be false."""
+    match test:
+        case ast.BoolOp(ast.And(), parts) if all(map(_is_simple, parts)):
+            return None if _is_negative(parts[0]) else [_Trigger(parts[0], "true")]
+        case ast.Call(ast.Name("any"), [ast.GeneratorExp() | ast.ListComp() as each]):
+            return _of_loops(each.elt, each.generators) or _of_failure(each.elt)
+        case ast.Compare(count, [ast.Gt() | ast.GtE() as sign], [ast.Constant(int(limit))]):
+            return _of_count(count, limit - isinstance(sign, ast.GtE))
+    return None
+
+
+def _of_count(count: ast.expr, most: int) -> _Guards:
+    """Return the trigger of "at most `most`". A count that has to be 0 has none."""
+    match count:
+        case ast.Call(ast.Name("len" | "sum")) if most > 0:
+            return [_Trigger(count, "nonzero")]
+    return None
+
+
+def _of_loops(element: ast.expr, loops: list[ast.comprehension]) -> _Guards:
+    for loop in loops if _is_test(element) else ():
+        if loop.ifs and _is_simple(loop.ifs[0]):
+            return [_Trigger(loop.ifs[0], "true")]
+        if _is_collection(loop.iter):
+            return [_Trigger(loop.iter, "nonempty")]
+    return None
+
+
+def _is_simple(test: ast.expr) -> bool:
+    """Return whether `test` is a field, or compares one with a constant."""
+    match test:
+        case ast.UnaryOp(ast.Not(), operand):
+            return _is_simple(operand)
+        case ast.Compare(ast.Attribute(), [ast.Eq() | ast.NotEq() | ast.Is() | ast.IsNot()], [to]):
+            name = getattr(to, "attr", None) or getattr(to, "id", "")
+            return isinstance(to, ast.Constant) or str(name).isupper()
+    return isinstance(test, ast.Attribute)
+
+
+def _is_negative(test: ast.expr) -> bool:
+    """Return whether a simple `test` says that something is not the case."""
+    match test:
+        case ast.Compare(ops=[sign], comparators=[to]):
+            is_none = isinstance(to, ast.Constant) and to.value is None
+            return _is_simple(test) and isinstance(sign, ast.NotEq | ast.IsNot) != is_none
+    return isinstance(test, ast.UnaryOp) and _is_simple(test)
+
+
+def _is_collection(items: ast.expr) -> bool:
+    """Return whether `items` are those of a field."""
+    match items:
+        case ast.Call(ast.Attribute(inner, "items" | "keys" | "values"), []):
+            return _is_collection(inner)
+        case ast.Call(ast.Name("enumerate" | "sorted" | "reversed"), [inner]):
+            return _is_collection(inner)
+    return isinstance(items, ast.Attribute)
+
+
+def _is_test(node: ast.expr) -> bool:
+    """Return whether `node` is a condition, rather than a constant or a failure message."""
+    match node:
+        case ast.Call(ast.Name("all" | "any")):
+            return True
+    return isinstance(node, ast.Compare | ast.UnaryOp | ast.BoolOp | ast.Attribute)
+
+
+def _has_check(block: Sequence[ast.stmt]) -> bool:
+    """Return whether `block` may pass or fail, as opposed to failing whenever it is entered."""
+    for node in (each for statement in block for each in ast.walk(statement)):
+        match node:
+            case ast.Assert(test) if not isinstance(test, ast.Constant):
+                return True
+            case ast.Return(ast.expr() as test) if _is_test(test):
+                return not isinstance(test, ast.Attribute)
+            case ast.If(body=body) if _of_block(body) is None:
+                return True
+    return False

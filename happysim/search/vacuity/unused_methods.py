@@ -1,0 +1,131 @@
+"""Finds methods that look as if happysim called them, and that nothing calls.
+
+That is what a misspelt hook or override leaves behind, and a handler without its decorator.
+"""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from difflib import get_close_matches
+from types import FunctionType
+
+from happysim.model.node import Node
+from happysim.model.note import Note, vacuous
+from happysim.sandbox.cpython import names_in
+from happysim.sandbox.reachable_code import ReachableCode
+from happysim.search.vacuity.sources import definition_of, is_users
+from happysim.spec.assertion_text import syntax_of
+from happysim.spec.property import Property
+
+_ALIKE = 0.85
+# With one of these, code can call a method without naming it.
+_REFLECTS = frozenset({"getattr", "getmembers", "methodcaller", "dir", "vars", "__dict__"})
+_HOOKS = ("on_start", "migrate")
+_NO_HOOK = "the only hook is on_start, which also runs after a restart; handlers need @on"
+_NO_DECORATOR = "if it is a handler, decorate it with @action, @on or @on.timer"
+
+
+def unused_in_node(kind: type[Node], users: Sequence[object]) -> Iterator[Note]:
+    """Yield a warning for each such method of a node class. `users` may call its methods."""
+    for base, name, method in _own_methods(kind):
+        if name in _HOOKS or hasattr(method, "_happysim_handles"):
+            continue
+        code = method.__code__
+        takes_host = code.co_varnames[: code.co_argcount][1:2] == ("host",)
+        if name in _names_in_family(kind):
+            continue
+        meant = _meant(name, method, base, _inherited(kind, base) | dict.fromkeys(_HOOKS))
+        if not meant and not (name.startswith("on_") or (takes_host and name[0] != "_")):
+            continue
+        names = _names_reached([*users, *_methods(_family(kind))])
+        is_computed = meant not in _HOOKS and _REFLECTS & _names_reached(_methods(kind.__mro__))
+        if not (name in names or is_computed or _is_named_in_file(name, method)):
+            advice = _NO_HOOK if name.startswith("on_") else _NO_DECORATOR
+            yield _note(base, name, f"did you mean {meant}?" if meant else advice)
+
+
+def unused_in_monitor(prop: Property) -> Iterator[Note]:
+    """Yield a warning if a monitor seems meant to have the method `is_hot`, and does not."""
+    kind = prop.function
+    if not isinstance(kind, type) or prop.is_of_liveness:
+        return
+    advice = "a liveness monitor needs a plain method is_hot(self)"
+    if hasattr(kind, "is_hot") and "is_hot" not in _names_in_family(kind):
+        yield _note(kind, "is_hot", advice, prop.name)
+    for base, name, method in _own_methods(kind):
+        is_alike = name == "hot" or _meant(name, method, base, {"is_hot": None})
+        if is_alike and name not in _names_in_family(kind):
+            yield _note(base, name, advice, prop.name)
+
+
+def _note(base: type, name: str, advice: str, subject: str = "") -> Note:
+    said = f"{base.__name__}.{name} is never called"
+    return vacuous(f"{said}; {advice}", said, subject)
+
+
+def _own_methods(kind: type) -> Iterator[tuple[type, str, FunctionType]]:
+    """Yield the user's methods of `kind` that neither override another nor are overridden."""
+    for base in kind.__mro__:
+        for name, method in vars(base).items():
+            if is_users(method) and not name.startswith(("__", "happysim_")):
+                is_alone = sum(name in vars(each) for each in kind.__mro__) == 1
+                if is_alone and not hasattr(method, "__wrapped__"):
+                    yield base, name, method
+
+
+def _inherited(kind: type, base: type) -> dict[str, FunctionType | None]:
+    """Return the methods that `base` could override in `kind`."""
+    later = kind.__mro__[kind.__mro__.index(base) + 1 :]
+    members = (each for other in later for each in vars(other).items())
+    return {name: each for name, each in members if type(each) is FunctionType}
+
+
+def _meant(
+    name: str, method: FunctionType, base: type, known: Mapping[str, FunctionType | None]
+) -> str:
+    """Return the `known` method of which `name` seems a misspelling, if any."""
+    count = method.__code__.co_argcount
+    fitting = [
+        each
+        for each, other in known.items()
+        if each not in vars(base) and (other is None or other.__code__.co_argcount == count)
+    ]
+    return "".join(get_close_matches(name.lower(), fitting, 1, _ALIKE))
+
+
+def _family(kind: type) -> list[type]:
+    """Return the bases of `kind`, and the classes that are derived from the user's among them."""
+    found = [*kind.__mro__]
+    waiting = [base for base in found if any(map(is_users, vars(base).values()))]
+    for base in waiting:
+        derived: list[type] = [each for each in type.__subclasses__(base) if each not in found]
+        found += derived
+        waiting += derived
+    return found
+
+
+def _methods(classes: Iterable[type]) -> Iterator[object]:
+    return (member for each in classes for member in vars(each).values())
+
+
+def _names_in_family(kind: type) -> set[str]:
+    """Return the names in the user's plain methods of `kind`, which is quick to find out."""
+    methods = filter(is_users, _methods(kind.__mro__))
+    return {name for each in methods for name in names_in(each.__code__)}
+
+
+def _names_reached(roots: Iterable[object]) -> set[str]:
+    return {name for each in ReachableCode(roots).functions for name in names_in(each.__code__)}
+
+
+def _is_named_in_file(name: str, method: FunctionType) -> bool:
+    """Return whether the method's file uses its name, or gives it a decorator that may call it."""
+    file = method.__code__.co_filename
+    syntax = syntax_of(file)
+    if getattr(definition_of(method.__code__, file), "decorator_list", ()):
+        return True
+    nodes = ast.walk(syntax.tree) if syntax else ()
+    return any(
+        name == getattr(node, part, "") for node in nodes for part in ("attr", "id", "value")
+    )

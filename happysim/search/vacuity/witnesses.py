@@ -1,0 +1,118 @@
+"""Vacuity checks: searches for the `Witness` of each invariant beside the invariant itself."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from happysim.model.note import vacuous
+from happysim.search.vacuity.sources import is_users
+from happysim.search.vacuity.triggers import trigger_witness
+from happysim.spec.policy import Policy, capabilities
+from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.report import Report
+from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.suite import is_of_suite
+from happysim.spec.witness import Witness, in_runs, witnesses_of
+from happysim.worlds.world import World
+
+
+class Witnesses:
+    """The `reachable` companions of some properties. The caller of a search never sees them."""
+
+    def __init__(self, scenario: Scenario, properties: Sequence[Property], bounds: Bounds) -> None:
+        can, by = capabilities(bounds.by), bounds.by
+        self._is_constrained = bounds.within is not None
+        # A replay follows one run, and a solver would spend a query on each.
+        owners = properties if can.uses_tables or can.is_timed else ()
+        self.companions = {
+            _companion(prop, witness): (prop, witness)
+            for prop in owners
+            if not prop.must_break
+            for witness in (*witnesses_of(prop.function), *_inferred(prop, scenario, by))
+        }
+
+    def hidden_from(self, progress: Any) -> Any:
+        """Return a `progress` callback that is not told of the companions."""
+        is_told = self.companions and hasattr(progress, "found")
+        return _Filtered(progress, self.companions) if is_told else progress
+
+    def applied(self, report: Report) -> Report:
+        """Return `report` without the companions, and with a warning for each one not reached."""
+        if not self.companions:
+            return report
+        verdicts = {p: each for p, each in report.verdicts.items() if p not in self.companions}
+        is_cut_short = report.stopped == "interrupt" or (
+            not report.complete and any(each.broken for each in verdicts.values())
+        )
+        is_sample = report.stopped == "runs" and report.runs > 0
+        within = " within the state constraint" * self._is_constrained
+        scope = in_runs(report.runs) if is_sample else within
+        has_raised = any(p.sort is Sort.NO_RAISE and v.broken for p, v in verdicts.items())
+        is_whole = (report.complete or is_sample) and not has_raised
+        warnings = [
+            vacuous(f"{prop.name} is vacuous: {lack}{scope * is_inferred}", lack, prop.name)
+            for companion, (prop, (_, lack, is_inferred)) in self.companions.items()
+            if not (is_cut_short or report[companion].holds or report[prop].broken)
+            if is_whole or not is_inferred
+        ]
+        return replace(report, verdicts=verdicts, warnings=(*warnings, *report.warnings))
+
+
+def _inferred(prop: Property, scenario: Scenario, by: Policy) -> Iterator[Witness]:
+    """Yield the witnesses that follow from the kind of `prop`, or from its source."""
+    can = capabilities(by)
+    # A checkpoint lists the properties of its search.
+    if is_of_suite(scenario) or getattr(by, "checkpoint", None) or getattr(by, "resume", None):
+        return
+    if not can.is_timed:
+        tables = next(iter(scenario.worlds.values())).tables
+        # A witness need not be symmetric, and each step of a program is expensive.
+        if tables.symmetry is not None or tables.has_programs:
+            return
+    is_recovery = prop.sort is Sort.ALWAYS and not prop.liveness.in_time
+    if is_recovery or (prop.sort is Sort.EVENTUALLY and can.is_timed):
+        goal: Any = getattr(prop.function, "__wrapped__", None) if is_recovery else prop.function
+        if is_users(goal) or not is_recovery:
+            unmet = partial(_is_unmet, replace(prop, function=goal))
+            yield Witness(unmet, "its goal was never false", is_inferred=True)
+    elif prop.sort in (Sort.ALWAYS, Sort.QUIESCENT):
+        parts = getattr(prop.function, "happysim_parts", [prop])
+        yield from filter(None, (trigger_witness(each.function) for each in parts))
+    elif prop.sort.is_of_clients and (can.is_timed or can.is_sampling):
+        yield Witness(_has_response, "no client was ever answered", is_inferred=True)
+
+
+def _is_unmet(goal: Property, world: World) -> bool:
+    try:
+        return goal.ask(goal.function, world) is not None
+    except PropertyError:
+        return True  # It may be written for the end of a run, where it reports its own errors.
+
+
+def _has_response(world: World) -> bool:
+    return bool(world.history.completed)
+
+
+def _companion(prop: Property, witness: Witness) -> Property:
+    is_conjunction = hasattr(prop.function, "happysim_parts")
+
+    def is_reached(world: World) -> bool:
+        # If another part of a conjunction is violated, the search need not go on for this one.
+        return witness.holds(world) or (is_conjunction and prop.function(world) is not True)
+
+    return Property(Sort.REACHABLE, prop.scenario, is_reached, prop.name)
+
+
+class _Filtered:
+    def __init__(self, progress: Any, hidden: dict[Property, Any]) -> None:
+        self._progress, self._hidden = progress, hidden
+
+    def __call__(self, counts: Any) -> None:
+        self._progress(counts)
+
+    def found(self, prop: Property, verdict: Callable[[], Any]) -> None:
+        if prop not in self._hidden:
+            self._progress.found(prop, verdict)
