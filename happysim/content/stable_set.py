@@ -8,7 +8,8 @@ a handler finds in its fields and messages iterate in order of content instead.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Set
-from typing import Any
+from contextlib import contextmanager
+from typing import Any, ClassVar
 
 
 def in_order(elements: Iterable[Any], text: Callable[[Any], str]) -> list[Any]:
@@ -28,10 +29,27 @@ def in_order(elements: Iterable[Any], text: Callable[[Any], str]) -> list[Any]:
 _COMPARABLE = frozenset({str, int, bytes})
 
 
+def elements_in_order(elements: Iterable[Any]) -> list[Any]:
+    """Return `elements` in the order in which the two classes below iterate."""
+    return in_order(elements, _Ordering.text)
+
+
 class _Ordering:
-    """How the two classes below put their elements in order; set once, by `freeze`."""
+    """How the two classes below put their elements in order. `text` is set once, by `freeze`."""
 
     text: Callable[[Any], str] = staticmethod(repr)
+    # The functions given to `sorting_with`. Any of them will do.
+    faster: ClassVar[list[Callable[[Iterable[Any]], list[Any]]]] = []
+
+
+@contextmanager
+def sorting_with(sort: Callable[[Iterable[Any]], list[Any]]) -> Iterator[None]:
+    """Have each `StableSet` call `sort`, which must return what `elements_in_order` does."""
+    _Ordering.faster.append(sort)
+    try:
+        yield
+    finally:
+        _Ordering.faster.remove(sort)
 
 
 def set_ordering(text: Callable[[Any], str]) -> None:
@@ -46,6 +64,8 @@ class StableSet(set[Any]):
     __hash__ = None
 
     def __iter__(self) -> Iterator[Any]:
+        for sort in _Ordering.faster:
+            return iter(sort(set.__iter__(self)))
         return iter(in_order(set.__iter__(self), _Ordering.text))
 
     def __repr__(self) -> str:

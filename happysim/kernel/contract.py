@@ -195,7 +195,10 @@ class Judge(Protocol):
         """A new world; `index` is the place it will have if it is not OUTSIDE."""
 
     def step(self, index: int, before: Numbers, after: Numbers) -> int:
-        """A step from the world at `index`. Only asked where `judges_steps`."""
+        """A step from the world at `index`. Only asked where `judges_steps`.
+
+        A step to a world that is OUTSIDE is asked about too, although it is not counted.
+        """
 
     def quiescent(self, index: int, numbers: Numbers) -> int:
         """A world from which only faults lead on. Only asked where `judges_quiescence`."""

@@ -317,7 +317,8 @@ class _Search:
                 if after not in seen:
                     if not self.meet(after, local + local_change, index, depth):
                         steps -= 1
-                        continue
+                        if self.found.stopped is not None:
+                            continue
                 elif cut_depth_first:
                     self.meet_again(after, local + local_change, index, depth)
                 if judges_steps:
@@ -379,12 +380,14 @@ class _Search:
         is_judged: bool = True,
     ) -> None:
         """One step has led to `after`, seen before or not."""
+        is_inside = True
         if after not in self.seen:
-            if not self.meet(after, local_after, index, depth):
-                return
+            is_inside = self.meet(after, local_after, index, depth)
         elif self.nearest is not None:
             self.meet_again(after, local_after, index, depth)
-        self.found.steps += 1
+        if not is_inside and self.found.stopped is not None:
+            return
+        self.found.steps += is_inside
         if is_judged and self.judge.judges_steps:
             self.judge_step(index, key, after, local, local_after)
 

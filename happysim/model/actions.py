@@ -102,6 +102,20 @@ class Action:
         rows = _rows(self.over(node), self.arity)
         return _bound(self.name, [row for row in rows if not when or when(node, *row)])
 
+    def enabled_rows(self, node: Any) -> list[tuple[Any, ...]]:
+        """Return the arguments of the steps of `enabled`, but with duplicates, and not copied."""
+        when = self.when
+        if when is not None and not self.when_takes_values:
+            if not when(node):
+                return []
+            when = None
+        if not self.arity:
+            return [()]
+        if self.over is None:
+            return [row for _, row in self.constant if not when or when(node, *row)]
+        rows = _rows(self.over(node), self.arity)
+        return [row for row in rows if when(node, *row)] if when else rows
+
 
 def declare(name: str, method: Any, when: Any, over: Any) -> Action:
     """Check the arguments of `@action` on `method`, and return its declaration."""

@@ -22,9 +22,9 @@ _ITEMS_AT = {dict: 1, Counter: 1, defaultdict: 2}
 
 def dict_order_hint(tables: Tables) -> Note | None:
     """Return a hint if many of the local states seen so far differ only in a dict's order."""
-    for process, numbering in zip(tables.processes, tables.states, strict=True):
-        if isinstance(process, NodeProcess) and len(numbering.values) >= _STATES_MIN:
-            states = [each for each in numbering.values[:_STATES_MAX] if _is_compared(each)]
+    for slot, process in enumerate(tables.processes):
+        if isinstance(process, NodeProcess) and len(tables.states[slot]) >= _STATES_MIN:
+            states = [each for each in tables.states_seen(slot, _STATES_MAX) if _is_compared(each)]
             if hint := _hint(process, states):
                 return hint
     return None

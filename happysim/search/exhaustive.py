@@ -21,6 +21,7 @@ from happysim.model.choice import Choice
 from happysim.model.note import info
 from happysim.sandbox.watchdog import ended_by_the_watch
 from happysim.search import cut_off
+from happysim.search.by_field.search import OneNodeSearch, covers, is_in_one_node
 from happysim.search.dead_messages import ReducedModel
 from happysim.search.dict_order import dict_order_hint
 from happysim.search.endless import places_round, way_round
@@ -271,10 +272,21 @@ class Exhaustive(JudgedSearch):
             yield
 
     def _start_kernel(self, judge: PropertyJudge, progress: Progress | None, plan: Plan) -> Search:
-        model = self.tables if self.reduced is None else self.reduced
-        kernel = self.kernel_for(plan)
-        search: Search = kernel.start(model, self._initial(), judge, plan, progress)
-        return search
+        return self._start_on(self.kernel_for(plan), judge, progress, plan)
+
+    def _start_on(
+        self, kernel: Any, judge: PropertyJudge, progress: Progress | None, plan: Plan
+    ) -> Search:
+        model, starts = self.tables if self.reduced is None else self.reduced, self._initial()
+        start: Callable[..., Search] = partial(kernel.start, model, starts, judge)
+        if self.is_by_field(plan) and kernel is kernel_for(plan):
+            return OneNodeSearch(start, starts, judge, plan, progress)
+        return start(plan, progress)
+
+    def is_by_field(self, plan: Plan) -> bool:
+        """Return whether a large search with `plan` stores states as numbers of fields."""
+        needs_tables = self.needs_all_steps or self.checkpointed or self.reduced is not None
+        return not needs_tables and covers(plan) and is_in_one_node(self.tables)
 
     def _initial(self) -> list[Numbers]:
         """Return the initial states as a kernel sees them."""
@@ -354,11 +366,9 @@ class Exhaustive(JudgedSearch):
             judge = self.judge_of([prop])
         plan = replace(self._plan, traces=True, checkpointer=None, resume=None)
         plan = replace(plan, worlds=exploration.worlds + 1)
-        model = self.tables if self.reduced is None else self.reduced
         with self._searching(plan, _PATIENCE):
             # In this process, even if the first search ran on workers.
-            kernel = Exhaustive.kernel_for(self, plan)
-            search = kernel.start(model, self._initial(), judge, plan, None)
+            search = self._start_on(Exhaustive.kernel_for(self, plan), judge, None, plan)
             search.advance()
             again = search.finish()
         found = (judge.findings | judge.cut_off).get(prop)
@@ -402,7 +412,8 @@ class Exhaustive(JudgedSearch):
     def way_round(self) -> Sequence[Choice]:
         """The steps of a run that repeats them for ever, if one is soon found."""
         # A search up to symmetry has seen some local states on one of several processes only.
-        is_local = not (self.symmetry or self.tables.joint)
+        # A search by fields has left most of them out of the tables.
+        is_local = not (self.symmetry or self.tables.joint or self.tables.first_states)
         places = places_round(self.tables, self.history) if is_local else None
         if places == []:
             return ()

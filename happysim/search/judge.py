@@ -6,7 +6,7 @@ other. A property that has been broken, or reached, is asked no more.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass
 from typing import Any
@@ -151,6 +151,20 @@ class PropertyJudge:
         """Raise `PropertyError` where a property does not say again what it said."""
         for each in self._remembered:
             each.ask_again()
+
+    def open_checks(self) -> list[list[Remembered]]:
+        """Return what is still evaluated, as `FieldModel.checks` lists it. Not with symmetry."""
+
+        def parts(asked: Iterable[tuple[Property, Any]]) -> list[Remembered]:
+            return [part for _, each in asked for part in getattr(each, "parts", [each])]
+
+        def cut_off(asked: list[tuple[Property, Asked]]) -> list[Remembered]:
+            left = (each for each in asked if self.checks_cut_off and each[0] not in self.cut_off)
+            return parts(each for each in left if is_checked(each[0]))
+
+        bound = [self._within] if isinstance(self._within, Remembered) else []
+        worlds, steps = self._of_worlds, self._of_steps
+        return [bound, parts(worlds), cut_off(worlds), parts(steps), cut_off(steps)]
 
     def world_of(self, numbers: Numbers) -> World:
         """The world that a kernel's numbers stand for."""

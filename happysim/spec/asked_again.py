@@ -49,11 +49,14 @@ class AskedAgain:
             for world in watched:
                 world.end_watch(self.ended)
             if is_well != was_well:
-                said = [("failed", "passed")[each] for each in (was_well, is_well)]
-                raise PropertyError(
-                    f"property {self.name} {said[0]} and later {said[1]} in the same state; "
-                    f"{STATELESS}"
-                )
+                raise self.contradiction(was_well)
+
+    def contradiction(self, was_well: bool) -> PropertyError:
+        """Return the error for a result that differs from the earlier one in the same state."""
+        said = [("failed", "passed")[each] for each in (was_well, not was_well)]
+        return PropertyError(
+            f"property {self.name} {said[0]} and later {said[1]} in the same state; {STATELESS}"
+        )
 
 
 class EndedLog:

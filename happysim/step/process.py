@@ -59,7 +59,7 @@ from happysim.step.program_steps import outcomes_of_programs
 from happysim.step.script_process import ScriptProcess
 
 # A handler's first runs are all checked for determinism, then one in so many.
-_CHECKED_FIRST, _CHECKED_EVERY = 8, 61
+_CHECKED_FIRST, CHECKED_EVERY = 8, 61
 # A named tuple from all of its parts, in half the time that its class takes.
 _new = tuple.__new__
 # A run of an action that had nothing to choose from. It is not a step.
@@ -81,6 +81,8 @@ class NodeProcess:
         rebind_from(self.kind)
         self._calls: dict[Hashable, int] = {}
         self._taken: set[str] = set()
+        # Whether every run is checked for determinism, because a difference has been seen.
+        self.is_suspect = False
         self._refusals: dict[str, Refusal] = {}
         handlers = self.kind.happysim_handlers
         self.site.timers = handlers.timers
@@ -158,6 +160,11 @@ class NodeProcess:
             )
         return steps
 
+    def outcomes_of(self, action: Action, state: NodeState) -> list[Outcome]:
+        """Return the outcomes of each step of `action` that is enabled in `state`."""
+        steps = self._enabled(action, state)
+        return [each for step in steps for each in self.run(state, Event("act", step))]
+
     def _arguments(self, step: str, state: NodeState) -> list[Any]:
         """Return the values of an enabled action. A schedule gives `step` as a plain text."""
         if type(step) is not BoundAction and step.endswith(")"):
@@ -169,7 +176,7 @@ class NodeProcess:
         """True where a run of a handler, or of a guard, is to be repeated and compared."""
         count = self._calls.get(call, 0)
         self._calls[call] = count + 1
-        return count < _CHECKED_FIRST or count % _CHECKED_EVERY == 0
+        return count < _CHECKED_FIRST or count % CHECKED_EVERY == 0 or self.is_suspect
 
     def has_run(self, handler: str) -> bool:
         """Return whether `handler` ever ran. An action that was disabled has not."""

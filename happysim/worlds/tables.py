@@ -62,6 +62,8 @@ class Tables(LocalSteps):
         slots = range(len(processes))
         # How many of them a search had met before random runs came between; None where none did.
         self.states_in_order: list[int] | None = None
+        # If a search keeps the states of the only node itself: returns so many of the first.
+        self.first_states: Callable[[int], list[Any]] | None = None
         self.cells = [Numbering() for _ in slots]
         self.fields_by_cell = list(map(FieldsByCell, self.cells, self.states))
         self.fault_budgets = FaultBudgets(processes, faults)
@@ -123,6 +125,14 @@ class Tables(LocalSteps):
         if self.symmetry_check is None or not symmetric:
             return nullcontext()
         return self.symmetry_check.at_once()
+
+    def states_seen(self, slot: int, count: int) -> list[Any]:
+        """Return the first `count` local states of a process that a search has visited."""
+        if self.first_states is not None:
+            return self.first_states(count)
+        if self.states_in_order is not None:
+            count = min(count, self.states_in_order[slot])
+        return self.states[slot].values[:count]
 
     def slots_of(self, kind: type[Node]) -> tuple[int, ...] | None:
         """The nodes that run a class, or a subclass; None where a node may change its class."""

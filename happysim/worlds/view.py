@@ -13,6 +13,7 @@ from happysim.content.freeze import Frozen, thaw
 from happysim.model.node import Node
 from happysim.step.local_step import UP, NodeState
 from happysim.step.process import NodeProcess
+from happysim.step.tracked_node import NO_CONTENT
 from happysim.worlds.by_number import FieldsByCell
 from happysim.worlds.view_class import NodeView as NodeView  # noqa: PLC0414 - its public home
 from happysim.worlds.view_class import view_class
@@ -175,6 +176,12 @@ def _view_class(kind: type[Node]) -> type[NodeView]:
         read = fields["_at"].fget if "_at" in fields else lambda view: super(made, view)._at
         at = property(read, at.__set__)
     type.__setattr__(made, "_at", at)
+    return made
+
+
+def view_class_with(kind: type[Node], fields: dict[str, Any]) -> type[NodeView]:
+    """Return a view class whose `fields` have other descriptors. Set `_happysim_at` on a view."""
+    made: type[NodeView] = view_class(_StateView, kind, ("_happysim_at",), fields | NO_CONTENT)
     return made
 
 

@@ -134,7 +134,8 @@ def view_class(
     metaclass: Any = type(kind)
     new: Any = ABCMeta.__new__ if isinstance(kind, ABCMeta) else type.__new__
     made = new(metaclass, kind.__name__, bases, namespace)
-    refuse_kind(made, "a node cannot hold another node; store that node's name instead")
+    if "__freeze__" not in fields:
+        refuse_kind(made, "a node cannot hold another node; store that node's name instead")
     return made
 
 

@@ -76,9 +76,12 @@ def _growth(scenario: Scenario, tables: Tables) -> str:
 
 def _in_order(tables: Tables) -> Iterator[tuple[Process, list[Any]]]:
     """Each process with its local states, nearest first: without those that random runs met."""
-    counts = tables.states_in_order or map(len, tables.states)
-    for process, states, count in zip(tables.processes, tables.states, counts, strict=True):
-        yield process, states.values[:count]
+    for slot, process in enumerate(tables.processes):
+        is_node = isinstance(process, NodeProcess)
+        yield (
+            process,
+            tables.states_seen(slot, _STATES_MAX if is_node else len(tables.states[slot])),
+        )
 
 
 def _growing_timers(tables: Tables) -> Iterator[tuple[str, str]]:

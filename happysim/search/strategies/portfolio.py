@@ -48,6 +48,8 @@ _BOUNDED_STATES = 1 << 16
 # this fraction of it must be expanded.
 _EARLY_TURNS, _EARLY_MARK = (1, 2, 4), 32
 _RUNS_A_TICK = 16
+# In a search by fields a state costs this much less than the handler calls that runs make for it.
+_BY_FIELD = 16
 
 
 @dataclass(frozen=True)
@@ -131,12 +133,13 @@ class _Interleaving:
 
     def visit(self, plan: Plan) -> Exploration:
         """Alternate between the search and the samplers, until it ends or all is decided."""
+        divisor = _BY_FIELD if self.search.is_by_field(plan) else 1
         with self.search.start(plan) as search:
             try:
                 for shares in chain(self.early_turns(search), self.regular_turns(search)):
                     self.samplers = self.samplers or self.new_samplers()
                     for sampler, work in zip(self.samplers, shares, strict=False):
-                        self.take_turn(sampler, work)
+                        self.take_turn(sampler, math.ceil(work / divisor))
                     if not self.undecided():
                         self.is_decided = True
                         break

@@ -8,6 +8,7 @@
 //! `order_search.rs` judge what clients saw.
 
 mod agenda;
+mod by_field;
 mod checkpoint;
 mod claims;
 mod classes;
@@ -278,6 +279,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<views::FieldReader>()?;
     module.add_class::<Paths>()?;
     cluster::register(module)?;
+    by_field::register(module)?;
     module.add_class::<codec::Codec>()?;
     module.add_class::<graph::Graph>()?;
     module.add_class::<graph::GraphExplorer>()?;

@@ -374,6 +374,11 @@ impl Search {
             if next.event != STEP {
                 self.judge_raise(context, parent, next.event)?;
             } else if !self.arrive(context, store, at, next, parent, depth + 1)? {
+                // A step that leaves the bounds is checked, but not counted.
+                let is_checked = self.stopped.is_none() && self.judges_steps && !next.ignored;
+                if is_checked && !context.recalls_step(&item.key, &next.key) {
+                    self.ask_about_step(context, parent, &item.key, &next.key)?;
+                }
                 self.begun += 1;
                 continue;
             } else if self.judges_steps && !next.ignored && !context.recalls_step(&item.key, &next.key) {

@@ -118,6 +118,9 @@ pub struct GraphExplorer {
     full: bool,
     #[pyo3(get)]
     raising: Option<(u32, u32)>,
+    /// The label of a step that is added to each state that is `ASKED`, and leads nowhere.
+    #[pyo3(get, set)]
+    asked_label: Option<u32>,
 }
 
 #[pymethods]
@@ -147,6 +150,7 @@ impl GraphExplorer {
             outside: false,
             full: false,
             raising: None,
+            asked_label: None,
         })
     }
 
@@ -188,6 +192,9 @@ impl GraphExplorer {
                 steps[place].to = self.meet(py, &afters[begin..][..world.len()], hash, worlds_max)?;
             }
             afters.clear();
+            if let Some(label) = self.asked_label.filter(|_| self.graph.borrow(py).is(index, ASKED)) {
+                steps.push(Step { to: BEYOND, label });
+            }
             self.graph.borrow_mut(py).extend(steps.drain(..));
         }
         Ok(())

@@ -158,6 +158,9 @@ impl<const W: usize, E: Entry<W>> Chunk<W, E> {
                     match context.recall(&key) {
                         Verdict::Fine => fine = true,
                         Verdict::Outside => {
+                            if view.judges_steps && !ignored && !context.recalls_step(&item.key, &key) {
+                                return None;
+                            }
                             steps -= 1;
                             continue;
                         }

@@ -1,0 +1,226 @@
+"""The kernel for states that are one number for each field: its interface and its reference.
+
+A model in one node has as many local states as global ones, so `reference.py` would call Python
+for every step. This kernel caches each action and each property in a decision tree over the
+columns that it read, as LTSmin does with its dependency matrix, but with the reads observed at run
+time. It visits, counts and checks in the order of `reference.py`. `native/src/by_field.rs` is the
+same in Rust.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections import deque
+from collections.abc import Collection, Sequence
+from typing import Any, Protocol
+
+from happysim.kernel.contract import DONE, OUTSIDE, Exploration, Plan
+
+State = tuple[int, ...]
+# The columns that an outcome writes, each followed by its new number.
+Changes = list[int]
+# The cache is emptied when its edges and outcomes exceed a floor plus so many for each state.
+CACHE = (250_000, 3)
+_BOUND, _INSIDE, _OUTSIDE, _STEPS, _STEPS_OUT = range(5)
+
+
+class FieldModel(Protocol):
+    """The actions (*rules*) and the properties (*checks*) of a model, both numbered from 0.
+
+    A state has `width` columns. A step is the state before it followed by the state after it.
+    `world`, `step`, `quiescent` and `raised` return the bits of `contract.Judge`. The first two are
+    called only if a check does not pass.
+    """
+
+    width: int
+    rules: int
+    check_count: int
+    judges_quiescence: bool
+
+    def outcomes(self, rule: int, state: State) -> tuple[Collection[int], list[Changes]] | None:
+        """Run a rule. Return the columns that it read, in order, and its outcomes.
+
+        Return None if it cannot be cached. The kernel then calls `successors`.
+        """
+
+    def successors(self, state: State) -> tuple[Sequence[State], Sequence[Any]]:
+        """Return the successors of `state` by all rules, and the steps that raise."""
+
+    def checks(self) -> Sequence[list[int]]:
+        """Return five lists of open checks.
+
+        They are the bound, the checks of states inside and outside it, and those of steps to a
+        state inside and outside it.
+        """
+
+    def check(self, check: int, numbers: State) -> tuple[Collection[int], bool]:
+        """Evaluate a check on a state or a step. Return the columns read, and whether it passed."""
+
+    def world(self, index: int, state: State) -> int: ...
+    def step(self, index: int, step: State) -> int: ...
+    def quiescent(self, index: int, state: State) -> int: ...
+    def raised(self, index: int, step: Any) -> int: ...
+
+
+class _Trees:
+    """Decision trees. A branch is a tuple of a column and the subtrees by its value."""
+
+    def __init__(self, count: int) -> None:
+        self.roots: list[Any] = [None] * count
+        self.size = 0
+
+    def find(self, tree: int, state: State) -> Any:
+        """Return the leaf of `tree` that `state` leads to, or None."""
+        node = self.roots[tree]
+        while type(node) is tuple:
+            node = node[1].get(state[node[0]])
+        return node
+
+    def add(self, tree: int, state: State, reads: Collection[int], leaf: Any, size: int) -> None:
+        """Add the `leaf` that `find` has missed. It has `size` outcomes."""
+        # Each state is expanded once, so such a leaf would not be found again.
+        if len(reads) == len(state):
+            return
+        below: Any = self.roots
+        key, unread = tree, list(reads)
+        node = below[key]
+        while node is not None:
+            column, below = node
+            if column in unread:
+                unread.remove(column)
+            key = state[column]
+            node = below.get(key)
+        self.size += 1 + len(unread) + size
+        for column in reversed(unread):
+            leaf = column, {state[column]: leaf}
+        below[key] = leaf
+
+
+class FieldKernel:
+    """One search. Of `plan` it follows the order and the limits on depth and on states.
+
+    A depth-first search must have no limit on depth.
+    """
+
+    def __init__(self, model: FieldModel, plan: Plan, cache: tuple[int, int]) -> None:
+        self._model, self._plan, self._cache = model, plan, cache
+        self._checks = model.checks()
+        self._trees = _Trees(model.rules + model.check_count)
+        self._seen: set[State] = set()
+        self._states: list[State] = []
+        self._parents = array("q")
+        self._queue: deque[tuple[int, int]] = deque()
+        self._found = Exploration()
+
+    def start(self, state: State) -> None:
+        """Visit an initial state."""
+        self._arrive(state, -1, 1)
+
+    def expand(self, count: int) -> None:
+        """Expand the next `count` states, or fewer if the search ends."""
+        take = self._queue.pop if self._plan.depth_first else self._queue.popleft
+        floor, per_state = self._cache
+        for _ in range(count):
+            if self._found.stopped is not None or not self._queue:
+                break
+            if self._trees.size > floor + per_state * len(self._states):
+                self._trees = _Trees(len(self._trees.roots))
+            self._expand(*take())
+
+    def count(self, found: Exploration) -> None:
+        """Write the counts so far into `found`, and the cause of a stop if there is one."""
+        mine = self._found
+        found.worlds, found.waiting = len(self._states), len(self._queue)
+        found.steps, found.depth = mine.steps, mine.depth
+        found.outside, found.depth_limited = mine.outside, mine.depth_limited
+        found.stopped = mine.stopped or found.stopped
+
+    def state(self, index: int) -> State:
+        """Return the state that was visited as number `index`."""
+        return self._states[index]
+
+    def parent(self, index: int) -> int:
+        """Return the index of the state from which that one was first reached, or -1."""
+        return self._parents[index]
+
+    def _expand(self, index: int, depth: int) -> None:
+        model, found, state = self._model, self._found, self._states[index]
+        is_at_limit = depth == self._plan.depth
+        if is_at_limit and found.depth_limited and not model.judges_quiescence:
+            return
+        successors, raising = self._successors(state)
+        is_moving = bool(successors or raising)
+        if is_at_limit:
+            found.depth_limited |= is_moving
+        else:
+            for after in successors:
+                is_inside = after in self._seen or self._arrive(after, index, depth + 1)
+                found.steps += is_inside
+                checks = _STEPS if is_inside else _STEPS_OUT
+                is_checked = self._checks[checks] and (is_inside or found.stopped is None)
+                if is_checked and not self._passes(checks, state + after):
+                    self._conclude(self._heard(model.step(index, state + after)))
+            for step in raising:
+                found.steps += 1
+                self._conclude(self._heard(model.raised(index, step)))
+        if not is_moving and model.judges_quiescence:
+            self._conclude(self._heard(model.quiescent(index, state)))
+
+    def _successors(self, state: State) -> tuple[Sequence[State], Sequence[Any]]:
+        successors = []
+        for rule in range(self._model.rules):
+            outcomes = self._trees.find(rule, state)
+            if outcomes is None:
+                answer = self._model.outcomes(rule, state)
+                if answer is None:
+                    return self._model.successors(state)
+                reads, outcomes = answer
+                self._trees.add(rule, state, reads, outcomes, len(outcomes))
+            for changes in outcomes:
+                after = list(state)
+                for at in range(0, len(changes), 2):
+                    after[changes[at]] = changes[at + 1]
+                successors.append(tuple(after))
+        return successors, ()
+
+    def _arrive(self, state: State, parent: int, depth: int) -> bool:
+        """Visit `state` if it is new. Return False if it is outside the bound or the limit."""
+        if state in self._seen:
+            return True
+        found, index = self._found, len(self._states)
+        checks, said = (_INSIDE, 0) if self._passes(_BOUND, state) else (_OUTSIDE, OUTSIDE)
+        if not self._passes(checks, state):
+            said = self._heard(self._model.world(index, state))
+        if said & OUTSIDE:
+            found.outside = True
+            return False
+        if index == self._plan.worlds:
+            found.stopped = found.stopped or "worlds"
+            return False
+        self._conclude(said)
+        self._seen.add(state)
+        self._parents.append(parent)
+        self._states.append(state)
+        self._queue.append((index, depth))
+        found.depth = max(found.depth, depth)
+        return True
+
+    def _passes(self, checks: int, numbers: State) -> bool:
+        for check in self._checks[checks]:
+            tree = self._model.rules + check
+            passed = self._trees.find(tree, numbers)
+            if passed is None:
+                reads, passed = self._model.check(check, numbers)
+                self._trees.add(tree, numbers, reads, passed, 0)
+            if not passed:
+                return False
+        return True
+
+    def _heard(self, said: int) -> int:
+        """Return `said`, the result of a call that may have decided a property."""
+        self._checks = self._model.checks()
+        return said
+
+    def _conclude(self, said: int) -> None:
+        if said & DONE:
+            self._found.stopped = "done"

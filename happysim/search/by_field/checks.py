@@ -1,0 +1,123 @@
+"""Evaluates properties on states of field numbers, without adding those states to the tables."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from happysim.content.codec import native_part
+from happysim.content.value_table import ValueTable
+from happysim.kernel.by_field import State
+from happysim.model.node import Node
+from happysim.search.by_field.states import States
+from happysim.spec.remember import Remembered
+from happysim.step.local_step import NEW, UP
+from happysim.worlds.view import view_class_with
+from happysim.worlds.world import World
+
+_new, _set = object.__new__, object.__setattr__
+
+
+class _FieldWorld(World):
+    """A world that logs which columns are read. Asking for its `cells` reads them all.
+
+    Its `state` is the columns of `row` from `offset` on. `open` has those two and the log of
+    reads, and is emptied when the evaluation is over.
+    """
+
+    __slots__ = ("offset", "open", "row", "view")
+
+    checks: Checks
+    row: State
+    offset: int
+    open: list[Any]
+    view: Any
+    _log = None
+
+    @property
+    def state(self) -> State:
+        return self.row[self.offset : self.offset + self.checks.states.width]
+
+    @property
+    def cells(self) -> tuple[int, ...]:  # type: ignore[override]
+        state = self.state
+        if self.open:
+            self.open[2].update(dict.fromkeys(range(self.offset, self.offset + len(state))))
+        return self.checks.states.numbers_of(state)[:-2]
+
+    def __getitem__(self, name: str) -> Any:
+        if name != self.checks.name:
+            return super().__getitem__(name)
+        view = self.view
+        if view is None:
+            view = self.view = _new(self.checks.view_class)
+            _set(view, "_happysim_at", (self, 0, self.open))
+        return view
+
+    def nodes(self, kind: type[Node] = Node) -> tuple[Any, ...]:
+        return (self[self.checks.name],) if self.tables.slots_of(kind) else ()
+
+    own_nodes = nodes
+
+    def read(self, key: tuple[Any, ...]) -> Any:
+        if key[0] == "status":
+            return UP if self.checks.states.is_up(self.state) else NEW
+        return () if key[0] in ("timers", "inbox") else super().read(key)
+
+
+def _view_field(values: ValueTable, column: int) -> property:
+    def read(view: Any) -> Any:
+        row, offset, reads = view._happysim_at[2]
+        reads[offset + column] = None
+        return values.value(row[offset + column])
+
+    return property(read)
+
+
+class Checks:
+    """The properties and the bound of a search, each as the `Remembered` that its checker has."""
+
+    def __init__(self, states: States, keeps_history: bool) -> None:
+        self.states, self.name = states, states.tables.names[0]
+        kind = states.tables.fixed_kinds[0]
+        assert kind is not None
+        values, names = states.values, kind.happysim_fields
+        field = _view_field if isinstance(values, ValueTable) else native_part("ViewField")
+        fields = {name: field(values, column) for column, name in enumerate(names)}
+        self.view_class = view_class_with(kind, fields)
+        constant = {
+            "__slots__": (),
+            "checks": self,
+            "tables": states.tables,
+            "ledger": states.ledger,
+            "history_number": states.history if keeps_history else -1,
+        }
+        self._world_class = type("World", (_FieldWorld,), constant)
+
+    def _world(self, row: State, offset: int, reads: dict[int, None]) -> _FieldWorld:
+        world: _FieldWorld = _new(self._world_class)
+        world.row, world.offset, world.open, world.view = row, offset, [row, offset, reads], None
+        if self.states.has_status:
+            reads[offset + self.states.width - 1] = None
+        return world
+
+    def evaluate(self, check: Remembered, numbers: State) -> tuple[dict[int, None], bool]:
+        """Return the columns that `check` reads of a state or a step, and whether it passes.
+
+        A check that raises does not pass. The search's checker then evaluates it again, and
+        reports the error.
+        """
+        reads: dict[int, None] = {}
+        worlds = [self._world(numbers, 0, reads)]
+        if len(numbers) > self.states.width:
+            worlds.append(self._world(numbers, self.states.width, reads))
+        check.evaluations += 1
+        try:
+            passed = check.judge(*worlds) is None
+        except Exception:
+            return reads, False
+        finally:
+            for world in worlds:
+                world.open.clear()
+                world.view = None
+        check.again.note(worlds, passed)
+        return reads, passed

@@ -1,0 +1,131 @@
+"""A model in one node as the kernel of `kernel/by_field.py` sees it.
+
+Actions and properties run on field numbers. Whatever is rare takes the ordinary path through the
+tables: a step that raises, a violation, a state without steps. So errors and findings are the same.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from typing import Any, NoReturn
+
+from happysim.errors import ProtocolError
+from happysim.kernel.by_field import State
+from happysim.model.actions import Action
+from happysim.search.by_field.checks import Checks
+from happysim.search.by_field.states import NotCovered, States
+from happysim.search.judge import PropertyJudge
+from happysim.spec.remember import Remembered
+from happysim.step.field_steps import FieldSteps, Result
+from happysim.step.process import CHECKED_EVERY, NodeProcess
+from happysim.worlds.rows import Move
+
+
+class OneNode:
+    """A `FieldModel` over `states`, whose findings go to `judge`."""
+
+    def __init__(self, states: States, judge: PropertyJudge) -> None:
+        self._states, self._judge, self._tables = states, judge, states.tables
+        process = states.tables.processes[0]
+        assert isinstance(process, NodeProcess)
+        self._process, self._steps = process, FieldSteps(process, states.values)
+        self._actions = list(process.kind.happysim_handlers.actions.values())
+        self._runs, self._until_repeat = [0] * len(self._actions), CHECKED_EVERY
+        self._evaluate = Checks(states, judge.keeps_history).evaluate
+        self._checks = list(dict.fromkeys(each for group in judge.open_checks() for each in group))
+        # The last check that did not pass, and its state or step.
+        self._failed: tuple[Remembered, State] | None = None
+        self.width, self.rules, self.check_count = states.width, len(self._runs), len(self._checks)
+        self.judges_quiescence = judge.judges_quiescence
+
+    # -- steps -----------------------------------------------------------------------------------
+
+    def outcomes(self, rule: int, state: State) -> Result | None:
+        """See `FieldModel`."""
+        action, has_status = self._actions[rule], self._states.has_status
+        if has_status and not self._states.is_up(state):
+            return None
+        result = self._steps.run(action, state)
+        if result is None:
+            return None
+        self._until_repeat -= 1
+        if not self._until_repeat:
+            self._until_repeat = CHECKED_EVERY
+            if self._steps.run_again(action, state) != result:
+                self._give_up()
+        if result[1]:
+            self._tables.misses += 1
+            count = self._runs[rule] = self._runs[rule] + 1
+            if count & (count - 1) == 0 and not self._is_as_ordinary(action, state, result):
+                self._give_up()
+        if has_status:
+            return {self.width - 1: state[-1], **result[0]}, result[1]
+        return result
+
+    def _is_as_ordinary(self, action: Action, state: State, result: Result) -> bool:
+        """Return whether the ordinary path gives the same successors as `result`."""
+        states, expected = self._states, []
+        for changes in result[1]:
+            after = list(state)
+            for column, number in zip(changes[::2], changes[1::2], strict=True):
+                after[column] = number
+            expected.append(states.node_of(tuple(after)))
+        try:
+            outcomes = self._process.outcomes_of(action, states.node_of(state))
+        except ProtocolError:
+            return False
+        return [each.state for each in outcomes] == expected
+
+    def _give_up(self) -> NoReturn:
+        """Leave it to the ordinary search to find and report why two runs have differed."""
+        self._process.is_suspect = True
+        raise NotCovered
+
+    def successors(self, state: State) -> tuple[list[State], list[Move]]:
+        """See `FieldModel`."""
+        cell, *rest = self._states.numbers_of(state)
+        free, faults = self._tables.moves(0, cell)
+        if faults or any(move.record and self._judge.keeps_history for move in free):
+            raise NotCovered
+        states = [self._states.state_of((move.cell, *rest)) for move in free if move.cell >= 0]
+        return states, [move for move in free if move.cell < 0]
+
+    # -- properties ------------------------------------------------------------------------------
+
+    def checks(self) -> tuple[list[int], ...]:
+        """See `FieldModel`."""
+        return tuple([*map(self._checks.index, group)] for group in self._judge.open_checks())
+
+    def check(self, check: int, numbers: State) -> tuple[Collection[int], bool]:
+        """See `FieldModel`."""
+        result = self._evaluate(self._checks[check], numbers)
+        if not result[1]:
+            self._failed = self._checks[check], numbers
+        return result
+
+    def world(self, index: int, state: State) -> int:
+        """See `FieldModel`."""
+        return self._confirm(self._judge.world, index, state)
+
+    def step(self, index: int, step: State) -> int:
+        """See `FieldModel`."""
+        return self._confirm(self._judge.step, index, step[: self.width], step[self.width :])
+
+    def _confirm(self, ask: Callable[..., int], index: int, *states: State) -> int:
+        """Have the checker evaluate `states`, in which a check did not pass. It must agree."""
+        judge = self._judge
+        found = len(judge.findings) + len(judge.cut_off)
+        said = ask(index, *map(self._states.numbers_of, states))
+        if len(judge.findings) + len(judge.cut_off) > found:
+            return said
+        if self._failed is not None and self._evaluate(*self._failed)[1]:
+            raise self._failed[0].again.contradiction(was_well=False)
+        raise NotCovered
+
+    def quiescent(self, index: int, state: State) -> int:
+        """See `FieldModel`."""
+        return self._judge.quiescent(index, self._states.numbers_of(state))
+
+    def raised(self, index: int, step: Any) -> int:
+        """See `FieldModel`."""
+        return self._judge.raised(index, 0, step)

@@ -1,0 +1,177 @@
+"""Drives the search by fields, and hands over to the ordinary search where that does not apply."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import Any
+
+from happysim.content.stable_set import sorting_with
+from happysim.errors import HappysimError
+from happysim.kernel import by_field
+from happysim.kernel.contract import Exploration, Numbers, Plan, Search
+from happysim.kernel.memory import used_mib
+from happysim.kernel.switch import kernel
+from happysim.search.by_field.model import OneNode
+from happysim.search.by_field.states import NotCovered, States
+from happysim.search.judge import PropertyJudge
+from happysim.search.judged_search import Progress
+from happysim.step.local_step import NodeState
+from happysim.step.process import NodeProcess
+from happysim.step.tracked_node import can_track
+from happysim.worlds.tables import Tables
+
+# A model with no more states than this is searched through the tables alone.
+SMALL = 256
+_STATES_A_TICK = 512
+
+
+def is_in_one_node(tables: Tables) -> bool:
+    """Return whether `tables` are of one node that has only actions, and no faults."""
+    process, *others = tables.processes
+    if others or not isinstance(process, NodeProcess) or any(tables.budgets) or process.upgrades:
+        return False
+    kind, handlers = process.kind, process.kind.happysim_handlers
+    return (
+        bool(handlers.actions and kind.happysim_fields)
+        and not (handlers.messages or handlers.timers or handlers.is_open or tables.has_programs)
+        and tables.pasts is None
+        and tables.network.kind != "causal"
+        and can_track(kind)
+    )
+
+
+def covers(plan: Plan) -> bool:
+    """Return whether the search by fields can follow `plan`."""
+    is_cut = plan.depth_first and plan.depth is not None
+    return not (is_cut or plan.symmetric or plan.disk or plan.checkpointer or plan.resume)
+
+
+class OneNodeSearch:
+    """A `Search` with the results of `start_ordinary(plan, progress)`, for a model in one node.
+
+    It begins as the ordinary search, and starts over by fields once that has more than `SMALL`
+    states. If it then meets what it does not cover, it starts over as the ordinary search.
+    """
+
+    def __init__(
+        self,
+        start_ordinary: Callable[[Plan, Progress | None], Search],
+        starts: Sequence[Numbers],
+        judge: PropertyJudge,
+        plan: Plan,
+        progress: Progress | None,
+    ) -> None:
+        self._start_ordinary, self._starts = start_ordinary, starts
+        self._judge, self._plan, self._progress = judge, plan, progress
+        self._findings, self._began = dict(judge.findings), time.perf_counter()
+        self._is_probing = plan.worlds is None or plan.worlds > SMALL
+        first = replace(plan, worlds=SMALL) if self._is_probing else plan
+        self._search = start_ordinary(first, progress)
+
+    def advance(self, expanded: int | None = None) -> Exploration:
+        """See `Search`."""
+        try:
+            if self._is_probing:
+                self._is_probing = False
+                explored = self._search.advance()
+                if explored.stopped != "worlds":
+                    return explored
+                self._search.finish()
+                plan = self._restarted()
+                self._search = _FieldSearch(self._starts, self._judge, plan, self._progress)
+            return self._search.advance(expanded)
+        except NotCovered:
+            self._judge.tables.first_states = None
+            self._search = self._start_ordinary(self._restarted(), self._progress)
+            return self._search.advance(expanded)
+
+    def finish(self) -> Exploration:
+        """See `Search`."""
+        if self._is_probing:
+            self.advance(0)
+        return self._search.finish()
+
+    def _restarted(self) -> Plan:
+        """Take back what was found, and return the plan with the time that is left."""
+        self._judge.reopen(self._findings)
+        seconds = self._plan.seconds
+        left = seconds and max(1e-9, seconds - (time.perf_counter() - self._began))
+        return replace(self._plan, seconds=left)
+
+
+class _FieldSearch:
+    """A `Search` by a `FieldKernel`. `advance` raises `NotCovered`."""
+
+    def __init__(
+        self, starts: Sequence[Numbers], judge: PropertyJudge, plan: Plan, progress: Progress | None
+    ) -> None:
+        self._plan, self._progress, self._began = plan, progress, time.perf_counter()
+        starts = [(*each[:-1], each[-1] if plan.histories else 0) for each in starts]
+        self._states, self._starts = States(judge.tables, starts), starts
+        try:
+            model = OneNode(self._states, judge)
+        except HappysimError:  # A handler's calls of `type` cannot be redirected.
+            raise NotCovered from None
+        chosen: Any = getattr(kernel(), "FieldKernel", by_field.FieldKernel)
+        self._kernel = chosen(model, plan, by_field.CACHE)
+        self._found = Exploration(path=self._path)
+        if judge.tables.first_states is None:  # A repeat that looks for a path sees fewer.
+            judge.tables.first_states = self._first_states
+
+    def advance(self, expanded: int | None = None) -> Exploration:
+        found = self._found
+        try:
+            self._start()
+            while found.waiting and found.stopped is None:
+                if expanded is not None and found.expanded >= expanded:
+                    break
+                with sorting_with(self._states.values.in_order):
+                    self._kernel.expand(_STATES_A_TICK)
+                self._tick()
+        except KeyboardInterrupt:
+            self._stop("interrupt")
+        except MemoryError:
+            self._stop("memory")
+        if not self._states.values.is_intact():
+            raise NotCovered
+        return found
+
+    def finish(self) -> Exploration:
+        if self._found.waiting and self._found.stopped is None:
+            self._found.stopped = "interrupt"
+        return self._found
+
+    def _start(self) -> None:
+        starts, self._starts = self._starts, []
+        for numbers in starts:
+            self._kernel.start(self._states.state_of(numbers))
+        self._kernel.count(self._found)
+
+    def _stop(self, cause: str) -> None:
+        self._kernel.count(self._found)
+        self._found.stopped = cause
+
+    def _tick(self) -> None:
+        found, plan = self._found, self._plan
+        self._kernel.count(found)
+        if not found.waiting or found.stopped is not None:
+            return
+        if plan.seconds is not None and time.perf_counter() - self._began > plan.seconds:
+            found.stopped = "seconds"
+        if plan.memory_mib is not None and used_mib() > plan.memory_mib:
+            found.stopped = "memory"
+        if self._progress is not None:
+            self._progress(found)
+
+    def _path(self, index: int) -> list[Numbers]:
+        path = []
+        while index >= 0:
+            path.append(self._states.numbers_of(self._kernel.state(index)))
+            index = self._kernel.parent(index)
+        return path[::-1]
+
+    def _first_states(self, count: int) -> list[NodeState]:
+        states = map(self._kernel.state, range(min(count, self._found.worlds)))
+        return [*map(self._states.node_of, states)]

@@ -1,0 +1,76 @@
+"""Converts between the worlds of a model in one node and states of one number for each field."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from happysim.content.freeze import freeze, thaw
+from happysim.content.value_table import value_table
+from happysim.errors import FreezeError
+from happysim.kernel.by_field import State
+from happysim.kernel.contract import Numbers
+from happysim.step.local_step import UP, NodeState
+from happysim.worlds.rows import Cell
+from happysim.worlds.tables import Tables
+
+
+class NotCovered(BaseException):
+    """The search by fields met something that it does not cover, and the ordinary one takes over.
+
+    It is not an `Exception`, so that no property swallows it.
+    """
+
+
+class States:
+    """The states of the only node of `tables`, which has no messages, timers or faults.
+
+    If the node has not started in one of `starts`, a last column holds its status.
+    """
+
+    def __init__(self, tables: Tables, starts: Sequence[Numbers]) -> None:
+        self.tables, self.values = tables, value_table()
+        _, self.ledger, self.history = starts[0]
+        first = [self._node_state(numbers) for numbers in starts]
+        self.field_count = len(first[0].fields)
+        self.has_status = any(each.status != UP for each in first)
+        self.width = self.field_count + self.has_status
+        self._up = self.values.number(UP)
+
+    def is_up(self, state: State) -> bool:
+        """Return whether the node has started in `state`."""
+        return not self.has_status or state[-1] == self._up
+
+    def state_of(self, numbers: Numbers) -> State:
+        """Return the state for the `numbers` of a world. Raises `NotCovered` if there is none."""
+        return self.of_node(self._node_state(numbers))
+
+    def of_node(self, node: NodeState) -> State:
+        """Return the state for a local state. Raises `NotCovered` if there is none."""
+        if node != NodeState(node.status if self.has_status else UP, node.fields):
+            raise NotCovered
+        columns = (*node.fields, node.status)[: self.width]
+        try:
+            return tuple([self.values.number(thaw(each)) for each in columns])
+        except (FreezeError, RecursionError):
+            raise NotCovered from None
+
+    def node_of(self, state: State) -> NodeState:
+        """Return the local state for `state`, without adding it to the tables."""
+        try:
+            columns = [freeze(self.values.value(number)) for number in state]
+        except (FreezeError, RecursionError):
+            raise NotCovered from None
+        status = str(columns.pop()) if self.has_status else UP
+        return NodeState(status, tuple(columns))
+
+    def numbers_of(self, state: State) -> Numbers:
+        """Add `state` to the tables, and return the numbers of its world."""
+        local = self.tables.states[0].number(self.node_of(state))
+        return self.tables.cells[0].number(Cell(local, ())), self.ledger, self.history
+
+    def _node_state(self, numbers: Numbers) -> NodeState:
+        local, inbox = self.tables.cells[0].values[numbers[0]]
+        if inbox or numbers[1:] != (self.ledger, self.history):
+            raise NotCovered
+        node: NodeState = self.tables.states[0].values[local]
+        return node

@@ -1,0 +1,108 @@
+"""The inner loop of `field_steps.py`: runs an action once for each combination of its choices.
+
+`ActionRunner` specifies the native class of the same name.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, TypeVar
+
+from happysim.content.codec import native_part
+from happysim.content.value_table import ValueTable
+from happysim.errors import NothingToChoose
+from happysim.model.host import listed
+from happysim.step.tracked_node import fields_of
+
+_T = TypeVar("_T")
+
+
+class ActionRunner:
+    """Supplies the fields and the choices of tracked nodes.
+
+    Attributes:
+        state: The number of each field.
+        reads: Receives the column and the number of each field that is read.
+        is_void: Set if a run did not go as it would on an ordinary node with an ordinary host.
+    """
+
+    def __init__(self, values: ValueTable, columns: dict[str, int]) -> None:
+        self._values, self._columns = values, columns
+        self.state: tuple[int, ...] = ()
+        self.reads: dict[int, int] = {}
+        self.is_void = False
+        # For each choice of the current run: the indexes of the options left, its own last.
+        self._pending: list[list[int]] = []
+        self._at = 0
+
+    def field(self, name: str, column: int) -> object:
+        """Return the descriptor of a field, for `tracked_class`."""
+        return _TrackedField(self, self._values, name, column)
+
+    def choose(self, options: Iterable[_T]) -> _T:
+        """Do what `Host.choose` does, for the current run."""
+        indexed, pending = listed(options), self._pending
+        if self._at == len(pending):
+            places = self._values.distinct(indexed)
+            if not places:
+                raise NothingToChoose
+            pending.append(places)
+        self._at += 1
+        return indexed[pending[self._at - 1][-1]]
+
+    def outcomes(
+        self,
+        tracked: type,
+        name: str,
+        host: object,
+        rows: Iterable[Sequence[Any]],
+        check_end: Callable[[dict[str, Any], Any], None],
+    ) -> list[list[int]]:
+        """Run the method `name` with each distinct row of arguments. Return each run's changes.
+
+        `check_end` gets the fields and the result of a run that returned something, or that
+        accessed its node as a whole.
+        """
+        values, pending, outcomes = self._values, self._pending, []
+        pending.clear()
+        for row in dict.fromkeys([values.number(tuple(each)) for each in rows]):
+            while True:
+                node: Any = object.__new__(tracked)
+                self._at = 0
+                try:
+                    result = getattr(node, name)(host, *values.value(row))
+                except NothingToChoose:
+                    pass
+                else:
+                    fields = fields_of(node)
+                    if result is not None or "name" in fields:
+                        check_end(fields, result)
+                    outcomes.append(values.changes(fields, self._columns, self.reads))
+                while pending and len(pending[-1]) == 1:
+                    pending.pop()
+                if not pending:
+                    break
+                pending[-1].pop()
+        return outcomes
+
+
+class _TrackedField:
+    def __init__(self, runner: ActionRunner, values: ValueTable, name: str, column: int) -> None:
+        self._runner, self._values, self._name, self._column = runner, values, name, column
+
+    def __get__(self, node: Any, owner: Any = None) -> Any:
+        if node is None:
+            return getattr(owner.__bases__[1], self._name)
+        runner, fields = self._runner, fields_of(node)
+        runner.is_void |= "name" in fields  # Then this field was deleted.
+        number = runner.reads[self._column] = runner.state[self._column]
+        value = fields[self._name] = self._values.value(number)
+        return value
+
+
+def action_runner(values: ValueTable, columns: dict[str, int]) -> ActionRunner:
+    """Return a runner for the fields that have these `columns`. It is native if `values` is."""
+    if isinstance(values, ValueTable):
+        return ActionRunner(values, columns)
+    runner: ActionRunner = native_part("ActionRunner")(values, columns, listed, NothingToChoose)
+    return runner

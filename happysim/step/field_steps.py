@@ -1,0 +1,150 @@
+"""Runs the actions of a node on a state that is one number for each field, and logs their reads.
+
+This is the fast path of `process.py` for an action that only reads and writes fields and calls
+`Host.choose`. For anything else, errors included, it gives up, and the caller takes the ordinary
+path. So no rule and no message of `process.py` is repeated here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Coroutine
+from contextlib import suppress
+from typing import Any
+
+from happysim.content.value_table import ValueTable
+from happysim.errors import ProtocolError
+from happysim.model.actions import Action
+from happysim.model.host import Host
+from happysim.sandbox.determinism import run_shifted
+from happysim.step.action_runner import ActionRunner, action_runner
+from happysim.step.process import NodeProcess
+from happysim.step.tracked_node import Helper, fields_of, tracked_class
+
+_new = object.__new__
+# What a `ValueTable` raises for something that a handler may hold while it runs, but not leave.
+_NO_VALUE = (ProtocolError, KeyError, RecursionError)
+# The columns that were read, in order, each with its number.
+Reads = dict[int, int]
+# Those, and for each outcome the columns that it writes, each followed by its new number.
+Result = tuple[Reads, list[list[int]]]
+
+
+class _Unusual(BaseException):
+    """An action did more than this path covers. A handler's `except Exception` lets it through."""
+
+
+class _ChoosingHost(Host):
+    """A host whose `choose` is that of `runner`. Any other effect ends the run."""
+
+    __slots__ = ("_runner", "choose")
+
+    def __init__(self, process: NodeProcess, runner: ActionRunner) -> None:
+        super().__init__(process.site, "", ())
+        # Closed, it passes every call through `_use`.
+        self._closed, self._runner = True, runner
+        self.choose = runner.choose  # type: ignore[method-assign]
+
+    def _use(self, what: str) -> str:
+        if what != "random":
+            self._runner.is_void = True
+            raise _Unusual
+        return what
+
+
+class FieldSteps:
+    """The actions of one node, whose class `can_track` accepts, over the numbers of `values`."""
+
+    def __init__(self, process: NodeProcess, values: ValueTable) -> None:
+        self._process, self._values = process, values
+        kind = process.kind
+        self._columns = {name: at for at, name in enumerate(kind.happysim_fields)}
+        self._runner = action_runner(values, self._columns)
+        # For the current state: the reads and the result of each helper method.
+        self._helped: dict[Helper, tuple[Reads, Any]] = {}
+        self._class = tracked_class(kind, process.name, self._runner.field, self._memoized)
+        self._host = _ChoosingHost(process, self._runner)
+        self._sandboxed = process._refusal("").run
+
+    def run(self, action: Action, state: tuple[int, ...]) -> Result | None:
+        """Return what `action` and its guard read in `state`, and the changes of each outcome.
+
+        Return None if only the ordinary path can take this step.
+        """
+        runner = self._runner
+        if state is not runner.state:
+            runner.state = state
+            self._helped.clear()
+        reads = runner.reads = {}
+        try:
+            outcomes = self._sandboxed(self._outcomes, action)
+        except (Exception, SystemExit, _Unusual):
+            runner.is_void = True
+        if runner.is_void:
+            runner.is_void = False
+            return None
+        return reads, outcomes
+
+    def run_again(self, action: Action, state: tuple[int, ...]) -> Result | None:
+        """Do what `run` does, as the second run of a check for determinism."""
+        self._helped.clear()
+        return run_shifted(lambda: self.run(action, state))
+
+    def _outcomes(self, action: Action) -> list[list[int]]:
+        rows = action.enabled_rows(_new(self._class))
+        if not rows:
+            return []
+        return self._runner.outcomes(self._class, action.name, self._host, rows, self._check_end)
+
+    def _check_end(self, fields: dict[str, Any], result: Any) -> None:
+        """Check a handler's `result`, and the `fields` of a node that it accessed as a whole."""
+        if isinstance(result, Coroutine):
+            result.close()
+        if result is not None or fields.pop("name") != self._process.name:
+            raise _Unusual
+        if len(fields) != len(self._columns):
+            raise _Unusual
+
+    def _memoized(self, method: Helper) -> Helper:
+        """Return `method`, but with its result reused while the node is as in the current state.
+
+        An action runs from its start for each option, so `host.choose(self.options())` would
+        otherwise compute the options once for each of them, and once more in the guard.
+        """
+        runner, helped = self._runner, self._helped
+
+        def call(node: Any) -> Any:
+            fields = fields_of(node)
+            if fields and not self._is_unchanged(fields, runner.reads):
+                return method(node)
+            if method not in helped:
+                return self._call_helper(method, node, fields)
+            reads, result = helped[method]
+            runner.reads |= reads
+            return result[:] if type(result) is list else result
+
+        return call
+
+    def _call_helper(self, method: Helper, node: Any, fields: dict[str, Any]) -> Any:
+        """Call `method`. If it wrote nothing, keep a result that is constant or a new flat list."""
+        runner = self._runner
+        outer = runner.reads
+        # It can read the fields that are already thawed without a trace.
+        reads = runner.reads = {at: outer[at] for at in map(self._columns.__getitem__, fields)}
+        try:
+            result = method(node)
+        finally:
+            runner.reads = outer
+            outer |= reads
+        is_list = type(result) is list
+        with suppress(*_NO_VALUE):
+            is_flat = self._values.are_constants(result if is_list else (result,))
+            if is_flat and self._is_unchanged(fields, reads, result if is_list else None):
+                self._helped[method] = reads, result[:] if is_list else result
+        return result
+
+    def _is_unchanged(self, fields: dict[str, Any], reads: Reads, beside: Any = None) -> bool:
+        """Return whether `fields` were only read, and do not hold the container `beside`."""
+        try:
+            return not self._values.changes(fields, self._columns, reads, beside)
+        except _NO_VALUE:
+            return False

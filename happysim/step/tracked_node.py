@@ -1,0 +1,125 @@
+"""Nodes that thaw a field when it is first read, and log that read.
+
+A tracked node is an instance of a subclass with an empty `__dict__` and a non-data descriptor for
+each field. So only the first read of a field costs a call, and afterwards the `__dict__` holds
+exactly the fields that were read or assigned. Any access to the node as a whole, such as `vars`
+or `copy`, reads every field, and puts the node's name into the `__dict__` too.
+"""
+
+from __future__ import annotations
+
+import inspect
+from abc import ABCMeta
+from collections.abc import Callable
+from functools import wraps
+from opcode import opmap
+from types import FunctionType, GetSetDescriptorType
+from typing import Any, NoReturn
+
+from happysim.errors import FreezeError
+from happysim.model.node import Node
+from happysim.sandbox.type_calls import View, redirect_type_calls
+
+# With one of these, a class could reach its fields without the descriptors.
+_HOOKS = ("__getattribute__", "__setattr__", "__delattr__", "__del__")
+# These see the node as a whole.
+_OF_WHOLE = ("__reduce_ex__", "__reduce__", "__getstate__", "__dir__", "__sizeof__", "__delattr__")
+
+# Returns the real `__dict__` of a node, without reading anything.
+fields_of: Callable[[Any], dict[str, Any]] = vars(Node)["__dict__"].__get__
+
+# A method that takes only the node.
+Helper = Callable[[Any], Any]
+
+
+def _no_content(*_: object) -> NoReturn:
+    raise FreezeError("a node cannot hold another node")
+
+
+# These keep `freeze` from taking the instances of a class. `refuse_kind` would do that too, but
+# it keeps the class for good, and with it all values of a search.
+NO_CONTENT = {"__freeze__": _no_content, "__thaw__": _no_content}
+
+
+def can_track(kind: type[Node]) -> bool:
+    """Return whether every access to a field of `kind` goes through the instance's `__dict__`."""
+    members = _members(kind)
+    fields = (type(members.get(name)) for name in ("name", *kind.happysim_fields))
+    return (
+        type(kind) in (type, ABCMeta)
+        and type(members["__dict__"]) is GetSetDescriptorType
+        and not any(name in members for name in _HOOKS)
+        and not any(hasattr(each, "__get__") for each in fields)
+    )
+
+
+def _members(kind: type) -> dict[str, Any]:
+    return {name: each for base in kind.__mro__[-2::-1] for name, each in vars(base).items()}
+
+
+class _Tracked(View):
+    __slots__ = ()
+
+    def __init_subclass__(cls) -> None:
+        """Keep the node class's own hook from running."""
+
+
+def tracked_class(
+    kind: type[Node],
+    name: str,
+    field: Callable[[str, int], object],
+    wrap: Callable[[Helper], Helper],
+) -> Any:
+    """Return a subclass of `kind` for the node called `name`. Instantiate it by `object.__new__`.
+
+    Args:
+        kind: A class for which `can_track` holds.
+        name: The name of the node. It is in the `__dict__` only after an access to the whole node.
+        field: Returns the descriptor for the name and the index of a field.
+        wrap: Returns the replacement of a method that takes only the node and assigns nothing.
+    """
+    members = _members(kind)
+    actions = kind.happysim_handlers.actions.values()
+    redirect_type_calls([*members.values(), *(f for a in actions for f in (a.when, a.over) if f)])
+
+    def whole(node: Any) -> Any:
+        found = fields_of(node)
+        if "name" not in found:
+            ordered = {each: getattr(node, each) for each in ("name", *kind.happysim_fields)}
+            ordered |= found
+            found.clear()
+            found.update(ordered)
+        return node
+
+    def of_whole(method: str) -> Callable[..., Any]:
+        return lambda node, *arguments: getattr(kind, method)(whole(node), *arguments)
+
+    namespace = {
+        **{each: of_whole(each) for each in _OF_WHOLE},
+        **{each: field(each, index) for index, each in enumerate(kind.happysim_fields)},
+        **{
+            each: wraps(member)(wrap(member))
+            for each, member in members.items()
+            if _is_helper(each, member)
+        },
+        **NO_CONTENT,
+        "name": name,
+        "__slots__": (),
+        "__module__": kind.__module__,
+        "__qualname__": kind.__qualname__,
+        "__class__": property(lambda node: kind),
+        "__dict__": property(lambda node: fields_of(whole(node))),
+    }
+    metaclass: Any = type(kind)
+    return metaclass(kind.__name__, (_Tracked, kind), namespace)
+
+
+def _is_helper(name: str, member: Any) -> bool:
+    """Return whether `member` is a plain method that takes only the node and assigns nothing."""
+    if type(member) is not FunctionType or name.startswith(("__", "happysim_")):
+        return False
+    code = member.__code__
+    plain = inspect.CO_OPTIMIZED | inspect.CO_NEWLOCALS | inspect.CO_NESTED
+    flags = code.co_flags & (inspect.CO_ASYNC_GENERATOR * 2 - 1)
+    assigns = opmap["STORE_ATTR"] in code.co_code[::2]
+    return code.co_argcount == 1 and not (code.co_kwonlyargcount or flags & ~plain or assigns)

@@ -1,0 +1,39 @@
+"""The search by fields, on both kernels, against the search through the tables."""
+
+from __future__ import annotations
+
+import runpy
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from happysim.kernel import by_field
+from properties.support.sizes import sized
+from tests.search.by_field.random_models import source_of
+from tests.support.kernels import one_kernel
+
+pytestmark = one_kernel
+SEEDS = range(sized(12, 300))
+
+
+def test_random_models_give_the_same_counts_verdicts_and_schedules(
+    compared: Callable[..., Any], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    by_fields = 0
+    for seed in SEEDS:
+        path = tmp_path / f"model_{seed}.py"
+        path.write_text(source_of(seed))
+        model = runpy.run_path(str(path))
+        # Every third search empties its cache again and again.
+        monkeypatch.setattr(by_field, "CACHE", (250_000, 3) if seed % 3 else (40, 0))
+        try:
+            found = compared(model["scenario"], *model["PROPERTIES"], **model["OPTIONS"])
+            assert found.is_same_work
+        except AssertionError as error:
+            error.add_note(f"the model is {path}")
+            raise
+        by_fields += found.is_by_field
+    # The others end within their first states.
+    assert by_fields >= len(SEEDS) // 2
