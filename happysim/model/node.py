@@ -273,7 +273,8 @@ class Node:
     numbers, strings, bytes, enums, the built-in containers, deques, dataclasses, `Decimal`,
     `Fraction`, `UUID`, `Path` and the `datetime` classes (with a `timezone` or a `ZoneInfo`).
     Values that code can distinguish are different states: `1`, `1.0` and `True`, or dicts with
-    different insertion orders. Two fields must not share a mutable object.
+    different insertion orders, except for an `UnorderedDict`. Two fields must not share a mutable
+    object.
 
     To store any other object, wrap it in `adopt`. It is faster to give its class a method
     `__freeze__(self)`, which returns its state as plain data, and a classmethod
