@@ -15,11 +15,11 @@ from happysim.model.note import vacuous
 from happysim.search.judge import Finding, PropertyJudge
 from happysim.spec.assumed import ignored_of_links
 from happysim.spec.kept_outside import check_outside, note_outside
+from happysim.spec.leaks import confirm_violation
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken, Holds, Verdict
-from happysim.worlds.program_forms import confirm
 
 Progress = Callable[[Exploration], None]
 
@@ -122,7 +122,7 @@ class JudgedSearch:
     ) -> Verdict:
         """The verdict on a property that was found broken or reached, and how."""
         if finding.reason not in (self.scenario.errors or ()):
-            confirm(self.starts[start], schedule)
+            confirm_violation(prop, self.starts[start], schedule)
         if self.scenario.errors is not None:
             # So that a replay notes them, too.
             noting = replace(prop.scenario, errors=self.scenario.errors)

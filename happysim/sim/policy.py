@@ -25,6 +25,7 @@ from happysim.sim.losses import losses
 from happysim.sim.nemesis import At, Randomly, plans_of
 from happysim.sim.single_run import Knobs, Plans, course_of, run_once, start_of
 from happysim.spec.kept_outside import check_outside, note_outside, ownership_of
+from happysim.spec.leaks import LeakCheck
 from happysim.spec.policy import register_policy
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
@@ -206,6 +207,8 @@ class _Runs:
         self.judged = [0] * len(self.properties)
         # By property: the first run that broke it, and what it said then.
         self.broken: dict[int, tuple[int, str]] = {}
+        # By number: how many events each such run had.
+        self._lengths: dict[int, int] = {}
         self.stopped: str | None = None
         self.covered = RunCoverage()
         self.aliasing: list[str] = []
@@ -329,6 +332,7 @@ class _Runs:
         self.judged = [one + other for one, other in zip(self.judged, result.judged, strict=True)]
         tell = getattr(self.progress, "found", None) if self.policy.keep_going else None
         for at, said in result.broken:
+            self._lengths[number] = result.handled
             if tell is not None and at not in self.broken:
                 tell(self.properties[at], partial(self.failure, self.properties[at], number, said))
             self.broken.setdefault(at, (number, said))
@@ -355,8 +359,13 @@ class _Runs:
         knobs = self.knobs(number)
         start, world = start_of(self._scenario(knobs), knobs.seed)
         programs = in_form(world).tables.programs
+        leaks = LeakCheck(prop, in_form(world))
+        leaks.before_replay()
         with programs.confirming() if programs else nullcontext():
             simulation, broken = run_once(world, self.properties, knobs, trace=True)
+        leaks.after_replay(has_steps=False)
+        if programs and prop in dict(broken) and simulation.handled != self._lengths[number]:
+            raise leaks.error("the same run took another number of steps when it was repeated")
         if programs and prop not in dict(broken):
             raise NotReproduced.of(prop.name)
         reason = dict(broken).get(prop, reason)  # an error is noted by its text in this process

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 from happysim.errors import NotReproduced, ScenarioError
 from happysim.model.choice import OF_HANDLERS, Choice
@@ -41,9 +41,14 @@ def stuck_in(world: World) -> str | None:
     return wrong.reason if wrong is not None and world.is_terminal else None
 
 
-def confirm(world: World, schedule: Iterable[Choice]) -> None:
+def confirm(
+    world: World,
+    schedule: Iterable[Choice],
+    before_replay: Callable[[World, World], None] | None = None,
+) -> None:
     """Repeat `schedule` on new instances of the programs and external nodes, without caches.
 
+    `before_replay` is called first, with the states around the last step.
     Raises `WrongMerge` or `DeterminismError` if they behave differently.
     """
     schedule = tuple(schedule)
@@ -51,13 +56,16 @@ def confirm(world: World, schedule: Iterable[Choice]) -> None:
         _confirm_externals(world, schedule)
     if world.tables.programs is None:
         return
+    before = world
     with world.tables.using_up(True), world.tables.programs.confirming():
         for choice in (each for each in schedule if not each.kind.is_timed):
             found = find_uncached(world, choice)
             if found is None:
                 raise NotReproduced.of("its property")
             if getattr(found[2], "raised", None) is None:
-                world = world.take(*found)
+                before, world = world, world.take(*found)
+        if before_replay is not None:
+            before_replay(before, world)
 
 
 def _confirm_externals(world: World, schedule: Iterable[Choice]) -> None:

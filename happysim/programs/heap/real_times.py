@@ -153,9 +153,8 @@ class RealTimes:
         for place in places:
             held = () if type(place) is Generator else place.first
             found = [at for at, each in enumerate(held) if issubclass(type(each), _TYPES)]
-            if (
-                type(place) is Entries and place.is_namespace
-            ):  # Skip the globals that no code names.
+            # Skip the globals that no code names.
+            if type(place) is Entries and place.is_namespace:
                 found = [at for at in found if held[at - len(held) // 2] in self._words]
             converted = {at: self._converted(held[at], place, at) for at in found}
             if any(each is not held[at] for at, each in converted.items()):
