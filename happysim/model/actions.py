@@ -143,7 +143,8 @@ def declare(name: str, method: Any, when: Any, over: Any) -> Action:
             raise ProtocolError(f"{where}: a function for over= must take only the node")
         return Action(name, when, over, (), arity, takes_values)
     try:
-        constant = _with_arguments(_bound(name, _rows(over, arity)))
+        # Sorted, because the order of `product(a_set, ...)` depends on the hash seed.
+        constant = _with_arguments(sorted(_bound(name, _rows(over, arity)), key=_rank))
     except (TypeError, ProtocolError) as error:
         raise ProtocolError(f"{where}: {error}") from None
     return Action(name, when, None, constant, arity, takes_values)
@@ -151,6 +152,11 @@ def declare(name: str, method: Any, when: Any, over: Any) -> Action:
 
 def _with_arguments(steps: Iterable[str]) -> tuple[tuple[str, tuple[Any, ...]], ...]:
     return tuple((step, tuple(arguments_of(step))) for step in steps)
+
+
+def _rank(step: Any) -> list[tuple[int, str]]:
+    """Order steps by their arguments: integers by size, and other values by their text."""
+    return [(each, "") if type(each) is int else (0, describe(each)) for each in step.arguments]
 
 
 def _arity(method: Any) -> int:

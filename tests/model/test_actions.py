@@ -80,10 +80,12 @@ def test_each_value_whose_guard_holds_is_a_step() -> None:
     [
         ({"b", "c", "a"}, ["'a'", "'b'", "'c'"]),
         (lambda self: {(2, "a"), (1, "b")}, ["(1, 'b')", "(2, 'a')"]),
-        (iter([2, 1, 2, True]), ["2", "1", "True"]),
-        (Color, ["Color.RED", "Color.BLUE"]),
+        (iter([10, 9, 10, 1, True]), ["True", "1", "9", "10"]),
+        (lambda self: [10, 9, 10], ["10", "9"]),
+        (product({"b", "a", "c"}), ["('a',)", "('b',)", "('c',)"]),
+        (Color, ["Color.BLUE", "Color.RED"]),
         ({"k": 1}, ["'k'"]),
-        ([frozenset("ba"), " choosing 1"], ["frozenset({'a', 'b'})", "' choosing 1'"]),
+        ([frozenset("ba"), " choosing 1"], ["' choosing 1'", "frozenset({'a', 'b'})"]),
         ([], []),
     ],
 )

@@ -20,6 +20,7 @@ from happysim import (
     must_break,
     portfolio,
     reachable,
+    step_always,
 )
 from happysim.notes import Note, NoteKind
 
@@ -88,3 +89,44 @@ def test_an_initial_state_outside_the_bound_has_no_steps() -> None:
 
     (note,) = warnings_on(fits.over(starts), within=lambda world: world["a"].entries < 1)
     assert (note.detail, "'full'" in note) == ((), True)
+
+
+@pytest.mark.parametrize("by", [bfs(), dfs("fingerprint without traces")], ids=["bfs", "dfs"])
+def test_a_step_that_leaves_the_bound_is_checked_too(by: Any) -> None:
+    never_third = step_always(logs)(lambda before, after: after["a"].entries != 3)
+    (note,) = warnings_on(never_third, by=by)
+    assert logs().after(*note.detail)["a"].entries == 3
+
+
+def test_such_a_step_is_still_a_violation_inside_the_bound() -> None:
+    """It reads the same of both steps, and the one that leaves the bound comes first."""
+
+    class Pair(Node):
+        stage: int = 0
+        is_set: bool = False
+
+        @action(when=lambda self: self.stage < 2)
+        def advance(self, host):
+            self.stage += 1
+
+        @action
+        def set(self, host):
+            self.is_set = True
+
+    prop = step_always(World.of(Pair("p")))(lambda before, after: not after["p"].is_set)
+    verdict = check(prop, by=bfs(), within=lambda w: not w["p"].is_set or w["p"].stage == 2)
+    assert [each.what for each in verdict.schedule] == ["advance", "advance", "set"]
+
+
+@pytest.mark.parametrize("declare", [always, step_always])
+def test_a_large_model_in_one_node_gets_the_warning(declare: Any) -> None:
+    class Counters(Node):
+        counts: list[int] = [0, 0]
+
+        @action(over=[0, 1])
+        def count(self, host, at):
+            self.counts[at] += 1
+
+    prop = declare(World.of(Counters("n")))(lambda *worlds: worlds[-1]["n"].counts != [20, 19])
+    (note,) = warnings_on(prop, by=bfs(), within=lambda world: max(world["n"].counts) < 20)
+    assert len(note.detail) == 39

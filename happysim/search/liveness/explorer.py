@@ -159,5 +159,4 @@ def new_graph() -> Graph:
 def explorer_of(space: Space, graph: Graph) -> PlainExplorer | NativeExplorer:
     """The fastest explorer that there is for a space."""
     is_native = space.is_of_worlds and not (isinstance(graph, Graph) or space.tables.joint)
-    is_native = is_native and (not space.stays or hasattr(kernel().GraphExplorer, "asked_label"))
     return (NativeExplorer if is_native else PlainExplorer)(space, graph)
