@@ -218,10 +218,13 @@ class NearbySearch:
 def violation_along(trace: Trace, prop: Property) -> Broken | None:
     """Return the violation to which the steps of `trace`, or the most similar ones, lead now.
 
-    This costs about as much as two runs.
+    This costs no more than a few runs.
     """
-    search = NearbySearch(trace, prop, first_world(prop.scenario, trace.start), any_failure=True)
-    if (found := search.run(2 * len(trace.steps) + 2)) is None:
-        return None
-    violated, run = found
+    world = first_world(prop.scenario, trace.start)
+    violated, run = prop, follow(world, trace.schedule, prop, skip_missing=True)
+    if run.wrong is None:
+        found = NearbySearch(trace, prop, world, any_failure=True).run(4 * len(trace.steps))
+        if found is None:
+            return None
+        violated, run = found
     return Broken(violated, reason=run.wrong or "", schedule=run.schedule, start=trace.start)

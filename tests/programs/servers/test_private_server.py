@@ -137,7 +137,8 @@ def test_every_order_shares_a_private_server_with_fixtures(
     ended = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert "1 failed, 1 passed" in ended.stdout, ended.stdout
     assert "FAILED test_stock.py::test_racy" in ended.stdout
-    assert "SET n 6 => OK (test_stock.py, line 17, in racy)" in ended.stdout
+    assert "SET n 6 => OK" in ended.stdout
+    assert "test_stock.py:17" in ended.stdout
 
 
 STARTS = """
