@@ -57,7 +57,7 @@ TOOLS = """
     pyyaml==6.0.5 re-assert==1.1.0 rich==15.0.0 trio==0.35.0 trustme==1.2.1 twisted==26.10.0
     z3-solver==5.5.0.0 zlib-ng==1.1.0
 """.split()  # noqa: SIM905
-# happysim was not developed against these. Fix nothing for them, or move them to `PACKAGES`.
+# happysim was not developed against these. The manual counts the fixes that they have led to.
 UNSEEN = (
     Package("aioitertools", "0.13.0", (), ("aioitertools/tests/__init__.py",)),
     Package("aioshutil", "1.6", (ASYNCIO,)),

@@ -55,12 +55,20 @@ def _stay_on_this_machine(event: str, args: tuple[Any, ...]) -> None:
         raise RuntimeError(f"the corpus stays on this machine, and {host!r} is another")
 
 
+def _is_decorated_async(item: pytest.Item) -> bool:
+    """Read the source, so that the sample does not depend on which tests happysim recognizes."""
+    if not isinstance(item, pytest.Function):
+        return False
+    home = sys.modules[item.cls.__module__] if item.cls else item.module
+    return f"async def {item.originalname}(" in inspect.getsource(home)
+
+
 def _is_candidate(item: pytest.Item) -> bool:
     test = getattr(item, "obj", None)
     test = test.hypothesis.inner_test if hasattr(test, "hypothesis") else test
     parameters = item.name.partition("[")[2].lower()
     return (
-        any(map(inspect.iscoroutinefunction, (test, inspect.unwrap(test))))
+        (inspect.iscoroutinefunction(test) or _is_decorated_async(item))
         and LEFT_OUT_MARKS.isdisjoint(mark.name for mark in item.iter_markers())
         and not any(word in parameters for word in LEFT_OUT_PARAMETERS)
     )

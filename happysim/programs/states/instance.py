@@ -10,6 +10,7 @@ import warnings
 from asyncio import events
 from collections.abc import Callable
 from contextlib import nullcontext, suppress
+from contextvars import copy_context
 from functools import partial
 from itertools import filterfalse, islice
 from typing import Any, TypeVar
@@ -421,7 +422,7 @@ class Running:
             for task in [each for each in loop.tasks if isinstance(each, asyncio.Task)]:
                 for _ in range(_CLOSINGS_MAX):  # once more for each `await` in a `finally` block
                     with suppress(Exception, Gone, CutOff):
-                        task.get_coro().close()
+                        copy_context().run(task.get_coro().close)  # It may set a variable.
                         break
             loop.tasks = []
         for each in self.surroundings.at_end:

@@ -396,3 +396,27 @@ def test_one_deadline_ends_the_search_and_the_random_runs(pytester) -> None:
     found, shown = outcomes(pytester, "--every-order-option", "seconds=0.1")
     assert_as_named(found, 1)
     assert "no run of test_skipped reached its end" in shown
+
+
+def test_a_discarded_run_sets_no_context_variable_for_later_tests(pytester) -> None:
+    pytester.makepyfile("""
+        import asyncio, contextlib, contextvars
+
+        VALUE = contextvars.ContextVar("value", default="unset")
+
+        async def stubborn():
+            try:
+                while True:
+                    with contextlib.suppress(asyncio.CancelledError):
+                        await asyncio.Event().wait()
+            finally:
+                VALUE.set("leaked")
+
+        async def test_leaves_a_task():
+            task = asyncio.create_task(stubborn())
+            await asyncio.sleep(0)
+
+        def test_later():
+            assert VALUE.get() == "unset"
+    """)
+    assert_as_named(outcomes(pytester)[0], 2)
