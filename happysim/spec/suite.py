@@ -41,13 +41,15 @@ class Suite:
     @property
     def invariants(self) -> tuple[str, ...]:
         """The names of the invariants, without their scenarios."""
+        self.note_use()
         return tuple(dict.fromkeys(map(invariant_of, self._members)))
 
     def __iter__(self) -> Iterator[Property]:
-        self._note_use()
+        self.note_use()
         return iter(self._members.values())
 
-    def _note_use(self) -> None:
+    def note_use(self) -> None:
+        """For the engine: note that the suite was looked into, and so was not just dropped."""
         if self.declaration is not None:
             self.declaration.is_used = True
 
@@ -56,6 +58,7 @@ class Suite:
         return guarded_truth(sys._getframe(1), problem)
 
     def __len__(self) -> int:
+        self.note_use()
         return len(self._members)
 
     def __getitem__(self, name: str) -> Property:
@@ -65,7 +68,7 @@ class Suite:
             ]
             known = ", ".join(alike or self.invariants)
             raise PropertyError(f"the suite {self.name} has no property {name!r}; it has {known}")
-        self._note_use()
+        self.note_use()
         return self._members[name]
 
     def __getattr__(self, invariant: str) -> Suite:

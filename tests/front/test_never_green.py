@@ -87,8 +87,8 @@ VALUES = {
     "memory": "fingerprint", "reduce": "", "disk": "worlds", "checkpoint": "state",
     "max_depth": "20", "max_worlds": "2", "seconds": "30", "memory_mib": "9000",
 }  # fmt: skip
-# `make soak` has every option with every policy; `make test` has every seventh.
-STRIDE = sized(7, 1)
+# `make soak` has every option with every policy; `make test` has every eleventh.
+STRIDE = sized(11, 1)
 FLAGS = ("--strict", "--coverage", "--show")
 LAYOUTS = ("src", "site-packages")
 
@@ -116,7 +116,10 @@ def ballot(request, pytester, capsys, monkeypatch):
 def pytest_in(pytester, *options):
     """Run pytest without the traces of earlier runs, which it would try first."""
     saved = f"--happysim-save=saved{len([*pytester.path.iterdir()])}"
-    with fresh_imports(pytester.path):
+    with fresh_imports(pytester.path), pytest.MonkeyPatch.context() as patch:
+        if "-n2" not in options:  # Looking for the installed plugins takes longer than these runs.
+            patch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+            patch.setenv("PYTEST_PLUGINS", "happysim.front.pytest_plugin")
         return pytester.runpytest_inprocess("-p", "no:cacheprovider", saved, *options)
 
 

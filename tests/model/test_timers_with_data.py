@@ -169,6 +169,18 @@ def test_data_without_a_delay_is_told_how_to_write_it() -> None:
         World.of(Wrong("n"))
 
 
+def test_a_number_without_a_delay_is_the_delay_and_the_violation_says_so() -> None:
+    class Numbered(Node):
+        def on_start(self, host: Host) -> None:
+            host.set_timer("t", 7)
+
+        @on.timer("t")
+        def ring(self, host: Host, job: int) -> None: ...
+
+    verdict = check(always(World.of(Numbered("n")))(lambda world: True))
+    assert "the second argument of set_timer is the delay" in verdict.reason
+
+
 class Peer(Node):
     """Doubts each of its peers for a while."""
 

@@ -219,6 +219,7 @@ def dark(world):
 """
 
 
+@pytest.mark.slow  # It starts two processes.
 def test_the_command_line_saves_a_trace_that_replays(tmp_path):
     (tmp_path / "lamp.py").write_text(PROJECT)
 

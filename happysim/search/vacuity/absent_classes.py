@@ -17,11 +17,10 @@ from happysim.worlds.world import World
 def absent_classes(prop: Property, starts: Iterable[World]) -> list[type[Node]]:
     """Return the classes that `prop` asks for, and that no node has or can be upgraded to."""
     present = classes_in(starts)
-    return [
-        group[0]
-        for group in classes_asked_for(prop)
-        if not any(issubclass(kind, group) for kind in present)
-    ]
+    absent = (
+        each for each in classes_asked_for(prop) if not any(issubclass(k, each) for k in present)
+    )
+    return [*dict.fromkeys(group[0] for group in absent)]
 
 
 def classes_in(starts: Iterable[World]) -> list[type[Node]]:
@@ -33,16 +32,29 @@ def classes_in(starts: Iterable[World]) -> list[type[Node]]:
 def classes_asked_for(prop: Property) -> list[tuple[type[Node], ...]]:
     """Return the classes that `prop` and its helpers pass to `nodes`.
 
-    Alternatives, as in `world.nodes(A) + world.nodes(B)`, are in one tuple.
+    Alternatives, as in `world.nodes(A) + world.nodes(B)`, are in one tuple. A class whose
+    presence is tested, as in `if world.nodes(A):`, has `Node` as its alternative.
     """
     parts = getattr(prop.function, "happysim_parts", ())
     roots = [prop.function, prop.liveness.when, *(each.function for each in parts)]
     found: list[tuple[type[Node], ...]] = []
+    optional: set[type[Node]] = set()
     for function in filter(is_users, ReachableCode(roots).functions):
         code = function.__code__
         if "nodes" in names_in(code) and (definition := definition_of(code, code.co_filename)):
             found += _groups(definition, function)
+            tests = (getattr(node, "test", None) for node in ast.walk(definition))
+            for test in filter(None, tests):
+                optional.update(_alternatives(_tested(test), function))
+    found = [(*group, Node) if optional & {*group} else group for group in found]
     return sorted(set(found), key=lambda group: [each.__qualname__ for each in group])
+
+
+def _tested(test: ast.expr) -> ast.expr:
+    match test:
+        case ast.UnaryOp(ast.Not(), inner) | ast.NamedExpr(value=inner):
+            return _tested(inner)
+    return test
 
 
 def _groups(node: ast.AST, function: FunctionType) -> Iterator[tuple[type[Node], ...]]:

@@ -14,7 +14,7 @@ from __future__ import annotations
 import ast
 from collections.abc import Iterable, Sequence
 from copy import deepcopy
-from functools import lru_cache
+from functools import lru_cache, partial
 from types import CellType, CodeType, FunctionType
 from typing import Any, Literal, NamedTuple
 
@@ -54,32 +54,28 @@ def trigger_witness(function: object) -> Witness | None:
     """Return the witness that a trigger of `function` fires, if all its checks are behind one."""
     if not is_users(function) or hasattr(function, "__wrapped__"):
         return None
-    probed = _probed(function.__code__, function.__code__.co_filename)
-    return probed and Witness(_Fires(function), probed[1], is_inferred=True)
+    own = function.__code__
+    probed = _probed(own, own.co_filename)
+    if probed is None:
+        return None
+    code, lack = probed
+    if "type" not in function.__globals__:
+        code = with_redirected_calls(code)
+    cells = dict(zip(own.co_freevars, function.__closure__ or (), strict=True))
+    cells[_PROBE] = CellType(_probe)
+    closure = tuple(cells[name] for name in code.co_freevars)
+    copy = FunctionType(code, function.__globals__, None, function.__defaults__, closure)
+    copy.__kwdefaults__ = function.__kwdefaults__
+    return Witness(partial(_fires, copy), lack, is_inferred=True)
 
 
-class _Fires:
-    """Whether a trigger of `function` fires in a world, or the function does not pass there."""
-
-    def __init__(self, function: FunctionType) -> None:
-        self._function = function
-
-    def __call__(self, world: World) -> bool:
-        function, own = self._function, self._function.__code__
-        probed = _probed(own, own.co_filename)
-        if probed is None:
-            return True  # A worker on another machine lacks the source.
-        code = probed[0] if "type" in function.__globals__ else probed[2]
-        cells = dict(zip(own.co_freevars, function.__closure__ or (), strict=True))
-        cells[_PROBE] = CellType(_probe)
-        closure = tuple(cells[name] for name in code.co_freevars)
-        copy = FunctionType(code, function.__globals__, None, function.__defaults__, closure)
-        copy.__kwdefaults__ = function.__kwdefaults__
-        try:
-            said = copy(world)
-        except (_Fired, Exception):  # The property itself reports its errors.
-            return True
-        return not (said is True or said is None)
+def _fires(copy: FunctionType, world: World) -> bool:
+    """Return whether a trigger fires in `world`, or the function does not pass there."""
+    try:
+        said = copy(world)
+    except (_Fired, Exception):  # The property itself reports its errors.
+        return True
+    return not (said is True or said is None)
 
 
 def _probe(value: Any, how: _How) -> Any:
@@ -90,8 +86,8 @@ def _probe(value: Any, how: _How) -> Any:
 
 
 @lru_cache(maxsize=1024)
-def _probed(code: CodeType, file: str) -> tuple[CodeType, str, CodeType] | None:
-    """Return the probed copy of `code`, the lack, and the copy in which `type` knows views."""
+def _probed(code: CodeType, file: str) -> tuple[CodeType, str] | None:
+    """Return the probed copy of `code`, and what to say if no trigger fires."""
     found = definition_of(code, file)
     if found is None or not _of_block(_body(found)):
         return None
@@ -107,7 +103,7 @@ def _probed(code: CodeType, file: str) -> tuple[CodeType, str, CodeType] | None:
     made = compile(ast.fix_missing_locations(outer), "<triggers>", "exec", dont_inherit=True)
     for name in ("outer", "copy"):
         made = next(each for each in made.co_consts if getattr(each, "co_name", "") == name)
-    return made, f"`{text}` was {_NEVER[how]}", with_redirected_calls(made)
+    return made, f"`{text}` was {_NEVER[how]}"
 
 
 def _body(definition: ast.FunctionDef | ast.Lambda) -> list[ast.stmt]:

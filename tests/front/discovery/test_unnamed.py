@@ -50,6 +50,8 @@ NAMES = {
         "c = together(other, always(other)(low))\nd = Suite('s', [always(other)(low)]).low",
         ["a", "b", "c", "d.low"],
     ),
+    "inside a suite": ("from happysim import suites\n_s = suites.crdt_store()", []),
+    "looked into": ("n = len(Suite('s', [always(other)(low)]))", []),
     "reused": ("_p = always(other)(low)\np = always(counting)(_p)", ["p"]),
 }  # fmt: skip
 

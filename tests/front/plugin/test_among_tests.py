@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from properties.support.sizes import sized
+
 HEAD = """
 import sys
 import pytest
@@ -76,12 +78,14 @@ COLLECTED = {
 @pytest.mark.parametrize(("rest", "wanted"), COLLECTED.values(), ids=COLLECTED)
 def test_what_is_collected(project, run, rest, wanted):
     project.count("test_p.py", f"{HEAD}{BROKEN}\n{rest}\n")
-    result = run()
+    # Running them adds little to the cases above, so only `make soak` does.
+    options = sized(["--collect-only"], [])
+    result = run(*options)
     items = result.reprec.getcall("pytest_collection_finish").session.items
     found = [each.nodeid.partition("::")[2] for each in items]
     assert [each for each in found if each not in ("test_a", "test_other")] == wanted
-    failed = sum(each != "caught" for each in wanted)
-    assert result.parseoutcomes().get("failed", 0) == failed
+    failed = 0 if options else sum(each != "caught" for each in wanted)
+    assert len(result.reprec.getfailures()) == failed
 
 
 USES = {

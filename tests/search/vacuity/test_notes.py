@@ -135,7 +135,12 @@ def test_a_class_may_be_absent_beside_an_alternative():
     def either(world):
         return all(each.n <= 2 for each in (*world.nodes(Other), *world.nodes(Counter)))
 
-    assert briefs(always(counter)(either)) == []
+    def if_present(world):
+        if others := world.nodes(Other):
+            return others[0].n == 0
+        return world["a"].n <= 2
+
+    assert briefs(always(counter)(either)) == briefs(always(counter)(if_present)) == []
 
 
 def test_a_class_is_present_if_a_node_can_be_upgraded_to_it():

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from concurrent.futures import ProcessPoolExecutor
+
 import pytest
 
 from happysim import (
@@ -191,3 +193,11 @@ def test_a_trigger_may_single_out_one_of_symmetric_nodes():
         return World.of(Server("a", True), Server("b", True), symmetric=("a", "b"))
 
     assert check(always(twins)(exclusion)).broken
+
+
+@pytest.mark.slow  # It starts a process.
+def test_a_worker_agrees_that_a_trigger_never_fires():
+    pytest.importorskip("cloudpickle")
+    with ProcessPoolExecutor(1) as executor:
+        by = simulated(runs=2, until=5, executor=executor)
+        assert len(warnings(always(pair)(at_most), by=by)) == 1

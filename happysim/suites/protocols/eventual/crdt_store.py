@@ -95,6 +95,7 @@ def _laws(kind: type[CRDTStore], effort: Effort) -> Iterator[Case]:
     replicas = 2 if effort == "quick" else 3
     for name, updates in UPDATES.items():
         suite = state_crdt(kind.KINDS[name], updates=updates, state="state", replicas=replicas)
+        suite.note_use()
         yield replace(suite._case, name=f"{name}_type")
 
 
