@@ -35,6 +35,9 @@ def find(world: World, choice: Choice | str) -> tuple[Choice, int, Move | int] |
     wanted = choice if isinstance(choice, Choice) else Choice.parse(choice)
     if wanted is None:
         return None
+    tables = world.tables
+    if wanted.choosing and wanted.kind is Kind.FIRE and tables.programs and not tables.names[1:]:
+        return find_uncached(world, wanted)  # To list its steps would run every one of them.
     found = _find_listed(world, wanted)
     if found is None and wanted.choosing and world.tables.programs is not None:
         # It may hold a sampled value, or the first picks of several programs.

@@ -22,7 +22,6 @@ from happysim.programs.net.connections import renumbered
 from happysim.programs.packets import End
 from happysim.programs.schedulers.global_state import Moment
 from happysim.programs.schedulers.timeline import Event
-from happysim.programs.states.local_state import Local
 from happysim.programs.states.replay import Step
 from happysim.programs.states.strands import thread_strand, traced_line
 
@@ -151,8 +150,13 @@ class Recording(Journal):
             event = moment.timeline.event(option[2])
             if event.packet is not None:
                 return self._arrival(event.packet, option[0], name)
-            local = moment.programs[self._places[event.owner]]
-            return _pending(event, local, name)
+            local: Any = moment.programs[self._places[event.owner]]
+            offer = _pending(event, local, name)
+            # What a server does for one connection, such as a commit, belongs to its client.
+            key = () if local.is_live else local.events[event.place].key
+            if type(key) is tuple and key and type(key[0]) is End:
+                offer = offer._replace(program=key[0].client, strand=self._client_of(key[0]))
+            return offer
         program = name[1] if name[1:] and type(name[1]) is str else ""
         if method in _OF_LOOPS:
             return Offer(OfferKind.EVENT, name, program, (program, "loop"))
@@ -163,23 +167,29 @@ class Recording(Journal):
     def _arrival(self, packet: packets.Packet, text: str, name: tuple[Any, ...]) -> Offer:
         """A request to a server belongs to its sender, and any other packet to its receiver."""
         end, program = packet.end, packet.end.owner
-        strand: Hashable = name[1][:2]
+        strand: Hashable = program, name[1][:2]
         if packet.kind == packets.DATAGRAM:
-            strand = "from", end.client
-        elif (server := self._starts[end.server].server) is not None:
-            program, thread = end.client, int(end.port) - server.kind.port
-            if thread or self._starts[program].is_plain:
-                strand = thread_strand(thread)
+            strand = program, "from", end.client
+        elif self._starts[end.server].server is not None:
+            program, strand = end.client, self._client_of(end)
         shape = _VALUE.sub("", text[:_SITE_CHARACTERS].removesuffix(")")).removesuffix(" (")
-        return Offer(OfferKind.EVENT, name, program, (program, strand), (packet.host, shape))
+        return Offer(OfferKind.EVENT, name, program, strand, (packet.host, shape))
+
+    def _client_of(self, end: End) -> Hashable:
+        """Return the strand of a connection to a server: its thread, or else the connection."""
+        thread = int(end.port) - self._starts[end.server].server.kind.port
+        if thread or self._starts[end.client].is_plain:
+            return end.client, thread_strand(thread)
+        return end.client, self._connections.get(end.other if end.serves else end)
 
 
-def _pending(event: Event, local: Local, name: Hashable) -> Offer:
-    waiters = getattr(local, "waiters", None)
-    strand, site = waiters[event.place] if waiters else ("server", _VALUE.sub("", event.text))
+def _pending(event: Event, local: Any, name: Hashable) -> Offer:
     is_timer = event.is_timer or (event.least > 0 and event.least == event.most)
-    kind = OfferKind.TIMER if is_timer else OfferKind.EVENT
-    return Offer(kind, name, event.owner, (event.owner, strand), site)
+    kind, program = OfferKind.TIMER if is_timer else OfferKind.EVENT, event.owner
+    if local.is_live:
+        strand, site = local.waiters[event.place]
+        return Offer(kind, name, program, (program, strand), site)
+    return Offer(kind, name, program, (program, event.text), _VALUE.sub("", event.text))
 
 
 class Repeating(Journal):

@@ -27,6 +27,7 @@ from happysim.model.note import Note, info
 from happysim.search.judged_search import JudgedSearch
 from happysim.search.programs.live_walk import LiveWalker, Walked
 from happysim.search.programs.mix import Mix, Profile
+from happysim.search.programs.scripts import Script
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
@@ -81,13 +82,13 @@ class _Plan:
         """Make the run numbered `batch.first + offset`."""
         number = batch.first + offset
         random = Random(self.seed, f"complete run {number}")
-        mix = Mix(random, batch.profile, number)
+        mix = Mix(random, batch.profile, number, self.seed)
         patience = max(batch.patience_min, _PATIENCE * _luby(number + 1))
 
         def goes_on(steps: int) -> bool:
             return mix.seen.steps < patience + 2 * max(mix.last_novelty, batch.longest)
 
-        walked = self.walker.walk(mix, random, goes_on, batch.skip)
+        walked = self.walker.walk(mix, *self.walker.beginning(random), goes_on, batch.skip)
         is_home = self.home == os.getpid()
         return _Result(walked, mix.seen, None if is_home else self.walker.programs.learned())
 
@@ -174,10 +175,11 @@ class CompleteRuns:
         if result.learned is not None:
             self._plan.walker.programs.learn(result.learned)
         if suspect and not {self.search.properties[at] for at in suspect.found} <= {*self.found}:
-            self._plan.walker.confirm(suspect, self._note)
+            self._plan.walker.confirm(suspect, partial(self._note, suspect.script))
 
-    def _note(self, start: int, schedule: list[Choice]) -> None:
-        search, how = self.search, info(f"found in random run {self.runs:,} of the portfolio")
+    def _note(self, script: Script, start: int, schedule: list[Choice]) -> None:
+        search = self.search
+        how = info(f"found in random run {self.runs:,} of the portfolio", detail=script)
         for prop, finding in search.judge.findings.items():
             if prop not in self.found:
                 verdict = search.verdict(prop, finding, (*schedule,), [*search.starts][start])
@@ -185,7 +187,7 @@ class CompleteRuns:
 
 
 def _agree(one: _Result, other: _Result) -> bool:
-    return one.walked == other.walked
+    return (one.walked.steps, one.seen) == (other.walked.steps, other.seen)
 
 
 def _luby(number: int) -> int:

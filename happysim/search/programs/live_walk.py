@@ -19,6 +19,7 @@ from happysim.sandbox.cpython import names_in
 from happysim.sandbox.watchdog import ended_by_the_watch
 from happysim.search.judge import Finding, PropertyJudge, is_decided
 from happysim.search.judged_search import JudgedSearch
+from happysim.search.programs.scripts import Scribe, Script
 from happysim.search.runs.lazy_walk import events_in, moves_of
 from happysim.search.runs.walk import Enabled
 from happysim.worlds.rows import Move
@@ -39,15 +40,15 @@ _NOT_REPEATED = Note(
 
 
 class Suspect(NamedTuple):
-    """A run that has broken or reached the properties with the indices `found`, or has raised.
+    """A run that has broken or reached properties. `found` has their reasons, by their indices.
 
     `faults` has the crashes and restarts of a program that is a node, by the number of their step.
     """
 
-    start: int
+    script: Script
     decisions: Decisions
     faults: dict[int, Choice]
-    found: tuple[int, ...]
+    found: dict[int, str]
     has_raised: bool
 
 
@@ -113,14 +114,22 @@ class LiveWalker:
         self._shows_tasks = any("tasks" in names_in(each) for each in codes)
         self._has_stabilized = False
 
+    def beginning(self, random: Random) -> tuple[int, int]:
+        """Draw the `start` and the `sample` of a run. Half of all runs sample large draws."""
+        samples = self.search.bounds.samples != 0 and random.below(2)
+        return random.below(len(self.search.starts)), 1 + random.below(1 << 32) if samples else 0
+
     def walk(
-        self, guide: Guide, random: Random, goes_on: Callable[[int], bool], skip: Collection[int]
+        self,
+        guide: Guide,
+        start: int,
+        sample: int,
+        goes_on: Callable[[int], bool],
+        skip: Collection[int],
     ) -> Walked:
         """Make a run for as long as `goes_on(steps)`. Leave the properties in `skip` unchecked."""
         starts, judge = self._tables()
-        start, properties = random.below(len(starts)), self.search.properties
-        samples = self.search.bounds.samples != 0 and random.below(2)
-        sample = samples and 1 + random.below(1 << 32)
+        guide, properties = (scribe := Scribe(guide)), self.search.properties
         stabilizes, self._has_stabilized = not self._has_stabilized, True
         faults: dict[int, Choice] = {}
         had_choice = len(starts) > 1
@@ -140,10 +149,10 @@ class LiveWalker:
                     faults[len(walk.schedule)] = event[0]
                 walk.take(event)
         self._steps += len(walk.schedule)
-        found = tuple(
-            at for at, p in enumerate(properties) if p in judge.findings and at not in skip
-        )
-        suspect = Suspect(start, run.decisions, faults, found, walk.has_raised) if found else None
+        findings = enumerate(map(judge.findings.get, properties))
+        found = {at: each.reason for at, each in findings if each and at not in skip}
+        script = Script(start, sample, (*scribe.turns,))
+        suspect = Suspect(script, run.decisions, faults, found, walk.has_raised) if found else None
         had_choice |= bool(run.decisions.picks) or any(each.choosing for each in walk.schedule)
         return Walked(len(walk.schedule), walk.is_over, had_choice, suspect)
 
@@ -153,12 +162,12 @@ class LiveWalker:
         wanted = [search.properties[at] for at in suspect.found]
         run, count = self.programs.repeating(suspect.decisions), len(judge.findings)
         with ended_by_the_watch(PATIENCE_SECONDS), search.looking():
-            walk = _Walk(judge, [*search.starts.values()][suspect.start], run)
+            walk = _Walk(judge, [*search.starts.values()][suspect.script.start], run)
             while True:
                 enabled = [] if walk.is_over else walk.enabled()
                 if len(judge.findings) > count:
                     count = len(judge.findings)
-                    note(suspect.start, walk.schedule)
+                    note(suspect.script.start, walk.schedule)
                 fault = suspect.faults.get(len(walk.schedule))
                 events = [e for e in enabled if (e[0] == fault if fault else _is_own(e[0]))]
                 if walk.is_over or run.is_over or not events or judge.findings.keys() >= {*wanted}:
@@ -195,7 +204,8 @@ class LiveWalks:
         most, judge = search.bounds.max_worlds, search.judge
         limit = policy.steps if most is None else min(policy.steps, most - self.worlds - 1)
         skip = [at for at, each in enumerate(search.properties) if each in judge.findings]
-        walked = self.walker.walk(policy.guide(random), random, limit.__gt__, skip)
+        start, sample = self.walker.beginning(random)
+        walked = self.walker.walk(policy.guide(random), start, sample, limit.__gt__, skip)
         self.worlds, self.steps = self.worlds + walked.steps + 1, self.steps + walked.steps
         self.depth = max(self.depth, walked.steps + 1)
         if walked.suspect is not None:

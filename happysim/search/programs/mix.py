@@ -26,6 +26,7 @@ _CHANGE_POINTS_MAX = 2
 # What is taken first: ordinary events, timers of a run that lets them wait, and stalled events.
 _USUAL, _PATIENT, _STALLED = 2, 1, 0
 _EVERY_VISIT = 0
+_WORD, _GOLDEN = 1 << 64, 0x9E3779B97F4A7C15
 
 
 @dataclass
@@ -44,9 +45,9 @@ class Profile:
 
 
 class Mix(Picking):
-    """A `Guide` for one run. `known` describes earlier runs, and `seen` this one."""
+    """A `Guide` for the run with this `number`. `known` describes earlier runs, and `seen` this one."""
 
-    def __init__(self, random: Random, known: Profile, number: int) -> None:
+    def __init__(self, random: Random, known: Profile, number: int, seed: int) -> None:
         super().__init__(random)
         self._known, self.seen = known, Profile()
         # The last step at which this run came to a site for the first time.
@@ -61,9 +62,12 @@ class Mix(Picking):
         count = below(_CHANGE_POINTS_MAX + 1)
         self._change_points = {1 + below(max(1, known.steps)) for _ in range(count)}
         self._timers = _PATIENT if below(2) else _USUAL
-        self._line = self._visit(known.lines) if known.lines and below(8) else None
-        stalls = known.sites and below(4) >= (3 if self._line else 1)
-        self._stall = self._visit(known.sites) if stalls else None
+        # Multiples of the golden ratio cover all sites sooner than independent draws do.
+        place = (Random(seed).next64() + number * _GOLDEN) % _WORD
+        self._line = self._visit(known.lines, place) if known.lines and below(8) else None
+        stalls = known.sites and below(8) >= (6 if self._line else 1)
+        place = random.next64() if self._line else place
+        self._stall = self._visit(known.sites, place) if stalls else None
         self._is_preempted = False
         self._last: Hashable = None
         # Of each pending event: its tier, and the step at which it was first offered.
@@ -157,9 +161,9 @@ class Mix(Picking):
         low = 1 << self.random.below(most.bit_length() + 1) >> 1
         return low and low + self.random.below(low)
 
-    def _visit(self, counts: Counter[Hashable]) -> tuple[Hashable, int]:
-        """Draw a site, and which visit of it is meant: every one, the first, or any one."""
-        site = self.random.choice([*counts])
+    def _visit(self, counts: Counter[Hashable], place: int) -> tuple[Hashable, int]:
+        """Return the site at `place`, and which visit is meant: every one, the first, or any."""
+        site = [*counts][place * len(counts) // _WORD]
         return site, self.random.choice((_EVERY_VISIT, 1, 1 + self.random.below(counts[site])))
 
     # -- orders: the offer with the greatest result is taken ---------------------------------------

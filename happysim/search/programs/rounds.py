@@ -36,7 +36,7 @@ from happysim.step.process import NodeProcess
 # The states of the first two searches. Each later one has `_GROWTH` times as many as the last.
 _FIRST_WORLDS, _SECOND_WORLDS, _GROWTH = 16, 128, 4
 # The steps of all runs for each state of the search. A new state costs 2 to 10 steps.
-_STEPS_MIN, _STEPS_MAX = 0.5, 14
+_STEPS_MIN, _STEPS_MAX = 0.5, 32
 # The work of `MixedRuns` for each state, in a world with both programs and nodes.
 _MIXED_WORK = 8
 # A search that has used up `max_worlds` is followed by one complete run for so many of its states,
@@ -244,7 +244,7 @@ class ProgramRounds:
         runs.decided |= self.found.keys()
         self._advance(1, report)
         if runs.length:
-            steps = 2 * (runs.length / report.depth - 1)
+            steps = (runs.length / report.depth) ** 2 / 2
         else:  # No run has ended so far.
             steps = _STEPS_MIN if self.narrows else _STEPS_MAX
         self._advance(int(worlds * min(_STEPS_MAX, max(_STEPS_MIN, steps))), report)

@@ -25,6 +25,9 @@ from happysim.worlds.renumber import renumber, with_faults
 from happysim.worlds.world import World
 
 Measure = tuple[int, int, int]
+# The states of programs are costly. A search of more than the first so many is unlikely to get more
+# than `_REACH` times as deep.
+_FIRST_WORLDS, _REACH = 128, 2
 
 
 def measure(schedule: tuple[Choice, ...]) -> Measure:
@@ -96,8 +99,11 @@ def shortest(
     scenario, depth = _within_its_faults(best.of.scenario, schedule), len(schedule)
     bounds: dict[str, Any] = {"max_depth": depth, "within": within, "samples": 0}
     try:
-        left = deadline.seconds_left
-        report = _search(scenario, best.of, by=Bfs(), max_worlds=worlds, seconds=left, **bounds)
+        for most in (_FIRST_WORLDS, worlds) if world.tables.has_programs else (worlds,):
+            limits = {"max_worlds": min(most, worlds), "seconds": deadline.seconds_left}
+            report = _search(scenario, best.of, by=Bfs(), **limits, **bounds)
+            if report.stopped != "worlds" or most >= worlds or _REACH * report.depth < depth:
+                break
     except NoClock:
         # A handler reads its clock: only a run in time says what it finds there.
         return best

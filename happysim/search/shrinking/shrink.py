@@ -32,6 +32,7 @@ from happysim.search.schedule import Run, first_world, follow
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.delayed import count_delayed, less_delayed
 from happysim.search.shrinking.local_search import EFFORT_MAX, LocalSearch
+from happysim.search.shrinking.programs import simplified
 from happysim.search.shrinking.shortest import is_deep, measure, shortest
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, PropertyError, Sort
@@ -100,6 +101,8 @@ def shrink(
     The result is untimed, even if `broken` comes from a simulation. If `broken` is `shortest`, its
     steps are only reordered, and only if there are at most 200.
 
+    A random run of programs first loses needless faults, overlaps and switches between threads.
+
     If a breadth-first search of 32,768 states cannot decide the property, and 15 or more steps are
     left, a local search follows. It removes needless elections and similar rounds by deleting,
     moving, replacing and inserting steps, and replays at most 150,000 steps. It is skipped for
@@ -139,6 +142,7 @@ def shrink(
             f"{broken.of.name} is a liveness property that missed its deadline; a shorter untimed "
             "run would not show that, so there is nothing to shrink"
         )
+    broken = simplified(broken, deadline)
     search = _Shrinker(broken, progress, effort_max, deadline)
     best = search.shrunk()
     is_proved = best.shortest and len(search.best.schedule) == len(broken.schedule)

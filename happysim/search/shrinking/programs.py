@@ -1,0 +1,124 @@
+"""Shrinks a random run of programs by its script, before its schedule is shrunk.
+
+Most steps of a program cannot be deleted, because each thread has to get to its end. What makes a
+random run hard to read is needless faults, overlaps and switches between strands. Each candidate
+without some of them is one live run, and only the best is repeated in the search.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator, Sequence
+from dataclasses import replace
+from itertools import pairwise
+
+from happysim.model.choice import Choice
+from happysim.model.note import Note, info
+from happysim.model.program_runs import OfferKind, PickKind
+from happysim.model.raised import site_of
+from happysim.search.judged_search import JudgedSearch
+from happysim.search.programs.live_walk import LiveWalker, Suspect
+from happysim.search.programs.scripts import Actor, Script, Turn
+from happysim.search.shrinking.deadline import Deadline
+from happysim.spec.property import Sort
+from happysim.spec.scenario import Bounds
+from happysim.spec.verdict import Broken
+
+# The steps of all candidates together.
+_STEPS_MAX = 2000
+# The picks whose first outcome is the plain one.
+_PLAIN_FIRST = PickKind.FAULT, PickKind.PREEMPTION, PickKind.OVERLAP, PickKind.CLOCK, PickKind.OTHER
+_WINDOW_MIN = 3
+
+
+def simplified(broken: Broken, deadline: Deadline) -> Broken:
+    """Return `broken` with a simpler run, if it was found by a random run of programs."""
+    script = next((e.detail for e in broken.notes if type(e.detail) is Script), None)
+    if script is None or broken.shortest:
+        return broken
+    prop = broken.of
+    bounds = Bounds(within=broken.within, history=True)
+    search = JudgedSearch(prop.scenario, [prop] * (prop.sort is not Sort.NO_RAISE), bounds)
+    walker, findings = LiveWalker(search), search.judge.findings
+    best = _Simplifier(walker, script, site_of(broken.reason), deadline).best()
+    found: list[Broken] = []
+
+    def note(start: int, schedule: list[Choice]) -> None:
+        if (finding := findings.get(search.properties[0])) and not found:
+            found.append(replace(broken, schedule=(*schedule,), reason=finding.reason))
+
+    if best is not None:
+        walker.confirm(best, note)
+    is_same = found and site_of(found[0].reason) == site_of(broken.reason)
+    result = found[0] if is_same and len(found[0].schedule) <= len(broken.schedule) else broken
+    # The script no longer describes the schedule once that has been shrunk.
+    return replace(result, notes=tuple(_without_script(each) for each in result.notes))
+
+
+def _without_script(note: Note) -> Note:
+    return info(note.text) if type(note.detail) is Script else note
+
+
+class _Simplifier:
+    """Looks for simpler scripts that break the first property of `walker` at the same `site`."""
+
+    def __init__(self, walker: LiveWalker, script: Script, site: object, deadline: Deadline) -> None:
+        self._walker, self._script, self._site, self._deadline = walker, script, site, deadline
+        self._best: Suspect | None = None
+        self._steps = 0
+
+    def best(self) -> Suspect | None:
+        """Return the simplest run that was found, or None if none is simpler than the script."""
+        tried = {self._script.turns}
+        for turns in self._candidates():
+            if self._steps > _STEPS_MAX or self._deadline.has_passed():
+                break
+            if turns not in tried:
+                tried.add(turns)
+                self._attempt(turns)
+        return self._best
+
+    def _candidates(self) -> Iterator[tuple[Turn, ...]]:
+        """Yield edits of the best script so far."""
+        for fault in reversed([each for each in self._script.turns if _is_fault(each)]):
+            yield tuple(each for each in self._script.turns if each.offer != fault.offer)
+        for kind in _PLAIN_FIRST:
+            yield tuple(_plain(each, kind) for each in self._script.turns)
+        size = len(self._script.turns)
+        while size >= _WINDOW_MIN:
+            for first in range(1, len(self._script.turns), size):
+                turns = self._script.turns
+                yield *turns[:first], *_grouped(turns[first : first + size]), *turns[first + size :]
+            size = 2 * size // 3
+
+    def _attempt(self, turns: tuple[Turn, ...]) -> None:
+        start, sample, old = self._script
+        walked = self._walker.walk(Actor(turns), start, sample, len(old).__gt__, ())
+        self._steps += walked.steps
+        suspect = walked.suspect
+        is_same = suspect and 0 in suspect.found and site_of(suspect.found[0]) == self._site
+        if suspect and is_same and _measure(suspect.script.turns) < _measure(old):
+            self._best, self._script = suspect, suspect.script
+
+
+def _is_fault(turn: Turn) -> bool:
+    return turn.offer is not None and turn.offer.kind is OfferKind.FAULT
+
+
+def _plain(turn: Turn, kind: PickKind) -> Turn:
+    return Turn(turn.offer, tuple((each, n * (each is not kind)) for each, n in turn.picks))
+
+
+def _grouped(turns: Sequence[Turn]) -> list[Turn]:
+    """Return `turns` with those of each strand together, in the order of their first ones."""
+    by_strand: dict[Hashable, list[Turn]] = {}
+    for each in turns:
+        by_strand.setdefault(each.offer and each.offer.strand, []).append(each)
+    return [each for group in by_strand.values() for each in group]
+
+
+def _measure(turns: Sequence[Turn]) -> tuple[int, ...]:
+    """Return the faults, the steps, the unusual picks and the switches between strands."""
+    strands = [each.offer.strand for each in turns if each.offer is not None]
+    picks = sum(kind in _PLAIN_FIRST for each in turns for kind, n in each.picks if n)
+    switches = sum(one != other for one, other in pairwise(strands))
+    return sum(map(_is_fault, turns)), len(turns), picks, switches
