@@ -41,8 +41,8 @@ class ProgramControl(Protocol):
     """All programs of one world."""
 
     @property
-    def is_cluster(self) -> bool:
-        """True if there are several programs, and no real server."""
+    def has_servers(self) -> bool:
+        """True if the world has a real server."""
 
     @property
     def is_alone(self) -> bool:

@@ -16,6 +16,7 @@ from typing import Any, Protocol, TypeVar
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.verdict import Verdict
 
 
 class Policy(Protocol):
@@ -43,6 +44,18 @@ class Policy(Protocol):
         If `progress` is given, call it periodically with an object that has the attributes
         `worlds`, `steps` and `depth`.
         """
+
+
+class Announcer(Protocol):
+    """The optional method `found` of a `progress`."""
+
+    def __call__(self, prop: Property, verdict: Callable[[], Verdict], /) -> object:
+        """Hear that `prop` is violated or reached. `verdict` computes its verdict."""
+
+
+def announcer_of(progress: object) -> Announcer | None:
+    """Return the method of `progress` that hears of findings at once, if it has one."""
+    return getattr(progress, "found", None)
 
 
 @dataclass(frozen=True)

@@ -9,11 +9,13 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from fractions import Fraction
+from typing import Any
 
 from happysim.model.choice import Choice
 from happysim.model.note import NoteKind
 from happysim.search.schedule import first_world, follow
 from happysim.search.shrinking.deadline import Deadline
+from happysim.search.shrinking.programs import script_of
 from happysim.search.shrinking.shrink import shrink
 from happysim.sim.replay.guide import BEFALLS, Guide
 from happysim.sim.runtime.event_queue import NS
@@ -31,6 +33,9 @@ _SHORTEST_BY = smt(seconds=5.0)
 # The budget for that proof with programs. It takes about as long, and the solver would need to
 # compute all their states anyway.
 _WORLDS_OF_PROGRAMS = 4096
+# A long random run of programs is shrunk by its script. To delete its steps one by one would take
+# many seconds and seldom gain any, so only so many are replayed for that.
+_LONG_OF_PROGRAMS, _EFFORT_OF_PROGRAMS = 30, 400
 # Simulated runs of at most this many steps are not rebuilt.
 _LONG = 60
 # The most steps that the untimed shrinker replays for `shortened`.
@@ -55,7 +60,10 @@ def shrink_and_prove(
         is_late = any(note.kind is NoteKind.STOPPED for note in best.notes)
         return best if is_late else shortened(best, deadline.seconds_left)
     if first_world(verdict.of.scenario, verdict.start).tables.has_programs:
-        return shrink(verdict, progress=progress, prove_worlds=_WORLDS_OF_PROGRAMS, seconds=seconds)
+        limits: dict[str, Any] = {"prove_worlds": _WORLDS_OF_PROGRAMS, "seconds": seconds}
+        if script_of(verdict) is not None and len(verdict.schedule) > _LONG_OF_PROGRAMS:
+            limits["effort_max"] = _EFFORT_OF_PROGRAMS
+        return shrink(verdict, progress=progress, **limits)
     return shrink(verdict, progress=progress, prove_by=_SHORTEST_BY, seconds=seconds)
 
 

@@ -27,8 +27,8 @@ class Control(ProgramControl):
         self.states, self.mode = states, Mode()
 
     @property
-    def is_cluster(self) -> bool:
-        return not self.is_alone and all(e.start.server is None for e in self.states.values())
+    def has_servers(self) -> bool:
+        return any(each.start.server is not None for each in self.states.values())
 
     @property
     def is_alone(self) -> bool:

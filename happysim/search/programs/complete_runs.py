@@ -11,6 +11,7 @@ and is far longer than any run that has ended. That patience varies as in Luby's
 from __future__ import annotations
 
 import os
+import threading
 import time
 from collections.abc import Iterator
 from contextlib import AbstractContextManager
@@ -21,6 +22,7 @@ from typing import Any, NamedTuple
 from happysim.cluster.runs import results_on
 from happysim.cluster.workers import processors, results
 from happysim.content.prng import Random
+from happysim.errors import NotReproduced
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
 from happysim.model.note import Note, info
@@ -37,9 +39,13 @@ from happysim.spec.verdict import Verdict
 _START_WORK = 4
 # The least patience, in steps.
 _PATIENCE = 16
-# Other processes make a batch only if it would take so many seconds here. Each has to start its
-# own servers. This decides only where runs are made, so it may depend on a clock.
-_WORTHWHILE_SECONDS = 4.0
+# Other processes make a batch only if it would take so many seconds here: without real servers, and
+# if each has to start its own. This decides only where runs are made, so it may depend on a clock.
+_WORTHWHILE_SECONDS, _WORTHWHILE_WITH_SERVERS = 1.0, 8.0
+_LEAKS = (
+    "a run of the programs has failed, but so does a run now that passed before; state leaks from "
+    "one run into the next, as from a C library or a file. Reset that state in the program"
+)
 
 
 class _Batch(NamedTuple):
@@ -50,6 +56,9 @@ class _Batch(NamedTuple):
     longest: int
     patience_min: int
     skip: tuple[int, ...]
+
+
+_FIRST = _Batch(0, Profile(), 0, 0, ())
 
 
 class _Result(NamedTuple):
@@ -67,7 +76,8 @@ class _Plan:
     properties: list[Property]
     bounds: Bounds
     seed: int
-    home: int | None
+    # The process and the thread of the search.
+    home: tuple[int, int] | None
 
     def __getstate__(self) -> dict[str, Any]:
         return {name: each for name, each in vars(self).items() if name != "walker"} | {
@@ -89,8 +99,19 @@ class _Plan:
             return mix.seen.steps < patience + 2 * max(mix.last_novelty, batch.longest)
 
         walked = self.walker.walk(mix, *self.walker.beginning(random), goes_on, batch.skip)
-        is_home = self.home == os.getpid()
-        return _Result(walked, mix.seen, None if is_home else self.walker.programs.learned())
+        return _Result(walked, mix.seen, None if self._is_home else self.walker.programs.learned())
+
+    def result_on_executor(self, batch: _Batch, offset: int) -> _Result | None:
+        """As `result`, but None on another thread of the search's process.
+
+        A run swaps the globals of its process, so two cannot be made there at once.
+        """
+        is_other_thread = self._is_home and self.home != (os.getpid(), threading.get_ident())
+        return None if is_other_thread else self.result(batch, offset)
+
+    @property
+    def _is_home(self) -> bool:
+        return self.home is not None and self.home[0] == os.getpid()
 
 
 class CompleteRuns:
@@ -113,13 +134,14 @@ class CompleteRuns:
         self.handlers: dict[str, bool] = {}
         self.decided: set[Property] = set()
         self.runs = self.work = self.length = self.patience_min = 0
-        self.is_exhausted = self.has_last_ended = False
+        self.is_exhausted = self.has_last_ended = self._has_first_passed = False
         self.explored = Exploration(stopped="done")
         bounds = replace(search.bounds, by=None)
-        self._plan = _Plan(search.scenario, search.properties[:-1], bounds, seed, os.getpid())
+        home = os.getpid(), threading.get_ident()
+        self._plan = _Plan(search.scenario, search.properties[:-1], bounds, seed, home)
         self._plan.walker = LiveWalker(search)
         self._profile, self._longest = Profile(), 0
-        self._batch, self._batch_end = _Batch(0, Profile(), 0, 0, ()), 0
+        self._batch, self._batch_end = _FIRST, 0
         self._seconds_a_run = 0.0
 
     @property
@@ -147,21 +169,24 @@ class CompleteRuns:
                 self._batch_end += max(1, min(self.runs, due))
             with self._results(self._batch_end - self.runs) as made:
                 began, first = time.perf_counter(), self.runs
-                for result in made:
+                for each in made:
+                    result = each or self._plan.result(self._batch._replace(first=self.runs), 0)
                     self._take(result)
                     if result.learned is None:
                         self._seconds_a_run = (time.perf_counter() - began) / (self.runs - first)
                     yield
 
-    def _results(self, count: int) -> AbstractContextManager[Iterator[_Result]]:
-        job = partial(self._plan.result, self._batch._replace(first=self.runs))
-        is_long = count * self._seconds_a_run >= _WORTHWHILE_SECONDS
-        if is_long and self._executor is not None:
-            return results_on(self._executor, job, count, _agree)
-        workers = (self._workers or processors()) if is_long else 1
-        if workers > 1:  # A fork copies no threads, so a paused instance would hang in a worker.
-            self._plan.walker.programs.close()
-        return results(job, count, workers)
+    def _results(self, count: int) -> AbstractContextManager[Iterator[_Result | None]]:
+        batch, programs = self._batch._replace(first=self.runs), self._plan.walker.programs
+        least = _WORTHWHILE_WITH_SERVERS if programs.has_servers else _WORTHWHILE_SECONDS
+        workers = self._workers or processors()
+        if count * self._seconds_a_run < least or (workers == 1 and self._executor is None):
+            return results(partial(self._plan.result, batch), count, workers=1)
+        programs.close()  # A fork copies no threads, so a paused instance would hang in a worker.
+        if self._executor is None:
+            return results(partial(self._plan.result, batch), count, workers)
+        job = partial(self._plan.result_on_executor, batch)
+        return results_on(self._executor, job, count, _agree)
 
     def _take(self, result: _Result) -> None:
         (steps, has_ended, had_choice, suspect), explored = result.walked, self.explored
@@ -176,6 +201,15 @@ class CompleteRuns:
             self._plan.walker.programs.learn(result.learned)
         if suspect and not {self.search.properties[at] for at in suspect.found} <= {*self.found}:
             self._plan.walker.confirm(suspect, partial(self._note, suspect.script))
+            if suspect.has_raised and self._has_first_passed:
+                self._check_for_leaks()
+        self._has_first_passed |= self.runs == 1 and has_ended and suspect is None
+
+    def _check_for_leaks(self) -> None:
+        """Repeat the first run. Raises `NotReproduced` if a program raises in it now."""
+        suspect = self._plan.result(_FIRST, 0).walked.suspect
+        if suspect is not None and suspect.has_raised:
+            raise NotReproduced(_LEAKS)
 
     def _note(self, script: Script, start: int, schedule: list[Choice]) -> None:
         search = self.search
@@ -186,8 +220,8 @@ class CompleteRuns:
                 self.found[prop] = replace(verdict, notes=(how,))
 
 
-def _agree(one: _Result, other: _Result) -> bool:
-    return (one.walked.steps, one.seen) == (other.walked.steps, other.seen)
+def _agree(one: _Result | None, other: _Result | None) -> bool:
+    return not (one and other) or (one.walked.steps, one.seen) == (other.walked.steps, other.seen)
 
 
 def _luby(number: int) -> int:

@@ -27,6 +27,7 @@ from happysim.search.programs.live_walk import PATIENCE_SECONDS, has_live_runs
 from happysim.search.programs.sampling import EARLY, Samples
 from happysim.search.runs.mixed_runs import MixedRuns
 from happysim.search.strategies.bfs import Bfs
+from happysim.spec.policy import announcer_of
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
@@ -85,7 +86,7 @@ class ProgramRounds:
         self.seed, self.places = seed, places
         # Without its `found`: a search would call shortest what is so only within its bound.
         self.progress = progress and partial(progress)
-        self.tell = getattr(progress, "found", None)
+        self.tell = announcer_of(progress)
         self.found: dict[Property, Verdict] = {}
         self.tables = next(iter(scenario.worlds.values())).tables
         assert self.tables.programs is not None
@@ -94,7 +95,7 @@ class ProgramRounds:
         self.told = set[Property]()
         self.sampler: CompleteRuns | MixedRuns | None = None
         self.left_out: set[PickKind] = set()
-        self.narrows = self.programs.is_cluster
+        self.narrows = not (self.programs.is_alone or self.programs.has_servers)
 
     def report(self) -> Report:
         """Search until all is decided or a budget is used up."""

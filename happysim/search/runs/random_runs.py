@@ -22,7 +22,7 @@ from happysim.search.judged_search import JudgedSearch, Progress
 from happysim.search.programs.live_walk import LiveWalks, has_live_runs
 from happysim.search.runs.lazy_walk import LazyWalks
 from happysim.search.runs.walk import Picker, PlainWalks, Walks, choices_at
-from happysim.spec.policy import LivenessSearch
+from happysim.spec.policy import LivenessSearch, announcer_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
@@ -80,7 +80,7 @@ class RandomRuns:
         search = JudgedSearch(scenario, properties, bounds)
         schedules: Schedules = {}
         told: set[Property] = set()
-        tell = getattr(progress, "found", None)
+        tell = announcer_of(progress)
 
         def verdict_on(prop: Property) -> Verdict:
             start, schedule = schedules[prop]

@@ -30,9 +30,14 @@ _PLAIN_FIRST = PickKind.FAULT, PickKind.PREEMPTION, PickKind.OVERLAP, PickKind.C
 _WINDOW_MIN = 3
 
 
+def script_of(broken: Broken) -> Script | None:
+    """Return the script of the random run of programs that found `broken`, if one did."""
+    return next((each.detail for each in broken.notes if type(each.detail) is Script), None)
+
+
 def simplified(broken: Broken, deadline: Deadline) -> Broken:
     """Return `broken` with a simpler run, if it was found by a random run of programs."""
-    script = next((e.detail for e in broken.notes if type(e.detail) is Script), None)
+    script = script_of(broken)
     if script is None or broken.shortest:
         return broken
     prop = broken.of
@@ -89,6 +94,11 @@ class _Simplifier:
                 turns = self._script.turns
                 yield *turns[:first], *_grouped(turns[first : first + size]), *turns[first + size :]
             size = 2 * size // 3
+        size = len(self._script.turns) // 2
+        while size:
+            for first in reversed(range(1, len(self._script.turns), size)):
+                yield self._script.turns[:first] + self._script.turns[first + size :]
+            size //= 2
 
     def _attempt(self, turns: tuple[Turn, ...]) -> None:
         start, sample, old = self._script

@@ -32,7 +32,7 @@ from happysim.search.schedule import Run, first_world, follow
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.delayed import count_delayed, less_delayed
 from happysim.search.shrinking.local_search import EFFORT_MAX, LocalSearch
-from happysim.search.shrinking.programs import simplified
+from happysim.search.shrinking.programs import script_of, simplified
 from happysim.search.shrinking.shortest import is_deep, measure, shortest
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, PropertyError, Sort
@@ -142,11 +142,11 @@ def shrink(
             f"{broken.of.name} is a liveness property that missed its deadline; a shorter untimed "
             "run would not show that, so there is nothing to shrink"
         )
-    broken = simplified(broken, deadline)
+    is_of_run, broken = script_of(broken) is not None, simplified(broken, deadline)
     search = _Shrinker(broken, progress, effort_max, deadline)
     best = search.shrunk()
     is_proved = best.shortest and len(search.best.schedule) == len(broken.schedule)
-    if best.minimal and not is_proved:
+    if (best.minimal or is_of_run) and not is_proved:
         best = shortest(best, search.within, prove_worlds, prove_by, deadline)
         if best.schedule != search.best.schedule:
             if progress is not None:

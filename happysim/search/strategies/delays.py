@@ -111,6 +111,9 @@ def delays(seed: int = 1, runs: int = 1000, depth: int = 3, steps: int = 100) ->
     that need a stale reply after a long healthy run. The verdict is `Unknown` if no violation is
     found.
 
+    In a world of programs and servers, events happen oldest first, and a delay holds back one
+    thread, task or connection, or a whole program.
+
     Args:
         seed: The same seed gives the same runs on every machine, Python version and hash seed.
         runs: The number of runs.

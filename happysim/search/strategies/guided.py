@@ -18,6 +18,7 @@ from happysim.search.judged_search import JudgedSearch, Progress
 from happysim.search.runs.random_runs import check_counts, check_seed
 from happysim.search.strategies.uniform import uniform
 from happysim.spec.policy import LivenessSearch, register_policy
+from happysim.spec.policy import announcer_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario, Turn
@@ -111,7 +112,7 @@ class Guided:
 
 def _run(runs: GuidedSearch, progress: Progress | None) -> str:
     """Make the runs, announce what they find, and return what has stopped them."""
-    announce, announced = getattr(progress, "found", None), set[Property]()
+    announce, announced = announcer_of(progress), set[Property]()
     try:
         with ended_by_the_watch(_PATIENCE):
             for _ in runs.run():

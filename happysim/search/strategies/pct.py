@@ -89,6 +89,9 @@ def pct(seed: int = 1, runs: int = 1000, depth: int = 3, steps: int = 100) -> Pc
     step. At `depth - 1` random steps, the thread that has just run drops to the lowest priority.
     This is good at bugs that need a stalled node or link.
 
+    In a world of programs and servers, each thread, task and connection has its own priority, and
+    so has each type of fault.
+
     With n threads that each have one choice at a time, and runs of at most k = `steps` steps, a run
     finds a bug of depth d with probability at least 1 / (n k^(d-1)). The verdict is `Unknown` if no
     violation is found.

@@ -35,7 +35,7 @@ from happysim.search.runs.sampler import HEAD_START, Sampler
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.guided import Guided
 from happysim.search.strategies.uniform import uniform
-from happysim.spec.policy import LivenessSearch, register_policy
+from happysim.spec.policy import LivenessSearch, announcer_of, register_policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
@@ -259,7 +259,7 @@ class _Interleaving:
 
     def announce(self, sampler: Sampler) -> None:
         """Pass new verdicts to `progress.found`, unless the search will announce its own."""
-        found = getattr(self.search.progress, "found", None)
+        found = announcer_of(self.search.progress)
         for prop in sampler.found:
             if found and prop not in self.announced and prop not in self.search.judge.findings:
                 self.announced.add(prop)

@@ -1,0 +1,349 @@
+"""Complete random runs find deep bugs, and take only steps that the state search has."""
+
+import asyncio
+import os
+import random
+import threading
+import time
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
+from multiprocessing import get_context
+
+import pytest
+
+from happysim import (
+    Faults,
+    World,
+    always,
+    bfs,
+    check,
+    delays,
+    explore,
+    no_deadlock,
+    pct,
+    portfolio,
+    program,
+    quiescent,
+    replay,
+    shrink,
+    step_always,
+    uniform,
+)
+from happysim.content.prng import Random
+from happysim.errors import NotReproduced, ScenarioError
+from happysim.model.note import NoteKind
+from happysim.programs.states import live
+from happysim.programs.states.live import LiveSteps
+from happysim.programs.states.local_state import Content
+from happysim.sandbox import watchdog
+from happysim.search.judged_search import JudgedSearch
+from happysim.search.programs import complete_runs
+from happysim.search.programs.complete_runs import CompleteRuns
+from happysim.search.programs.live_walk import LiveWalker
+from happysim.search.programs.mix import Mix, Profile
+from happysim.search.programs.until_raised import until_raised
+from happysim.spec.scenario import Bounds, scenario_of
+from happysim.spec.stopped import stop_in
+
+
+async def overtakes(rounds=6, is_wrong=True):
+    """Fail at the very end, if the first task has waited for all of the others."""
+    ended = []
+
+    async def work(number):
+        for _ in range(rounds if number else 1):
+            await asyncio.sleep(0.001)
+        ended.append(number)
+
+    await asyncio.gather(*map(work, range(4)))
+    assert not is_wrong or ended[-1] != 0
+
+
+def racing(rounds=6, is_wrong=True):
+    return World.of(program("p", overtakes, rounds, is_wrong, slow=0.05, overlaps=0))
+
+
+def test_a_bug_at_the_end_of_a_run_is_found_before_the_search_gets_there():
+    prop = no_deadlock(racing)
+    verdict, report = until_raised(racing, max_worlds=128)
+
+    assert check(prop, by=bfs(), max_worlds=128).unknown
+    assert (verdict.broken, verdict.shortest, report.stopped) == (True, False, "done")
+    assert f"random run {report.runs}" in verdict.notes[0]
+    assert check(prop, by=replay([str(each) for each in verdict.schedule])).broken
+
+
+def test_runs_never_give_holds_and_are_counted_in_the_reason():
+    verdict, report = until_raised(lambda: racing(3, is_wrong=False), max_worlds=20)
+    assert verdict.unknown
+    assert report.runs >= 5
+    assert f"{report.runs} random runs" in verdict.reason
+
+
+def runs_of(scenario, *properties, **places):
+    return CompleteRuns(JudgedSearch(scenario_of(scenario), properties, Bounds()), 1, **places)
+
+
+def test_later_runs_take_no_fingerprints(monkeypatch):
+    runs = runs_of(lambda: racing(2, is_wrong=False))
+    next(runs.advance(1))
+    monkeypatch.setattr(Content, "name", lambda self: pytest.fail("a fingerprint was taken"))
+    assert len([*runs.advance(100)]) > 3
+
+
+async def sleeps(count, is_wrong=False):
+    for _ in range(count):
+        await asyncio.sleep(1)
+    assert not is_wrong
+
+
+@pytest.mark.parametrize(("count", "runs"), [(3, 0), (20, 1)])
+def test_a_program_with_one_schedule_gets_one_run_at_most(count, runs):
+    verdict, report = until_raised(lambda: World.of(program("p", sleeps, count)))
+    assert (verdict.holds, report.runs) == (True, runs)
+
+
+def test_a_state_budget_is_followed_by_a_run_to_the_end_of_a_long_program():
+    verdict, _ = until_raised(lambda: World.of(program("p", sleeps, 400, True)), max_worlds=16)
+    assert len(verdict.schedule) == 401
+
+
+def test_the_time_limit_ends_a_run(monkeypatch):
+    def late(self, *arguments):
+        steps.append(self)
+        watchdog._HERE.watch.deadline = 0.0
+        return real(self, *arguments)
+
+    steps, real = [], LiveSteps._attempt
+    monkeypatch.setattr(LiveSteps, "_attempt", late)
+    verdict, _ = until_raised(racing, seconds=600)
+    assert (stop_in(verdict.reason).cause, len(steps)) == ("seconds", 1)
+
+
+# -- each live run is a run of the search ----------------------------------------------------------
+
+log = []
+
+
+async def twins():
+    """The timers of equal tasks have one text, and the search orders them by fingerprint."""
+
+    async def work(number):
+        for _ in range(2):
+            await asyncio.sleep(1)
+            log.append(number)
+        log.append((random.randrange(3), random.random() < 0.5))
+
+    await asyncio.gather(*map(work, (3, 1, 2)), return_exceptions=True)
+
+
+async def calls_itself():
+    """The search renumbers the connections within one program."""
+
+    async def serve(reader, writer):
+        writer.write(await reader.read(9))
+        writer.close()
+
+    async def ask(number):
+        await asyncio.sleep(0.01)
+        reader, writer = await asyncio.open_connection("127.0.0.1", 80)
+        writer.write(b"hi")
+        log.append((number, await reader.read()))
+        writer.close()
+
+    async with await asyncio.start_server(serve, "127.0.0.1", 80):
+        await asyncio.gather(*map(ask, (2, 1)), return_exceptions=True)
+
+
+def in_threads():
+    def work(number):
+        seen = len(log)
+        log.append((number, seen))
+
+    threads = [threading.Thread(target=work, args=(number,)) for number in range(3)]
+    for each in threads:
+        each.start()
+    for each in threads:
+        each.join()
+
+
+async def gossips(number):
+    class Peer(asyncio.DatagramProtocol):
+        def datagram_received(self, data, address):
+            log.append((data, time.monotonic()))
+
+    loop = asyncio.get_running_loop()
+    transport, _ = await loop.create_datagram_endpoint(Peer, ("127.0.0.1", 7000 + number))
+    for count in range(2):
+        await asyncio.sleep(1)
+        transport.sendto(bytes([count]), ("127.0.0.1", 7001 - number))
+    await asyncio.sleep(1)
+
+
+def pair(**faults):
+    return World.of(*(program(f"n{n}", gossips, n) for n in (0, 1)), faults=Faults(**faults))
+
+
+WORLDS = {
+    "twins": lambda: World.of(program("p", twins, cancels=1)),
+    "a node that crashes": lambda: World.of(program("p", twins), faults=Faults(crashes=1)),
+    "connections": lambda: World.of(program("p", calls_itself, cuts=1), faults=Faults(drops=1)),
+    "threads": lambda: World.of(program("p", in_threads, preemptions=1)),
+    "network faults": lambda: pair(drops=1, duplicates=1, partitions=1, crashes=1),
+    "pauses": lambda: pair(pauses=1),
+}
+
+
+def assert_repeats(scenario, names, read, count):
+    """Each live run must leave the same values of `read` when the search repeats it."""
+
+    @quiescent(scenario)
+    def shows_its_end(world):
+        return repr([world[name].is_done and world[name].read(read) for name in names])
+
+    search, profile, ends = JudgedSearch(shows_its_end.scenario, [shows_its_end], Bounds()), None, []
+    walker = LiveWalker(search)
+    for number in range(count):
+        draw = Random(number)
+        mix = Mix(draw, profile or Profile(), number, seed=1)
+        suspect = walker.walk(mix, *walker.beginning(draw), lambda steps: True, ()).suspect
+        profile = (profile or Profile()) | mix.seen
+        search.judge.reopen({})
+        walker.confirm(suspect, lambda *_: None)
+        findings = enumerate(map(search.judge.findings.get, search.properties))
+        assert {at: each.reason for at, each in findings if each} == suspect.found
+        ends += suspect.found.values()
+    assert len(set(ends)) > 2
+
+
+@pytest.mark.parametrize("count", [6, pytest.param(100, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("name", WORLDS)
+def test_the_search_repeats_every_live_run(name, count):
+    names = ["n0", "n1"] if name in ("network faults", "pauses") else ["p"]
+    assert_repeats(WORLDS[name], names, lambda: log, count)
+
+
+def test_a_failure_that_does_not_repeat_is_a_warning_and_not_a_violation(monkeypatch):
+    def fails_if_live(running, happened, scheduler):
+        return real(running, happened, scheduler) or running._placed(ValueError())
+
+    real = live.happen
+    monkeypatch.setattr(live, "happen", fails_if_live)
+    verdict, report = until_raised(lambda: World.of(program("p", sleeps, 20)))
+    assert verdict.holds
+    assert [each.kind for each in report.warnings] == [NoteKind.WARNING]
+
+
+def test_state_that_leaks_between_runs_is_an_error_and_not_a_violation(monkeypatch):
+    def fails_from_the_second_run_on(self, *arguments):
+        monkeypatch.setenv("LEAKED", "yes")
+        return real(self, *arguments)
+
+    async def reads():
+        await overtakes(2, is_wrong=False)
+        assert "LEAKED" not in os.environ
+
+    real = CompleteRuns._take
+    monkeypatch.setattr(CompleteRuns, "_take", fails_from_the_second_run_on)
+    runs = runs_of(lambda: World.of(program("p", reads, slow=0.05), allows=["state"]))
+    with pytest.raises(NotReproduced, match="leaks"):
+        [*runs.advance(100)]
+
+
+def test_a_property_of_steps_sees_the_state_before_and_the_one_after():
+    @step_always(WORLDS["twins"])
+    def never_the_last_entry(before, after):
+        return [world["p"].read(lambda: len(log)) for world in (before, after)] != [7, 9]
+
+    runs = runs_of(never_the_last_entry.scenario, never_the_last_entry)
+    assert any(runs.found for _ in runs.advance(1000))
+
+
+# -- where runs are made ---------------------------------------------------------------------------
+
+
+def series(**places):
+    runs = runs_of(scenario_of(racing, {"rounds": 2, "is_wrong": False}), **places)
+    return [runs.work for _ in runs.advance(200)], runs._profile, runs.search.tables.held_fixed
+
+
+@pytest.mark.parametrize(
+    "place", ["workers", "threads", pytest.param("processes", marks=pytest.mark.slow)]
+)
+def test_the_runs_do_not_depend_on_where_they_are_made(place, monkeypatch):
+    def note_place(self, result):
+        are_abroad.append(result.learned is not None)
+        real(self, result)
+
+    here, are_abroad, real = series(workers=1), [], CompleteRuns._take
+    monkeypatch.setattr(CompleteRuns, "_take", note_place)
+    monkeypatch.setattr(complete_runs, "_WORTHWHILE_SECONDS", 1e-9)
+    if place == "workers":
+        assert series(workers=2) == here
+    else:
+        spawning = ProcessPoolExecutor(2, get_context("spawn"))
+        with ThreadPoolExecutor(2) if place == "threads" else spawning as pool:
+            assert series(executor=pool) == here
+    assert any(are_abroad) == (place != "threads")
+
+
+def test_an_executor_must_be_one():
+    with pytest.raises(ScenarioError, match=r"concurrent\.futures\.Executor"):
+        portfolio(executor=4)
+
+
+# -- pct and delays --------------------------------------------------------------------------------
+
+
+def needs_a_head_start():
+    lock, done = threading.Lock(), []
+
+    def prepare():
+        with lock:
+            done.append(True)
+
+    thread = threading.Thread(target=prepare)
+    thread.start()
+    for _ in range(12):
+        with lock:
+            pass
+    assert done
+    thread.join()
+
+
+@pytest.mark.parametrize("strategy", [pct, delays])
+def test_a_thread_can_be_held_back(strategy):
+    def scenario():
+        return World.of(program("p", needs_a_head_start))
+
+    assert until_raised(scenario, by=strategy(runs=30, steps=60))[0].broken
+
+
+def test_uniform_draws_do_not_hold_it_back():
+    world = World.of(program("p", needs_a_head_start))
+    assert until_raised(lambda: world, by=uniform(runs=10))[0].unknown
+
+
+def test_pct_keeps_to_a_state_budget():
+    report = explore(racing(is_wrong=False), by=pct(), max_worlds=30)
+    assert (report.worlds, report.stopped) == (30, "worlds")
+
+
+# -- shrinking -------------------------------------------------------------------------------------
+
+
+def test_a_run_loses_its_needless_faults():
+    @always(pair, drops=2, duplicates=2, partitions=1)
+    def never_ends(world):
+        return not (world["n0"].is_done and world["n1"].is_done)
+
+    def faults(verdict):
+        words = "drop", "duplicate", "partition"
+        return [each for each in verdict.schedule if any(map(each.choosing.__contains__, words))]
+
+    runs = runs_of(never_ends.scenario, never_ends)
+    next(runs.advance(1))
+    runs.found.clear()
+    runs.search.judge.reopen({})
+    assert any(runs.found for _ in runs.advance(1000))
+    assert faults(runs.found[never_ends])
+    assert not faults(shrink(runs.found[never_ends], prove_worlds=0, effort_max=1))
