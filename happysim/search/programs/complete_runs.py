@@ -121,7 +121,7 @@ class CompleteRuns:
         decided: Properties that the runs need not check.
         length: The most steps of a run that has ended, or 0.
         patience_min: No later run is cut short before so many steps.
-        is_exhausted: Whether a run has ended without any choice, so that there is no other.
+        had_choice: Whether any run could have gone another way.
     """
 
     outlook, notes = "", tuple[str, ...]()
@@ -134,7 +134,7 @@ class CompleteRuns:
         self.handlers: dict[str, bool] = {}
         self.decided: set[Property] = set()
         self.runs = self.work = self.length = self.patience_min = 0
-        self.is_exhausted = self.has_last_ended = self._has_first_passed = False
+        self.had_choice = self._has_first_passed = False
         self.explored = Exploration(stopped="done")
         bounds = replace(search.bounds, by=None)
         home = os.getpid(), threading.get_ident()
@@ -160,7 +160,7 @@ class CompleteRuns:
 
     def advance(self, work: int) -> Iterator[None]:
         """See `Sampler`."""
-        while self.work < work and not self.is_exhausted:
+        while self.work < work:
             if self.runs == self._batch_end:
                 decided = self.decided.union(self.found)
                 skip = tuple(at for at, p in enumerate(self.search.properties) if p in decided)
@@ -190,8 +190,8 @@ class CompleteRuns:
 
     def _take(self, result: _Result) -> None:
         (steps, has_ended, had_choice, suspect), explored = result.walked, self.explored
-        self.has_last_ended, self.length = has_ended, max(self.length, steps * has_ended)
-        self.is_exhausted |= has_ended and not had_choice
+        self.length = max(self.length, steps * has_ended)
+        self.had_choice |= had_choice
         self.runs, self.work = self.runs + 1, self.work + steps + _START_WORK
         explored.worlds, explored.steps = explored.worlds + steps + 1, explored.steps + steps
         explored.depth = max(explored.depth, steps + 1)

@@ -108,7 +108,7 @@ class LiveWalker:
         self.search, self.programs = search, search.tables.programs
         self.warnings: tuple[Note, ...] = ()
         self._steps = 0
-        self._own: tuple[list[World], PropertyJudge] | None = None
+        self._own: list[World] = []
         functions: list[Any] = [search.bounds.within, *(p.function for p in search.properties)]
         codes = [each.__code__ for each in functions if hasattr(each, "__code__")]
         self._shows_tasks = any("tasks" in names_in(each) for each in codes)
@@ -128,8 +128,10 @@ class LiveWalker:
         skip: Collection[int],
     ) -> Walked:
         """Make a run for as long as `goes_on(steps)`. Leave the properties in `skip` unchecked."""
-        starts, judge = self._tables()
-        guide, properties = (scribe := Scribe(guide)), self.search.properties
+        search, starts = self.search, self._starts()
+        guide, properties = (scribe := Scribe(guide)), search.properties
+        # A judge goes back to states that it has seen, and those of a run end with it.
+        judge = PropertyJudge(starts[0].tables, properties, search.bounds.within, search.history)
         stabilizes, self._has_stabilized = not self._has_stabilized, True
         faults: dict[int, Choice] = {}
         had_choice = len(starts) > 1
@@ -176,13 +178,10 @@ class LiveWalker:
         if suspect.has_raised and not walk.has_raised and not judge.findings.keys() >= {*wanted}:
             self.warnings = (_NOT_REPEATED,)
 
-    def _tables(self) -> tuple[list[World], PropertyJudge]:
-        if self._own is None or self._steps > _STEPS_A_TABLE:
-            search = self.search
-            starts = [*search.scenario.with_new_tables().worlds.values()]
-            tables, within = starts[0].tables, search.bounds.within
-            self._own = starts, PropertyJudge(tables, search.properties, within, search.history)
-            self._steps = 0
+    def _starts(self) -> list[World]:
+        """Return the initial states in the tables of the live runs."""
+        if not self._own or self._steps > _STEPS_A_TABLE:
+            self._own, self._steps = [*self.search.scenario.with_new_tables().worlds.values()], 0
         return self._own
 
 

@@ -45,7 +45,7 @@ class Profile:
 
 
 class Mix(Picking):
-    """A `Guide` for the run with this `number`. `known` describes earlier runs, and `seen` this one."""
+    """A `Guide` for the run `number`. `known` describes earlier runs, and `seen` this one."""
 
     def __init__(self, random: Random, known: Profile, number: int, seed: int) -> None:
         super().__init__(random)

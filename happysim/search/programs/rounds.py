@@ -37,11 +37,11 @@ from happysim.step.process import NodeProcess
 # The states of the first two searches. Each later one has `_GROWTH` times as many as the last.
 _FIRST_WORLDS, _SECOND_WORLDS, _GROWTH = 16, 128, 4
 # The steps of all runs for each state of the search. A new state costs 2 to 10 steps.
-_STEPS_MIN, _STEPS_MAX = 0.5, 32
+_STEPS_MIN, _STEPS_MAX, _STEPS_IF_ENDLESS = 0.5, 32, 8
 # The work of `MixedRuns` for each state, in a world with both programs and nodes.
 _MIXED_WORK = 8
 # A search that has used up `max_worlds` is followed by one complete run for so many of its states,
-# up to `_LAST_RUNS_MAX`. Each may take `_LAST_STEPS` to end.
+# up to `_LAST_RUNS_MAX`. A program that is alone may take `_LAST_STEPS` to end.
 _WORLDS_A_LAST_RUN, _LAST_RUNS_MAX, _LAST_STEPS = 4, 32, 4096
 # The states of a narrowed search for each of the full one: if it leaves out values, and if not.
 _NARROWED_FACTORS = {True: 32, False: 4}
@@ -243,19 +243,25 @@ class ProgramRounds:
         if not isinstance(runs := self.sampler, CompleteRuns):
             runs = self.sampler = CompleteRuns(self._side_search(), self.seed, **self.places)
         runs.decided |= self.found.keys()
-        self._advance(1, report)
+        if not runs.had_choice and not runs.length:
+            self._one_run(runs, _LAST_STEPS if is_last else _GROWTH * worlds, report)
+        if not runs.had_choice:  # All runs are alike, as far as they went.
+            return
         if runs.length:
             steps = (runs.length / report.depth) ** 2 / 2
-        else:  # No run has ended so far.
-            steps = _STEPS_MIN if self.narrows else _STEPS_MAX
+        else:
+            steps = _STEPS_MIN if self.narrows else _STEPS_IF_ENDLESS
         self._advance(int(worlds * min(_STEPS_MAX, max(_STEPS_MIN, steps))), report)
+        if is_last and self.programs.is_alone and not runs.length:
+            self._one_run(runs, _LAST_STEPS, report)
         count = min(_LAST_RUNS_MAX, worlds // _WORLDS_A_LAST_RUN)
-        if is_last and (runs.length or self.programs.is_alone):
-            runs.patience_min = _LAST_STEPS
-            while runs.runs < count and self._goes_on and not runs.is_exhausted:
-                self._advance(runs.work + 1, report)
-                if not runs.has_last_ended:
-                    break
+        while is_last and runs.length and runs.runs < count and self._goes_on:
+            self._one_run(runs, 0, report)
+
+    def _one_run(self, runs: CompleteRuns, patience: int, report: Report) -> None:
+        runs.patience_min = patience
+        self._advance(runs.work + 1, report)
+        runs.patience_min = 0
 
     def _advance(self, work: int, report: Report | None = None) -> None:
         """Let the runs go on to a total of `work`. `report` has the counts to show meanwhile."""

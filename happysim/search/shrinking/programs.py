@@ -66,7 +66,9 @@ def _without_script(note: Note) -> Note:
 class _Simplifier:
     """Looks for simpler scripts that break the first property of `walker` at the same `site`."""
 
-    def __init__(self, walker: LiveWalker, script: Script, site: object, deadline: Deadline) -> None:
+    def __init__(
+        self, walker: LiveWalker, script: Script, site: object, deadline: Deadline
+    ) -> None:
         self._walker, self._script, self._site, self._deadline = walker, script, site, deadline
         self._best: Suspect | None = None
         self._steps = 0

@@ -17,8 +17,7 @@ from happysim.search.guided.sampler import GuidedSearch, Options, explored_by
 from happysim.search.judged_search import JudgedSearch, Progress
 from happysim.search.runs.random_runs import check_counts, check_seed
 from happysim.search.strategies.uniform import uniform
-from happysim.spec.policy import LivenessSearch, register_policy
-from happysim.spec.policy import announcer_of
+from happysim.spec.policy import LivenessSearch, announcer_of, register_policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario, Turn

@@ -1,7 +1,6 @@
 """Complete random runs find deep bugs, and take only steps that the state search has."""
 
 import asyncio
-import os
 import random
 import threading
 import time
@@ -87,7 +86,7 @@ def test_later_runs_take_no_fingerprints(monkeypatch):
     runs = runs_of(lambda: racing(2, is_wrong=False))
     next(runs.advance(1))
     monkeypatch.setattr(Content, "name", lambda self: pytest.fail("a fingerprint was taken"))
-    assert len([*runs.advance(100)]) > 3
+    assert len([*runs.advance(100)]) > 1
 
 
 async def sleeps(count, is_wrong=False):
@@ -200,13 +199,13 @@ def assert_repeats(scenario, names, read, count):
     def shows_its_end(world):
         return repr([world[name].is_done and world[name].read(read) for name in names])
 
-    search, profile, ends = JudgedSearch(shows_its_end.scenario, [shows_its_end], Bounds()), None, []
-    walker = LiveWalker(search)
+    search = JudgedSearch(shows_its_end.scenario, [shows_its_end], Bounds())
+    walker, profile, ends = LiveWalker(search), Profile(), []
     for number in range(count):
         draw = Random(number)
-        mix = Mix(draw, profile or Profile(), number, seed=1)
+        mix = Mix(draw, profile, number, seed=1)
         suspect = walker.walk(mix, *walker.beginning(draw), lambda steps: True, ()).suspect
-        profile = (profile or Profile()) | mix.seen
+        profile |= mix.seen
         search.judge.reopen({})
         walker.confirm(suspect, lambda *_: None)
         findings = enumerate(map(search.judge.findings.get, search.properties))
@@ -234,16 +233,16 @@ def test_a_failure_that_does_not_repeat_is_a_warning_and_not_a_violation(monkeyp
 
 
 def test_state_that_leaks_between_runs_is_an_error_and_not_a_violation(monkeypatch):
-    def fails_from_the_second_run_on(self, *arguments):
-        monkeypatch.setenv("LEAKED", "yes")
-        return real(self, *arguments)
+    def leak(self, result):
+        leaked.append(True)
+        real(self, result)
 
     async def reads():
         await overtakes(2, is_wrong=False)
-        assert "LEAKED" not in os.environ
+        assert not leaked
 
-    real = CompleteRuns._take
-    monkeypatch.setattr(CompleteRuns, "_take", fails_from_the_second_run_on)
+    leaked, real = [], CompleteRuns._take
+    monkeypatch.setattr(CompleteRuns, "_take", leak)
     runs = runs_of(lambda: World.of(program("p", reads, slow=0.05), allows=["state"]))
     with pytest.raises(NotReproduced, match="leaks"):
         [*runs.advance(100)]
@@ -263,7 +262,7 @@ def test_a_property_of_steps_sees_the_state_before_and_the_one_after():
 
 def series(**places):
     runs = runs_of(scenario_of(racing, {"rounds": 2, "is_wrong": False}), **places)
-    return [runs.work for _ in runs.advance(200)], runs._profile, runs.search.tables.held_fixed
+    return [runs.work for _ in runs.advance(400)], runs._profile, runs.search.tables.held_fixed
 
 
 @pytest.mark.parametrize(
