@@ -14,6 +14,7 @@ _NATIVE_FIRST = {
     for name in (
         "liveness/test_fairness.py",
         "liveness/test_monitors.py",
+        "programs/test_complete_runs.py",
         "test_covered.py",
         "strategies/test_portfolio.py",
         "shrinking/test_shrink.py",

@@ -58,9 +58,6 @@ class _Batch(NamedTuple):
     skip: tuple[int, ...]
 
 
-_FIRST = _Batch(0, Profile(), 0, 0, ())
-
-
 class _Result(NamedTuple):
     walked: Walked
     seen: Profile
@@ -134,14 +131,15 @@ class CompleteRuns:
         self.handlers: dict[str, bool] = {}
         self.decided: set[Property] = set()
         self.runs = self.work = self.length = self.patience_min = 0
-        self.had_choice = self._has_first_passed = False
+        self.had_choice = False
+        self._passed: _Batch | None = None
         self.explored = Exploration(stopped="done")
         bounds = replace(search.bounds, by=None)
         home = os.getpid(), threading.get_ident()
         self._plan = _Plan(search.scenario, search.properties[:-1], bounds, seed, home)
         self._plan.walker = LiveWalker(search)
         self._profile, self._longest = Profile(), 0
-        self._batch, self._batch_end = _FIRST, 0
+        self._batch, self._batch_end = _Batch(0, Profile(), 0, 0, ()), 0
         self._seconds_a_run = 0.0
 
     @property
@@ -201,13 +199,14 @@ class CompleteRuns:
             self._plan.walker.programs.learn(result.learned)
         if suspect and not {self.search.properties[at] for at in suspect.found} <= {*self.found}:
             self._plan.walker.confirm(suspect, partial(self._note, suspect.script))
-            if suspect.has_raised and self._has_first_passed:
-                self._check_for_leaks()
-        self._has_first_passed |= self.runs == 1 and has_ended and suspect is None
+            if suspect.has_raised and self._passed is not None:
+                self._check_for_leaks(self._passed)
+        if self._passed is None and has_ended and suspect is None:
+            self._passed = self._batch._replace(first=self.runs - 1)
 
-    def _check_for_leaks(self) -> None:
-        """Repeat the first run. Raises `NotReproduced` if a program raises in it now."""
-        suspect = self._plan.result(_FIRST, 0).walked.suspect
+    def _check_for_leaks(self, passed: _Batch) -> None:
+        """Repeat a run that has `passed`. Raises `NotReproduced` if a program raises in it now."""
+        suspect = self._plan.result(passed, 0).walked.suspect
         if suspect is not None and suspect.has_raised:
             raise NotReproduced(_LEAKS)
 

@@ -143,6 +143,8 @@ class Mix(Picking):
     def _is_due(self, fault: Hashable) -> bool:
         """Count an offer of a type of `fault`, and return whether it is taken."""
         self.seen.faults[fault] += 1
+        if not self._known.steps:  # The first run counts the offers of a whole run.
+            return False
         if fault not in self._countdowns:
             # Twice the known offers, so that some runs are without this fault.
             most = self._known.faults[fault] or _FAIR_AFTER

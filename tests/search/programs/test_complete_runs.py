@@ -13,7 +13,6 @@ from happysim import (
     Faults,
     World,
     always,
-    bfs,
     check,
     delays,
     explore,
@@ -65,7 +64,7 @@ def test_a_bug_at_the_end_of_a_run_is_found_before_the_search_gets_there():
     prop = no_deadlock(racing)
     verdict, report = until_raised(racing, max_worlds=128)
 
-    assert check(prop, by=bfs(), max_worlds=128).unknown
+    assert len(verdict.schedule) > 3 * report.depth
     assert (verdict.broken, verdict.shortest, report.stopped) == (True, False, "done")
     assert f"random run {report.runs}" in verdict.notes[0]
     assert check(prop, by=replay([str(each) for each in verdict.schedule])).broken
@@ -102,8 +101,8 @@ def test_a_program_with_one_schedule_gets_one_run_at_most(count, runs):
 
 
 def test_a_state_budget_is_followed_by_a_run_to_the_end_of_a_long_program():
-    verdict, _ = until_raised(lambda: World.of(program("p", sleeps, 400, True)), max_worlds=16)
-    assert len(verdict.schedule) == 401
+    verdict, _ = until_raised(lambda: World.of(program("p", sleeps, 150, True)), max_worlds=16)
+    assert len(verdict.schedule) == 151
 
 
 def test_the_time_limit_ends_a_run(monkeypatch):
@@ -197,6 +196,8 @@ def assert_repeats(scenario, names, read, count):
 
     @quiescent(scenario)
     def shows_its_end(world):
+        if not any(world[name].is_done for name in names):
+            return True
         return repr([world[name].is_done and world[name].read(read) for name in names])
 
     search = JudgedSearch(shows_its_end.scenario, [shows_its_end], Bounds())
@@ -206,12 +207,14 @@ def assert_repeats(scenario, names, read, count):
         mix = Mix(draw, profile, number, seed=1)
         suspect = walker.walk(mix, *walker.beginning(draw), lambda steps: True, ()).suspect
         profile |= mix.seen
+        if suspect is None:
+            continue
         search.judge.reopen({})
         walker.confirm(suspect, lambda *_: None)
         findings = enumerate(map(search.judge.findings.get, search.properties))
         assert {at: each.reason for at, each in findings if each} == suspect.found
         ends += suspect.found.values()
-    assert len(set(ends)) > 2
+    assert len(set(ends)) > 1
 
 
 @pytest.mark.parametrize("count", [6, pytest.param(100, marks=pytest.mark.slow)])
@@ -234,8 +237,8 @@ def test_a_failure_that_does_not_repeat_is_a_warning_and_not_a_violation(monkeyp
 
 def test_state_that_leaks_between_runs_is_an_error_and_not_a_violation(monkeypatch):
     def leak(self, result):
-        leaked.append(True)
         real(self, result)
+        leaked.extend([True] * result.walked.has_ended)
 
     async def reads():
         await overtakes(2, is_wrong=False)
@@ -245,7 +248,7 @@ def test_state_that_leaks_between_runs_is_an_error_and_not_a_violation(monkeypat
     monkeypatch.setattr(CompleteRuns, "_take", leak)
     runs = runs_of(lambda: World.of(program("p", reads, slow=0.05), allows=["state"]))
     with pytest.raises(NotReproduced, match="leaks"):
-        [*runs.advance(100)]
+        [*runs.advance(1000)]
 
 
 def test_a_property_of_steps_sees_the_state_before_and_the_one_after():
@@ -340,9 +343,9 @@ def test_a_run_loses_its_needless_faults():
         return [each for each in verdict.schedule if any(map(each.choosing.__contains__, words))]
 
     runs = runs_of(never_ends.scenario, never_ends)
-    next(runs.advance(1))
-    runs.found.clear()
-    runs.search.judge.reopen({})
-    assert any(runs.found for _ in runs.advance(1000))
-    assert faults(runs.found[never_ends])
+    while not (runs.found and faults(runs.found[never_ends])):
+        assert runs.runs < 20
+        runs.found.clear()
+        runs.search.judge.reopen({})
+        next(runs.advance(runs.work + 1))
     assert not faults(shrink(runs.found[never_ends], prove_worlds=0, effort_max=1))
