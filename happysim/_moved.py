@@ -76,8 +76,7 @@ _MOVES = {
     ),
     ("front", "front.discovery"): ("source_files property_files property_cases marks"),
     ("front", "front.reporting"): (
-        "counterexamples errors_as_text results coverage_text growth progress plain_console "
-        "terminal"
+        "counterexamples errors_as_text results coverage_text growth progress plain_console"
     ),
     ("front", "trace"): "short_run>minimize",
     ("front.reporting", "trace"): "short_run>minimize",
