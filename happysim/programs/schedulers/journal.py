@@ -96,7 +96,8 @@ class Journal:
         if packet.kind == packets.DATAGRAM:
             return packet
         end = packet.end
-        return end.client, self._connections.get(end.other if end.serves else end), end.serves
+        number = self._connections.get(end.other if end.serves else end)
+        return end.client, number, "request" if end.serves else "reply"
 
     def _option_name(self, moment: Moment, option: tuple[Any, ...]) -> tuple[Any, ...]:
         if len(option) > 2 and type(option[2]) is int:

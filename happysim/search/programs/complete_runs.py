@@ -22,7 +22,6 @@ from typing import Any, NamedTuple
 from happysim.cluster.runs import results_on
 from happysim.cluster.workers import processors, results
 from happysim.content.prng import Random
-from happysim.errors import NotReproduced
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
 from happysim.model.note import Note, info
@@ -42,10 +41,6 @@ _PATIENCE = 16
 # Other processes make a batch only if it would take so many seconds here: without real servers, and
 # if each has to start its own. This decides only where runs are made, so it may depend on a clock.
 _WORTHWHILE_SECONDS, _WORTHWHILE_WITH_SERVERS = 1.0, 8.0
-_LEAKS = (
-    "a run of the programs has failed, but so does a run now that passed before; state leaks from "
-    "one run into the next, as from a C library or a file. Reset that state in the program"
-)
 
 
 class _Batch(NamedTuple):
@@ -132,7 +127,6 @@ class CompleteRuns:
         self.decided: set[Property] = set()
         self.runs = self.work = self.length = self.patience_min = 0
         self.had_choice = False
-        self._passed: _Batch | None = None
         self.explored = Exploration(stopped="done")
         bounds = replace(search.bounds, by=None)
         home = os.getpid(), threading.get_ident()
@@ -199,16 +193,6 @@ class CompleteRuns:
             self._plan.walker.programs.learn(result.learned)
         if suspect and not {self.search.properties[at] for at in suspect.found} <= {*self.found}:
             self._plan.walker.confirm(suspect, partial(self._note, suspect.script))
-            if suspect.has_raised and self._passed is not None:
-                self._check_for_leaks(self._passed)
-        if self._passed is None and has_ended and suspect is None:
-            self._passed = self._batch._replace(first=self.runs - 1)
-
-    def _check_for_leaks(self, passed: _Batch) -> None:
-        """Repeat a run that has `passed`. Raises `NotReproduced` if a program raises in it now."""
-        suspect = self._plan.result(passed, 0).walked.suspect
-        if suspect is not None and suspect.has_raised:
-            raise NotReproduced(_LEAKS)
 
     def _note(self, script: Script, start: int, schedule: list[Choice]) -> None:
         search = self.search

@@ -27,7 +27,7 @@ from happysim import (
     uniform,
 )
 from happysim.content.prng import Random
-from happysim.errors import NotReproduced, ScenarioError
+from happysim.errors import ScenarioError
 from happysim.model.note import NoteKind
 from happysim.programs.states import live
 from happysim.programs.states.live import LiveSteps
@@ -233,22 +233,6 @@ def test_a_failure_that_does_not_repeat_is_a_warning_and_not_a_violation(monkeyp
     verdict, report = until_raised(lambda: World.of(program("p", sleeps, 20)))
     assert verdict.holds
     assert [each.kind for each in report.warnings] == [NoteKind.WARNING]
-
-
-def test_state_that_leaks_between_runs_is_an_error_and_not_a_violation(monkeypatch):
-    def leak(self, result):
-        real(self, result)
-        leaked.extend([True] * result.walked.has_ended)
-
-    async def reads():
-        await overtakes(2, is_wrong=False)
-        assert not leaked
-
-    leaked, real = [], CompleteRuns._take
-    monkeypatch.setattr(CompleteRuns, "_take", leak)
-    runs = runs_of(lambda: World.of(program("p", reads, slow=0.05), allows=["state"]))
-    with pytest.raises(NotReproduced, match="leaks"):
-        [*runs.advance(1000)]
 
 
 def test_a_property_of_steps_sees_the_state_before_and_the_one_after():
