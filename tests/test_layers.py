@@ -80,7 +80,7 @@ ORDERS = {
         "type_calls watchdog",
     ],
     "programs": [
-        "config errors frames output packets pending",
+        "config errors fidelity frames output packets pending",
         "scheduler",
         "blame engine heap tasks",
         "clock misplaced",

@@ -2,6 +2,7 @@
 
 Each entry imports only those before it:
 
+- `fidelity/`: the table of what is exact, approximated or rejected.
 - `scheduler`: the interface that decides what happens next.
 - `heap/`: state fingerprints, and the mutable objects that a program can reach.
 - `threads/`: real threads that run one at a time, and their locks.

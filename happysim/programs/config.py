@@ -16,6 +16,8 @@ from happysim.sandbox.ownership import Ownership
 US_PER_S = 1_000_000
 # In `Start.slow`: the sleeps of all functions.
 EVERYWHERE = "*"
+# The default of `Start.window`, in bytes.
+WINDOW = 256 * 1024
 
 
 @dataclass

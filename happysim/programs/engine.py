@@ -14,6 +14,7 @@ from collections.abc import Hashable
 from typing import Any, ClassVar, NamedTuple
 
 from happysim.programs.errors import ProgramError
+from happysim.programs.fidelity.behavior import Behavior
 from happysim.programs.packets import End, Peers
 from happysim.programs.scheduler import Variant
 
@@ -115,6 +116,8 @@ class Engine(ABC):
     # Class attributes in which a driver keeps a connection, as "module:Class.name". Each run has
     # its own, although the rest of the driver's modules is not isolated.
     cached: ClassVar[tuple[str, ...]] = ()
+    # How many connections a plain server accepts, and the approximation beyond that.
+    connection_limit: ClassVar[tuple[int, Behavior] | None] = None
     # How to install it, as a sentence.
     advice: ClassVar[str]
 

@@ -18,7 +18,7 @@ from typing import Any, NoReturn
 from weakref import ref
 
 from happysim.errors import HappysimError
-from happysim.model.note import Note, NoteKind, assumption
+from happysim.model.note import Note, NoteKind, approximation
 from happysim.model.raised import Stack
 from happysim.programs.blame import own_error, rejection
 from happysim.programs.config import Start
@@ -146,7 +146,7 @@ class Loop(TimedLoop):
     def run_in_executor(self, executor: Any, function: Any, *args: Any) -> asyncio.Future[Any]:  # type: ignore[override]
         if type(executor).__module__ == "concurrent.futures.process":
             self.note(
-                assumption(
+                approximation(
                     f"the process pool jobs of program {self.start.name} ran in threads",
                     "process pools run in threads",
                 )

@@ -17,7 +17,7 @@ from typing import Any, TypeVar
 from happysim.content.freeze import freeze, thaw
 from happysim.errors import FreezeError, ProtocolError
 from happysim.model.host import check_immutable, seconds_pair
-from happysim.programs.config import EVERYWHERE, US_PER_S, RealClocks, Start
+from happysim.programs.config import EVERYWHERE, US_PER_S, WINDOW, RealClocks, Start
 from happysim.programs.heap.fingerprint_rules import tell_parts
 from happysim.programs.heap.reachable import is_followed
 from happysim.programs.net import asgi
@@ -43,7 +43,7 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     cancels: int = 0,
     cuts: int = 0,
     overlaps: float = 1,
-    window: int = 256 * 1024,
+    window: int = WINDOW,
     folder: str | os.PathLike[str] | None = None,
     daemon: bool = False,
     preemptions: int = 0,

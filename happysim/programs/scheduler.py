@@ -27,10 +27,12 @@ class Variant(NamedTuple):
     Attributes:
         text: Its name in traces. The usual way has none.
         needs_rival: True if only another request at the same instant can notice the difference.
+        is_settled: True if the run has chosen it before, and has to take it again.
     """
 
     text: str
     needs_rival: bool = False
+    is_settled: bool = False
 
 
 class Scheduler(Protocol):
@@ -82,7 +84,7 @@ class Scheduler(Protocol):
         """Return the text of one of `variants`, or "" for the usual outcome of a request."""
         return ""
 
-    def peers(self, server: str) -> Peers:
+    def connections_to(self, server: str) -> Peers:
         """Return the connections that programs have open to `server`."""
         return ()
 

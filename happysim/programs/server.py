@@ -46,9 +46,10 @@ def redis_server(
     it exits. It never connects to an existing server: redis-py reaches this one whatever its URL
     says, and programs see `REDIS_URL`. If a world has several, use their names as host names.
 
-    A search explores the order of commands. `Faults` adds lost requests and replies (`drops`),
-    clients that crash, and clients that stall past a lease (`pauses`). TTLs and blocking timeouts
-    follow virtual time. The server itself never fails.
+    A search explores the order of commands, two orders of an unordered reply, and two pages of a
+    scan. The verdict names each command that is not known to be exact. `Faults` adds lost requests
+    and replies (`drops`), clients that crash, and clients that stall past a lease (`pauses`). TTLs
+    and blocking timeouts follow virtual time. The server itself never fails.
 
     A property reads the server as `world[name]`. Neither method changes its state:
 
@@ -88,12 +89,13 @@ def postgres_server(
     several, the host name must be one of theirs. Each has one database. A user name that is not
     one of its roles stands for the superuser, and passwords and TLS options are ignored.
 
-    A search explores the order of requests, and which waiter gets a released lock. A request is
-    atomic except where it waits, even if it has several statements or calls a function. `Faults`
-    adds lost requests and replies (`drops`), clients that crash, and clients that stall
-    (`pauses`). `now()`, `pg_sleep`, deadlock detection and timeouts follow virtual time. UUIDs are
-    unique and repeatable. So is `random()`, but the verdict is then at best `Unknown`. The server
-    itself never fails.
+    A search explores the order of requests, which waiter gets a released lock, and what may run
+    between a statement outside a transaction and its commit. Otherwise a request is atomic except
+    where it waits; the verdict says so if it has several queries, or calls a function. `Faults`
+    adds lost requests and replies (`drops`), clients that crash, and clients that stall (`pauses`).
+    `now()`, `pg_sleep`, deadlock detection and timeouts follow virtual time. UUIDs are unique and
+    repeatable. So is `random()`, but the verdict is then at best `Unknown`. The server itself never
+    fails.
 
     Large objects, `pg_stat_*`, `xmin`, `pg_terminate_backend`, foreign servers, `CREATE DATABASE`,
     and `currval` outside the transaction of its `nextval` are rejected by name.

@@ -10,6 +10,8 @@ from happysim.programs.packets import ANY_PORT, Port
 
 HERE = "127.0.0.1"
 _LOOPBACK = (None, "", HERE, "localhost", "::1", "::", "0.0.0.0")
+# The size of `sun_path`.
+_PATH_BYTES = 108
 
 
 def error_of(number: int) -> OSError:
@@ -25,6 +27,9 @@ def is_loopback(host: str | None) -> bool:
 def parts_of(address: Any) -> tuple[Any, Port]:
     """Return the host and the port of `address`; of a Unix socket, None and the path."""
     if not isinstance(address, tuple | list):
+        # A path needs room for its terminator, unlike an abstract name.
+        if len(path := os.fsencode(address)) + (path[:1] != b"\0") > _PATH_BYTES:
+            raise OSError("AF_UNIX path too long")
         return None, os.fsdecode(address)
     host, port = address[0], int(address[1] or 0)
     if not ANY_PORT <= port <= 0xFFFF:

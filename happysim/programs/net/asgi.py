@@ -26,17 +26,21 @@ def is_serving(loop: Any) -> bool:
     return endpoint is not None and endpoint.reader is not None
 
 
+# The default of uvicorn.
+_BACKLOG = 2048
+
+
 async def serve(app: Any, shutdown_after: tuple[int, int] | None = None) -> None:
     """Serve `app`, for ever or for a span of microseconds. Connections wait while it starts."""
     loop: Any = asyncio.get_running_loop()
     sock = Socket()
     sock.bind(("", ANY_PORT))
-    sock.listen()
+    sock.listen(_BACKLOG)
     state: Message = {}
     lifespan = _Lifespan(app, state)
     await lifespan.ask("startup")
     factory = partial(Connection, app, state)
-    server = await loop.create_server(factory, sock=sock, start_serving=False)
+    server = await loop.create_server(factory, sock=sock, backlog=_BACKLOG, start_serving=False)
     server._start_serving()
     is_endless = shutdown_after is None and not lifespan.task.done()
     loop.note(

@@ -13,6 +13,9 @@ from itertools import count
 from typing import Any, cast
 
 from happysim.programs import packets
+from happysim.programs.config import WINDOW
+from happysim.programs.fidelity.system import STREAM_BUFFER
+from happysim.programs.net import limits
 from happysim.programs.net.addresses import HERE, error_of, is_loopback, parts_of
 from happysim.programs.net.connections import Route, give_ports
 from happysim.programs.packets import End, Packet, Port
@@ -28,8 +31,8 @@ _NOT_YET, _IS_RESET = "the reset is on its way", "the reset has arrived"
 class Endpoint:
     """One socket. An operation that would have to wait raises `BlockingIOError`."""
 
-    # `Content` hashes its end, after it has renumbered the connections.
-    happysim_untold = ("network", "end", "far")
+    # `Content` hashes its end after it has renumbered the connections. The last three make notes.
+    happysim_untold = ("network", "end", "far", "backlog", "reuses_address", "unread_writes")
 
     route: Route | None = None
     end: End | None = None
@@ -60,6 +63,10 @@ class Endpoint:
     transport: Any = None
     # Of a listener: whether its clients begin with a TLS handshake.
     expects_tls = False
+    # The argument of `listen`, and the option `SO_REUSEADDR`.
+    backlog: int | None = None
+    reuses_address = False
+    unread_writes = 0
     # Whether nobody can notice if and when it is closed; see `server_link`.
     is_disposable = False
 
@@ -67,12 +74,14 @@ class Endpoint:
         self.network, self.family, self.is_datagram = network, int(family), is_datagram
         # Connections that are not yet accepted, or datagrams that are not yet read.
         self.queue: list[Any] = []
+        limits.count_sockets(network, 1)
 
     # -- what arrives ----------------------------------------------------------------------------
 
     def hear(self, kind: str, data: bytes = b"") -> None:
         if kind == packets.DATA:
             self.buffer += data
+            limits.after_data(self, was_empty=len(self.buffer) == len(data))
             self.coming = max(0, self.coming - len(data))
         elif kind in (packets.EOF, packets.CLOSE):
             self.has_heard_end, self.is_peer_gone = True, kind == packets.CLOSE
@@ -191,6 +200,7 @@ class Endpoint:
         network = self.network
         host, port = parts_of(address)
         server = network.find(host, port, self.is_datagram)
+        limits.before_connect(self, host, port)
         if self.is_datagram:
             if isinstance(port, str):
                 self._unix_receiver(port)
@@ -298,6 +308,8 @@ class Endpoint:
                     other.coming += size
         if self.is_full:
             self._transmit(packets.FULL)
+            if window == WINDOW:
+                network.loop.note(STREAM_BUFFER.note())
         if not size:
             raise error_of(errno.EAGAIN)
         return size
@@ -346,6 +358,7 @@ class Endpoint:
             source = HERE if is_loopback(host) else network.address_of(network.name)
             end = End(network.name, owner, port, int(self.port), serves=True)
             network.send(Packet(packets.DATAGRAM, end, data, source))
+            limits.after_datagram(network, end)
         return len(data)
 
     # -- closing ---------------------------------------------------------------------------------
@@ -380,6 +393,8 @@ class Endpoint:
         if self.holders:
             self.holders -= 1
             return
+        limits.before_close(self)
+        limits.count_sockets(network, -1)
         network.bound.pop((self.is_datagram, self.port), None)
         if self.is_unused:  # It has looked for a free port, and the next one to look gets another.
             network.keep("skipped ports", network.setting("skipped ports", 0) + 1)

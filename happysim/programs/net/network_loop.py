@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from happysim.programs.config import Start
+from happysim.programs.fidelity.system import OPTION
 from happysim.programs.loop import Loop, settle
 from happysim.programs.net import inherited, names, server_link
 from happysim.programs.net.addresses import error_of
@@ -123,7 +124,7 @@ class SocketMethods(asyncio.BaseEventLoop):
                 host = next(iter(host))
             is_six = how.get("family") == socket.AF_INET6 or ":" in str(host)
             family = socket.AF_INET6 if is_six else socket.AF_INET
-            how["sock"] = _bound(family, (host or "", names.port_of(port)))
+            how["sock"] = _bound(family, (host or "", names.port_of(port)), how)
             host = port = None
         elif how.get("sock") is not None:
             how["sock"] = self._own(how["sock"])
@@ -141,7 +142,7 @@ class SocketMethods(asyncio.BaseEventLoop):
                 and (False, path) not in self.network.bound
             ):
                 Path(path).unlink()
-            how["sock"] = _bound(socket.AF_UNIX, path)
+            how["sock"] = _bound(socket.AF_UNIX, path, how)
         how["sock"] = self._own(how["sock"])
         how["sock"].removes_path = cleans_up
         return await self.create_server(protocol_factory, **how)
@@ -288,12 +289,18 @@ class _FurtherLoop(SocketMethods, OtherLoop):
         self.network = main.network
 
 
-def _bound(family: int, address: Any) -> Socket:
+def _bound(family: int, address: Any, how: dict[str, Any]) -> Socket:
+    """Return a socket for a server that was started with the options `how`."""
     sock = Socket(family)
+    sock.endpoint.reuses_address = how.get("reuse_address") is not False
+    if how.get("reuse_port"):
+        sock.network.loop.note(OPTION.note("SO_REUSEPORT"))
     try:
         sock.bind(address)
     except OSError as error:
         sock.close()
+        if error.errno is None:
+            raise
         reason = str(error.strerror).lower()
         raise OSError(
             error.errno, f"error while attempting to bind on address {address!r}: {reason}"

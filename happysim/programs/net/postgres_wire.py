@@ -19,6 +19,8 @@ COPY_DATA, COPY_DONE, COPY_FAIL, CALL, TERMINATE = (bytes([each]) for each in b"
 REMINDER = b"#"
 # Ours too: a BEGIN that comes with the first statement of its transaction, and gets no reply.
 DEFERRED = b"!"
+# Ours too: the implicit commit of the request that follows is a step of its own.
+LATE = b"+"
 # From the server.
 READY, ERROR, NOTICE, COMPLETE, ROW, COLUMNS, NOTIFY = (bytes([each]) for each in b"ZENCDTA")
 KEY, PARAMETER, PARAMETER_TYPES, COPY_IN = (bytes([each]) for each in b"KStG")

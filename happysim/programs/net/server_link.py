@@ -18,6 +18,7 @@ from typing import Any
 
 from happysim.programs import packets
 from happysim.programs.engine import Handshake, ServerError
+from happysim.programs.fidelity.behavior import Behavior
 from happysim.programs.frames import callers, frames_of, nearest_own, place
 from happysim.programs.heap.patches import change_variable
 from happysim.programs.net import tls
@@ -191,3 +192,15 @@ def connect(endpoint: Endpoint, server: str) -> None:
     endpoint.__class__ = ServerEndpoint
     endpoint.join(End(network.name, server, port, number, serves=False))
     endpoint.hear(packets.ACCEPT)
+    if limit := network.loop.start.servers[server].kind.connection_limit:
+        _count_connections(network, server, *limit)
+
+
+def _count_connections(network: Any, server: str, most: int, beyond: Behavior) -> None:
+    """Note if the programs may have over `most` connections to `server`, by their peaks."""
+    facts, kind = network.loop.start.remarks.facts, f"connections to {server}"
+    fact = f"{network.name} {sum(end.server == server for end in network.ends)}", kind
+    if fact not in facts:
+        facts.add(fact)
+        if sum(each == kind for _, each in facts) > most:
+            network.loop.note(beyond.note())

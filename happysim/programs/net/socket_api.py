@@ -12,7 +12,8 @@ from collections.abc import Callable
 from functools import partialmethod
 from typing import Any, TypeVar
 
-from happysim.programs.net import inherited
+from happysim.programs.fidelity.system import OPTION
+from happysim.programs.net import inherited, limits
 from happysim.programs.net.addresses import error_of, in_family, parts_of
 from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.net.socket_files import create_socket_file, open_file
@@ -32,6 +33,8 @@ _NONBLOCK, _CLOEXEC, _DONTWAIT, _NOSIGNAL, _MORE = (
 )
 _PEEK, _WAITALL = int(socket.MSG_PEEK), int(socket.MSG_WAITALL)
 _FLAGS = _PEEK | _WAITALL | _DONTWAIT | _NOSIGNAL | _MORE
+# The default of `socket.listen`.
+_BACKLOG = 128
 _OF_ASYNCIO = vars(selector_events)
 
 
@@ -136,6 +139,8 @@ class Socket(socket.socket):
             self._reject(f"{operation.__name__}() with the flags {flags}")
         self._stop_late_finalizer()
         endpoint = self.opened()
+        if flags & _MORE and endpoint.is_datagram:
+            self.network.loop.note(OPTION.note("MSG_MORE"))
         if self.never_waits or flags & _DONTWAIT:
             if endpoint.may_switch(is_poll=not writes):
                 let_packets_arrive(self.network)
@@ -191,10 +196,12 @@ class Socket(socket.socket):
         if isinstance(path, str) and path[:1] not in "\0" and has_file and not endpoint.port:
             create_socket_file(path, path in self.network.setting("paths", ()))
         endpoint.bind(address)
+        limits.after_bind(endpoint, address)
 
-    def listen(self, backlog: int = 0) -> None:
+    def listen(self, backlog: int = _BACKLOG) -> None:
         self._switch()
         self.opened().listen()
+        self.endpoint.backlog = max(backlog, 0)
 
     def _switch(self) -> None:
         # A driver's requests are events themselves.
@@ -311,6 +318,7 @@ class Socket(socket.socket):
             self._reject("setsockopt() for a timeout, instead of settimeout()")
         if option == (socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP):
             self._reject("setsockopt() for multicast")
+        limits.after_option(endpoint, option, value)
         self.options = self.options | {option: int(value) if type(value) is bool else value}
 
     def getsockopt(self, level: int, name: int, buflen: int = 0) -> Any:

@@ -13,6 +13,7 @@ from typing import Any
 from happysim.programs import packets
 from happysim.programs.frames import driver_calling
 from happysim.programs.loop import Loop
+from happysim.programs.net import limits
 from happysim.programs.net.addresses import HERE, is_loopback
 from happysim.programs.net.connections import Route
 from happysim.programs.net.endpoint import Endpoint
@@ -38,6 +39,8 @@ class Network:
         # See `connections`.
         self.gives_ports, self.late_ports = False, 0
         self.is_receiving = False
+        # How many are open; see `limits`.
+        self.sockets = 0
         # Called with a port on the loopback that no program has bound; see `inherited`.
         self.on_unknown_port: Callable[[Network, bool, Port], None] | None = None
         # Connects an endpoint to a real server; see `server_link`.
@@ -167,6 +170,7 @@ class Network:
                 at.wake()
             elif at is not None and at.accepts_from(end.client, end.number):
                 at.queue.append((data, (host, end.number)))
+                limits.after_arrival(at)
                 at.wake()
         elif at := self.ends.get(end):
             at.hear(kind, data)
@@ -183,6 +187,7 @@ class Network:
             made.join(end)
             made.is_connected = True
             listener.queue.append(made)
+            limits.after_arrival(listener)
             listener.wake()
             answer = Packet(packets.ACCEPT, end.other)
         if end.client == end.server:

@@ -11,6 +11,7 @@ from contextlib import suppress
 from typing import Any
 
 from happysim.model.note import assumption
+from happysim.programs.fidelity.system import CERTIFICATES
 from happysim.programs.net.socket_api import Socket
 from happysim.programs.net.sockets import Network
 from happysim.programs.net.tls_terms import Terms, negotiate
@@ -126,13 +127,13 @@ class _Session:
             if terms.server_fails_late:
                 self._push(_SECOND_FLIGHT)
         network.keep("tls offers", offers or None)
-        network.loop.note(
-            assumption(
-                "TLS did not encrypt the data"
-                + ", and no certificate was checked" * (not self.terms.is_real),
-                "no encryption",
-            )
-        )
+        # A private server or an ASGI app has no session here, and no certificate to get wrong.
+        if self.server_side and not self.terms.is_real:
+            network.loop.note(CERTIFICATES.note())
+        else:
+            unchecked = ", and its client trusted the server" * (not self.terms.is_real)
+            text = f"TLS did not encrypt the data{unchecked}"
+            network.loop.note(assumption(text, "no encryption"))
         if self.server_side and self.terms.server_fails_late:
             self._pull(len(_SECOND_FLIGHT))
         if self.terms.error is not None:

@@ -138,6 +138,8 @@ class ServedChange(PausingChange):
                 self.happen(flying.index(reply))
 
     def vary(self, variants: Sequence[Variant]) -> str:
+        if settled := [each.text for each in variants if each.is_settled]:
+            return settled[0]
         texts = [each.text for each in variants if not each.needs_rival or self._has_rival()]
         picked = self.picks.choose([UNNAMED, *texts]) if texts else UNNAMED
         return "" if picked == UNNAMED else picked
@@ -151,7 +153,7 @@ class ServedChange(PausingChange):
             return True
         return any(self.timeline.bound(0, at) >= 0 for at in self.timeline.enabled(""))
 
-    def peers(self, server: str) -> Peers:
+    def connections_to(self, server: str) -> Peers:
         return tuple(
             (end, handshake)
             for each in self.programs.values()

@@ -62,9 +62,11 @@ class ServedRun(RandomRun):
 
     def vary(self, variants: Sequence[Variant]) -> str:
         """A setup, and the function of a property, get the usual outcome."""
-        return "" if self._is_frozen else self.choose(["", *(each.text for each in variants)])
+        settled = [each.text for each in variants if each.is_settled]
+        options = settled or ["", *(each.text for each in variants)]
+        return "" if self._is_frozen else self.choose(options)
 
-    def peers(self, server: str) -> Peers:
+    def connections_to(self, server: str) -> Peers:
         found = (each for run in self.runs.values() for each in peers_of(run.loop.network))
         return tuple(each for each in found if each[0].server == server)
 
@@ -101,7 +103,7 @@ class ServedRun(RandomRun):
     def _serve(self, name: str, given: Input, line: str = "") -> Move:
         start = self.servers[name]
         if given.request and start.server.kind.lists_peers(given.request):
-            given = given._replace(peers=self.peers(name))
+            given = given._replace(peers=self.connections_to(name))
         move: Move = start.server.step(
             self.states[name], given, lambda ticks: self._time(name), self.sample, self.vary
         )

@@ -12,6 +12,7 @@ from typing import Any
 
 from happysim.errors import ScenarioError
 from happysim.model.choice import Faults
+from happysim.model.note import assumption
 from happysim.programs import packets
 from happysim.programs.config import Start, seconds
 from happysim.programs.net.server_link import unpacked
@@ -182,17 +183,21 @@ class ServedSystem(PausingSystem):
     def assumptions(self) -> list[str]:
         found = super().assumptions()
         found += [
-            f"program {name} lost requests and replies only inside {', '.join(names)}"
+            assumption(
+                f"program {name} lost requests and replies only inside {', '.join(names)}",
+                "drops only where droppable",
+            )
             for name in self.states
             if (names := self._start(name).droppable)
         ]
         for name, each in self._servers.items():
             least, most = each.start.latency
-            found.append(
-                f"server {name} never failed; a request reached it after {seconds(least)}"
-                + f" to {seconds(most)}" * (least != most)
-                + ", and a program with nothing else to do handled the reply in the same step"
+            took = seconds(least) + f" to {seconds(most)}" * (least != most)
+            text = (
+                f"server {name} never failed; a request reached it after {took}, and a program "
+                "with nothing else to do handled the reply in the same step"
             )
+            found.append(assumption(text, f"requests take {took}"))
         return found
 
 

@@ -103,7 +103,7 @@ class ServerStates(States):
             return self.origin + (scheduler.stamp() if ticks else scheduler.clock(True))
 
         if given.request and self.machine.kind.lists_peers(given.request):
-            given = given._replace(peers=scheduler.peers(self.start.name))
+            given = given._replace(peers=scheduler.connections_to(self.start.name))
         move = self.machine.step(local.state, given, clock, scheduler.sample, scheduler.vary)
         self.last = move
         for note in move.effect.notes:

@@ -18,6 +18,7 @@ from contextlib import suppress
 from functools import cache, partial
 from typing import Any
 
+from happysim.programs.fidelity.system import CALL, CALLS
 from happysim.programs.frames import is_aside
 from happysim.programs.heap.fingerprint import tell_by
 from happysim.programs.shims import file_objects, sqlite
@@ -92,6 +93,7 @@ def _waiting() -> list[_Shim]:
     if importlib.util.find_spec("fcntl"):
         fcntl = importlib.import_module("fcntl")
         calls += [(fcntl, name, each, ()) for name, each in FCNTL_CALLS.items()]
+    calls = [(owner, name, _classified(name, each), paths) for owner, name, each, paths in calls]
     forget_file = file_objects.forgetting(
         lambda closer: vars(closer).update(close_called=True, cleanup_called=True)
     )
@@ -111,6 +113,17 @@ def _waiting() -> list[_Shim]:
         with suppress(ImportError):
             shims.append((importlib.import_module(module), "open", _open_dbm))
     return [each for each in shims if hasattr(*each[:2])]
+
+
+def _classified(name: str, emulate: Callable[..., Any]) -> Callable[..., Any]:
+    """Return `emulate`, which adds a note unless the call `name` is known to be exact."""
+
+    def noting(disk: Folder, *args: Any, **how: Any) -> Any:
+        found = emulate(disk, *args, **how)
+        disk.loop.note(CALL.note(name))
+        return found
+
+    return emulate if name in CALLS.names else noting
 
 
 def _call(

@@ -21,8 +21,11 @@ from typing import Any
 from zlib import crc32
 
 from happysim.model.note import assumption
+from happysim.programs.fidelity import system as rows
 from happysim.programs.frames import callers, is_aside, package_of
 from happysim.programs.loop import Loop
+from happysim.programs.net.limits import DESCRIPTORS_MAX
+from happysim.programs.shims import shared_paths
 from happysim.programs.shims.database_file import BESIDE, committed
 from happysim.programs.shims.disk_image import Disk, File, after_crash, first_disk
 from happysim.programs.shims.inodes import Node, OpenFile, virtual_status
@@ -49,6 +52,13 @@ ASCENDING, DESCENDING = "listings ascend", "listings descend"
 _TIME_WORDS = frozenset(
     {"filecmp", "ST_MTIME"}
     | {form.format(each) for each in "amc" for form in ("st_{}time", "st_{}time_ns", "get{}time")}
+)
+
+_ONE_ORDER = assumption(
+    "all folders of a run were listed in the same order", "one order for all folders"
+)
+_DURABLE_NAMES = assumption(
+    "a crash did not undo the creation, renaming or deletion of a file", "durable file names"
 )
 
 
@@ -96,6 +106,7 @@ class Folder:
     def _mount(self, disk: Disk) -> None:
         """Copy the declared folder into the overlay."""
         self._unmounted = None
+        shared_paths.note_own_disk(self.loop)
         for suffix in ("", *BESIDE):
             self.overlay.claim(self.declared + suffix)
         for name, contents, _, link in disk:
@@ -133,6 +144,7 @@ class Folder:
             return found
         if "files" in self.loop.start.allows or is_aside():
             raise IsReal
+        shared_paths.record(self.loop, shared_paths.USES, found)
         return found
 
     def is_data(self, path: str) -> bool:
@@ -171,21 +183,19 @@ class Folder:
                 may_write = overlay.owns(guard) or system.access(guard, os.W_OK)
                 if not may_write and (is_entry or system.lstat(guard).st_uid != system.geteuid()):
                     raise failure(errno.EACCES)
-            crashes = start.faults.crashes or start.may_crash
-            if crashes and "tempfile" not in map(package_of, callers()):
+            is_temporary = "tempfile" in map(package_of, callers())
+            if (start.faults.crashes or start.may_crash) and not is_temporary:
                 raise NotEmulated(
                     f"changes {path}, which would not survive a crash",
                     'name its folder, as in program(..., folder="data") or `try --folder data`',
                 )
-            if start.names[1:]:
-                self.loop.note(
-                    assumption(
-                        f"other programs did not see the files that {start.name} wrote",
-                        "private files",
-                    )
-                )
+            shared_paths.note_own_disk(self.loop)
+            if not is_temporary:
+                shared_paths.record(self.loop, shared_paths.CHANGES, path)
         self._scanned = None
         if is_entry:
+            if start.faults.tracks_writes and self._is_declared(path):
+                self.loop.note(_DURABLE_NAMES)
             real = overlay.own_tree(path)
             self.touch(self.node_at(parent_of(path)))
             return real
@@ -194,14 +204,11 @@ class Folder:
     def names(self, path: str) -> list[str]:
         """Return the entries of a folder, in an order that is a choice."""
         found = self.overlay.names(path)
-        if len(found) > 1 and not self.order and self.is_data(path) and _may_notice_order():
-            self.loop.note(
-                assumption(
-                    "folders were only listed in ascending and descending order",
-                    "two orders of folder listings",
-                )
-            )
-            self.order = self.loop.scheduler.choose((ASCENDING, DESCENDING))
+        if not self.overlay.owns(path):
+            shared_paths.record(self.loop, shared_paths.LISTS, path)
+        if len(found) > 1 and self.is_data(path) and _may_notice_order():
+            self.loop.note(rows.LISTING.note() if found[2:] else _ONE_ORDER)
+            self.order = self.order or self.loop.scheduler.choose((ASCENDING, DESCENDING))
         return found[::-1] if self.order == DESCENDING else found
 
     # -- inodes ----------------------------------------------------------------------------------
@@ -242,6 +249,8 @@ class Folder:
         status = system.lstat(real) if descriptor is None else system.fstat(descriptor)
         node = self._new_node(path, status)
         node.times = (self.now_ns(),) * 3
+        if "st_ino" in self.loop.words:
+            self.loop.note(rows.INODES.note())
         return node
 
     def node_at(self, path: str) -> Node:
@@ -261,6 +270,7 @@ class Folder:
         """Record that the content of `node` changes."""
         self._scanned = node.cached = None
         if self._keeps_times:
+            self.loop.note(rows.TIMES.note())
             now_ns = self.now_ns()
             node.times = node.times[0], now_ns, now_ns
 
@@ -270,6 +280,9 @@ class Folder:
 
     def shown(self, status: os.stat_result, node: Node | None) -> os.stat_result:
         """Return the real `status` of `node`, or of a real file, as the program sees it."""
+        for field in rows.LAYOUT.names:
+            if field in self.loop.words and (field != "st_nlink" or stat.S_ISDIR(status.st_mode)):
+                self.loop.note(rows.LAYOUT.note(field))
         return virtual_status(status, node or Node(status.st_ino, self._times_of(status)))
 
     def status(self, path: str) -> os.stat_result:
@@ -306,6 +319,8 @@ class Folder:
         """Return a new descriptor for `file`."""
         descriptor = next(each for each in DESCRIPTORS if each not in self.open)
         self.open[descriptor] = file
+        if len(self.open) > DESCRIPTORS_MAX:
+            self.loop.note(rows.DESCRIPTORS.note())
         return descriptor
 
     def file(self, descriptor: Any) -> OpenFile:

@@ -337,6 +337,21 @@ def unix_socket_that_is_left_behind(pause):
 
 
 @probe
+def longest_unix_names(pause):
+    seen = []
+    with tempfile.TemporaryDirectory() as folder:
+        for start, size in (
+            (f"{folder}/", 107),
+            (f"{folder}/", 108),
+            (f"\0{folder}", 108),
+            ("\0", 109),
+        ):
+            with socket.socket(socket.AF_UNIX) as sock:
+                seen.append(attempt(sock.bind, start.ljust(size, "x")))
+    return seen
+
+
+@probe
 def unix_datagrams(pause):
     with tempfile.TemporaryDirectory() as folder:
         one, two = (socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) for _ in "ab")

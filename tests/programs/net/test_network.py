@@ -88,6 +88,7 @@ def test_an_update_is_lost_between_programs(by) -> None:
     assert "●◄" in picture
 
 
+@pytest.mark.slow
 def test_a_trace_has_the_same_bytes_under_other_hash_seeds() -> None:
     code = (
         "from tests.programs.net.test_network import *;"
@@ -207,6 +208,7 @@ class Idle(Node):
     pass
 
 
+@pytest.mark.slow
 def test_programs_and_nodes_of_one_world_crash_each_by_its_name() -> None:
     processes = Idle("idle"), program("store", Store()), program("ann", asks_in_time, "127.0.0.1")
     assert_holds(verdict_on(*processes, faults=Faults(crashes=1, crashable=("idle", "ann"))))

@@ -228,6 +228,7 @@ def test_a_platform_without_a_virtual_clock_is_rejected(monkeypatch) -> None:
         a_world()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("statement", ["import {}", "__import__('importlib').import_module('{}')"])
 def test_a_module_that_connects_while_a_program_imports_it_is_rejected(
     decoy: str, statement: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -225,6 +225,7 @@ async def consumes(name, nap):
         await handle((await store.xautoclaim("jobs", "all", name, 30_000))[1])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("nap", "pauses"), [(31, 1), (None, 2)])
 def test_a_pause_outlasts_the_idle_time_of_a_stream(nap, pauses) -> None:
     def setup():
@@ -257,6 +258,7 @@ def races_a_sleeper():
     other.join()
 
 
+@pytest.mark.slow
 def test_one_thread_can_pause_while_another_goes_on() -> None:
     ann = program("ann", races_a_sleeper, latency=0)
     assert verdict_on(ann, holds=is_count(1)).holds
@@ -314,6 +316,7 @@ ends = always(scenario)(lambda world: True)
 """
 
 
+@pytest.mark.slow
 def test_a_counterexample_is_saved_and_replayed(happysim_command: Command, tmp_path: Path) -> None:
     (tmp_path / "counting.py").write_text(PROPERTY)
     code, output = happysim_command(tmp_path, ["check", "counting.py", "--save", "kept"])
@@ -323,7 +326,7 @@ def test_a_counterexample_is_saved_and_replayed(happysim_command: Command, tmp_p
     (tmp_path / "counting.py").write_text(f"\n\n{PROPERTY}")
     code, output = happysim_command(tmp_path, ["replay", str(trace)])
     assert code == 1, output
-    assert "GET lease => nil (counting.py, line 11" in output
+    assert "by ann in holds_a_lease (counting.py:11)" in output
     assert happysim_command(tmp_path, ["show", str(trace), "--format", "itf"])[0] == 0
 
 

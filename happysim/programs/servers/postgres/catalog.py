@@ -13,7 +13,9 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from happysim.programs.engine import ServerError
+from happysim.programs.fidelity.postgres import CACHED_SEQUENCE, CONNECTIONS
 from happysim.programs.servers.postgres.backend import Backend, QueryError
+from happysim.programs.servers.postgres.fidelity import Features, features_of
 from happysim.programs.servers.postgres.sql_text import CLOCK, WORD, WRITES, literal
 from happysim.programs.servers.postgres.values import decoded
 
@@ -53,6 +55,14 @@ union all select '', false, tgfoid::regproc::text from pg_trigger
     where tginitdeferred and not tgisinternal
 union all select '', false, array_to_string(setconfig, ';') from pg_db_role_setting
 order by 1, 2, 3"""
+# Each volatile function, with its body unless that is in C.
+_VOLATILE = b"""select lower(proname), string_agg(case when oid > 16383 and prolang not in (12, 13)
+    then coalesce(pg_get_function_sqlbody(oid), prosrc) end, ';' order by prosrc)
+from pg_proc where provolatile = 'v' and prorettype <> 'tsm_handler'::regtype group by 1"""
+# Each sequence with a cache, and NULL for each limit on connections.
+_INEXACT = b"""select relname from pg_sequence, pg_class c where c.oid = seqrelid and seqcache > 1
+union select null from pg_roles where rolconnlimit >= 0
+union select null from pg_database where datconnlimit >= 0 order by 1"""
 _HAS_TIMES = b"""select from pg_attribute where attrelid > 16383
     and atttypid in (1082, 1083, 1114, 1184, 1266, 3908, 3910, 3912) limit 1"""
 _TIMESTAMP = re.compile(rb"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d(?:\.\d+)?")
@@ -96,6 +106,20 @@ class Catalog:
         # Whether a statement is likely to ask when its transaction began.
         self.has_times = bool(control.ask(_HAS_TIMES)) or any(map(CLOCK.search, texts))
         self._used: dict[str, str] = {}
+        pairs = control.ask(_VOLATILE)
+        self._volatile = {(name or b"").decode(): (body or b"").decode() for name, body in pairs}
+        self._features: dict[tuple[str, str], Features] = {}
+        # The approximations in the schema itself.
+        self.notes = tuple(
+            CACHED_SEQUENCE.note(name.decode()) if name else CONNECTIONS.note()
+            for (name,) in control.ask(_INEXACT)
+        )
+
+    def features(self, sql: str, definitions: str) -> Features:
+        """Return the features of `sql`, which uses `definitions`."""
+        if (sql, definitions) not in self._features:
+            self._features[sql, definitions] = features_of(sql, definitions, self._volatile)
+        return self._features[sql, definitions]
 
     def used_by(self, sql: str) -> str:
         """Return the definitions of all functions, views, triggers and so on that `sql` may use."""

@@ -1,26 +1,36 @@
 """`Database`: runs inputs on the sessions, and knows which of them wait and for how long.
 
-A request is atomic, except that it may wait for a lock or sleep. It then goes on at an event.
+A request is atomic, except that it may wait for a lock, sleep, or stop before its implicit commit.
+It then goes on at an event.
 """
 
 from __future__ import annotations
 
-import enum
-import re
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import dataclass, field
-from itertools import groupby
+from typing import Any, cast
 
-from happysim.model.note import sampled
+from happysim.model.note import assumption, sampled
 from happysim.programs.engine import Event, ServerError
+from happysim.programs.fidelity import postgres as rows
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.packets import End
-from happysim.programs.servers.postgres import bootstrap
+from happysim.programs.scheduler import Variant
+from happysim.programs.servers.postgres import bootstrap, late_commit
 from happysim.programs.servers.postgres.backend import Rest
 from happysim.programs.servers.postgres.catalog import Catalog
 from happysim.programs.servers.postgres.cluster import Cluster
-from happysim.programs.servers.postgres.session import DEADLOCK, IDLE, SLEEP, Saved, Session
+from happysim.programs.servers.postgres.fidelity import Features
+from happysim.programs.servers.postgres.outcome import Kind, Outcome
+from happysim.programs.servers.postgres.replies import scrubbed, with_sorted_rows
+from happysim.programs.servers.postgres.session import (
+    DEADLOCK,
+    IDLE,
+    IDLE_IN_TRANSACTION,
+    SLEEP,
+    Saved,
+    Session,
+)
 from happysim.programs.servers.postgres.sql_text import (
     BEGIN,
     CONSTANT,
@@ -30,51 +40,20 @@ from happysim.programs.servers.postgres.sql_text import (
     traits_of,
 )
 
-_GRANTED = "granted"
-_FIRST_USER_OID = 16384
-_NUMBERED = re.compile(rb"(transaction|pivot|relation|database|token) \d+|\(\d+,\d+\)")
-# The details of a conflict, a deadlock, a lock timeout and a cancellation have such numbers.
-_NUMBERED_CODES, _NOT_YET_CODE = (b"40001", b"40P01", b"55P03", b"57014"), b"55000"
+_GRANTED, _COMMITS = "granted", "commits"
 _PREPARES = wire.PARSE + wire.DESCRIBE + wire.FLUSH + wire.SYNC
 # A waiting request is interrupted so often, before the whole server is restarted instead.
 _INTERRUPTS_MAX = 4
-_JOINT_BEGIN = "nothing came between a BEGIN that psycopg sent by itself and the next statement"
+_JOINT_BEGIN = assumption(
+    "nothing came between a BEGIN that psycopg sent by itself and the next statement",
+    "no delay after BEGIN",
+)
 _NOTES = {
-    bootstrap.UNIQUE: "PostgreSQL's UUIDs were unique, and only one value was tried for each",
+    bootstrap.UNIQUE: assumption(
+        "PostgreSQL's UUIDs were unique, and only one value was tried for each", "unique UUIDs"
+    ),
     bootstrap.RANDOM: sampled("PostgreSQL's random() was called, and only one seed was tried"),
 }
-
-
-class Kind(enum.Enum):
-    """How an input bears on other sessions. All but the last have neither waited nor failed."""
-
-    # It reads no table, in a transaction that has its snapshot already.
-    NOTHING = enum.auto()
-    # It takes no snapshot and no lock, and releases none: BEGIN, or the end of an idle session.
-    PRIVATE = enum.auto()
-    # It has read or prepared, or ended a transaction that has done nothing else.
-    READ = enum.auto()
-    # It may have written, inside a transaction that is still open.
-    WRITE = enum.auto()
-    COMMIT = enum.auto()
-    OTHER = enum.auto()
-
-
-@dataclass
-class Outcome:
-    """What one input has done. `session` is the one that it was for."""
-
-    session: Session | None = None
-    replies: list[tuple[End, bytes]] = field(default_factory=list)
-    notes: list[str] = field(default_factory=list)
-    reads_clock: bool = False
-    # Whether SQL may see this time, as opposed to a timeout that depends on it.
-    ticks: bool = False
-    kind: Kind = Kind.OTHER
-    # The SQLSTATEs of `bootstrap` that were reported.
-    reports: set[bytes] = field(default_factory=set)
-    # A session that has asked for the time in a transaction that began at no exact time.
-    untimed: Session | None = None
 
 
 class Database:
@@ -140,7 +119,8 @@ class Database:
         """As in PostgreSQL, a request that waits does not notice that its client has gone."""
         if session := self.find(end):
             self.outcome.session, session.is_closed = session, True
-            if not (session.may_have_state or session.is_waiting or session.has_temporary):
+            is_busy = session.is_waiting or session.late
+            if not (session.may_have_state or is_busy or session.has_temporary):
                 kind = Kind.READ if session.is_reader else Kind.COMMIT
                 self.outcome.kind = Kind.PRIVATE if session.is_idle else kind
             self._go_on(session)
@@ -151,10 +131,20 @@ class Database:
             x for x in self.sessions for name, _ in self._events_of(x) if name == event.key
         )
         self.outcome.session, was_waiting = session, session.is_waiting
-        found = session.backend.resume()
-        has_moved = bool(found) or event.at is None or self._began_to_wait(session)
-        self._heard(session, found, has_moved or was_waiting != session.is_waiting)
+        if session.is_uncommitted:
+            self._commit(session)
+        else:
+            found = session.backend.resume()
+            has_moved = bool(found) or event.at is None or self._began_to_wait(session)
+            self._heard(session, found, has_moved or was_waiting != session.is_waiting)
         self._go_on(session)
+
+    def _commit(self, session: Session) -> None:
+        assert session.late is not None
+        kind, body = session.late.commit()
+        said = session.backend.send(wire.message(kind, body), kind)
+        self._heard(session, said, True)
+        self.outcome.kind = self._kind(session, "", said, is_read=False, was_open=False)
 
     def _began_to_wait(self, session: Session) -> bool:
         sql = b"select from pg_lock_status() where pid = %d and not granted and waitstart = now()"
@@ -167,9 +157,9 @@ class Database:
 
     def _go_on(self, session: Session) -> None:
         """Run the requests of `session` while it can, and then look at the other sessions."""
-        while session.backlog and session.backend.rest is Rest.READING:
+        while session.backlog and session.backend.rest is Rest.READING and not session.late:
             self._run(session, session.backlog.pop(0))
-        if session.is_stateless or (session.is_closed and not session.is_waiting):
+        if session.is_stateless or (session.is_closed and not (session.is_waiting or session.late)):
             self._release(session)
         for each in self.sessions:
             if each.listens and each.is_idle and each is not session:
@@ -184,7 +174,8 @@ class Database:
     def _run(self, session: Session, request: bytes) -> None:
         backend, outcome = session.backend, self.outcome
         found = [each for each in wire.messages(request) if each[0] != wire.REMINDER]
-        was_idle = session.is_idle
+        was_idle, is_late = session.is_idle, found[0][0] == wire.LATE
+        del found[:is_late]
         begin = [(wire.QUERY, found.pop(0)[1])] if found[0][0] == wire.DEFERRED else []
         self.isolation = max(self.isolation, isolation_in(begin[0][1].decode() if begin else ""))
         kinds = b"".join(kind for kind, _ in found)
@@ -192,10 +183,11 @@ class Database:
             raise ServerError("large objects and fast-path calls are not supported; use bytea")
         prepared = dict(session.prepared)
         sql, values = session.statements_in(found)
-        traits = traits_of(
-            sql, values, self.catalog.used_by(self.recent_ddl + sql) + self.recent_ddl
-        )
+        definitions = self.catalog.used_by(self.recent_ddl + sql) + self.recent_ddl
+        traits = traits_of(sql, values, definitions)
+        features = self.catalog.features(sql, definitions)
         session.note(traits)
+        session.row_locks.begin(sql + values, features, was_idle)
         self.isolation = max(self.isolation, traits.isolation)
         was_open = backend.status != wire.IDLE or bool(begin)
         if traits.reads_clock and not was_idle and not session.is_timed:
@@ -206,9 +198,8 @@ class Database:
         has_portal = any(kind == wire.BIND and body[0] for kind, body in found)
         is_read = (traits.is_read and not has_portal) or not kinds.strip(_PREPARES)
         session.is_reader &= is_read
-        said = backend.send(wire.joined(begin + found), wire.QUERY * len(begin) + kinds)
-        if begin:  # The client has had its reply.
-            said = said[said.index((wire.READY, wire.IN_TRANSACTION)) + 1 :]
+        session.late = late_commit.LateCommit(kinds) if is_late else None
+        said = _sent(session, begin, found)
         if traits.changes_cluster:
             outcome.reports.add(bootstrap.DDL)
             session.has_ddl = True
@@ -216,18 +207,39 @@ class Database:
         self._heard(session, said, True, was_open)
         if not outcome.reports.isdisjoint((bootstrap.DDL, bootstrap.NEW_TYPE, bootstrap.TEMPORARY)):
             self.recent_ddl += f"{sql};"
+        outcome.notes += features.notes if wire.EXECUTE in kinds or kinds == wire.QUERY else ()
+        if not (was_open or is_read or is_late):
+            self._offer_late_commit(session, features, kinds, said)
         if was_idle:
-            session.is_timed = (self.keeps_time or self.catalog.has_times) and not session.is_idle
+            is_open = not (session.is_idle or session.is_uncommitted)
+            session.is_timed = (self.keeps_time or self.catalog.has_times) and is_open
             outcome.reads_clock |= session.is_timed
             outcome.ticks |= session.is_timed
             outcome.notes += [_JOINT_BEGIN] * bool(begin and session.is_timed)
         if backend.rest is Rest.LOCKED and has_locks:  # It may become part of a deadlock.
             outcome.reads_clock = session.is_wait_timed = True
         outcome.kind = self._kind(session, sql, said, is_read, was_open)
-        if was_idle and outcome.kind is Kind.READ and BEGIN.fullmatch(sql) and kinds == wire.QUERY:
-            outcome.kind = Kind.PRIVATE
+        if was_idle and outcome.kind is Kind.READ:
+            outcome.kind = self._kind_of_first_read(session, sql, kinds)
         if outcome.kind is Kind.NOTHING and (prepared != session.prepared or not backend.is_synced):
             outcome.kind = Kind.READ
+
+    def _offer_late_commit(
+        self, session: Session, features: Features, kinds: bytes, said: list[wire.Message]
+    ) -> None:
+        """Give a request outside a transaction its variant, if the commit may release anything."""
+        outcome = self.outcome
+        outcome.notes += [rows.JOINT_COMMIT.note()] * features.copies_in
+        is_possible = features.fits_transaction and late_commit.can_stop(kinds)
+        if is_possible and features.may_write and late_commit.may_hold_something(features, said):
+            # After a wait, the commit is at another instant, which may have other rivals.
+            outcome.variants = (Variant(late_commit.VARIANT, needs_rival=not session.is_waiting),)
+
+    def _kind_of_first_read(self, session: Session, sql: str, kinds: bytes) -> Kind:
+        if BEGIN.fullmatch(sql) and kinds == wire.QUERY:
+            return Kind.PRIVATE
+        is_over = session.is_idle and self.isolation < Isolation.SERIALIZABLE
+        return Kind.NOTHING if is_over else Kind.READ
 
     def _kind(
         self, session: Session, sql: str, said: list[wire.Message], is_read: bool, was_open: bool
@@ -242,7 +254,7 @@ class Database:
             return Kind.NOTHING
         if session.is_reader or (is_read and not has_ended):
             return Kind.READ
-        return Kind.WRITE if was_open and is_inside else Kind.COMMIT
+        return Kind.WRITE if (was_open and is_inside) or session.late else Kind.COMMIT
 
     # -- what a backend says ---------------------------------------------------------------------
 
@@ -257,10 +269,16 @@ class Database:
                 self._report(session, fields[b"C"])
                 sleep = int(fields[b"M"]) if fields[b"C"] == bootstrap.SLEEP else sleep
             else:
-                shown.append((kind, self._scrubbed(kind, body, fields)))
+                shown.append((kind, scrubbed(kind, body, fields, self.cluster.pids)))
         is_uncommitted = was_open and session.backend.status != wire.IDLE
         is_uncommitted &= not _ends_transaction(found)
         self.has_new_schema |= session.has_ddl and not is_uncommitted
+        outcome.notes += [rows.ROW_LOCKS.note()] * session.row_locks.has_contended(shown)
+        shown = with_sorted_rows(shown) if traits and traits.is_unordered else shown
+        if (late := session.late) is not None:
+            late.hold(shown)
+            is_over = session.is_idle or session.backend.rest is Rest.ENDED
+            session.late, shown = (None, late.reply()) if is_over else (late, [])
         session.read_timeouts()
         session.set_deadlines(self.now, has_moved, sleep)
         session.is_wait_timed &= not has_moved
@@ -273,7 +291,7 @@ class Database:
                 f"a request sets {min(traits.unread_timeouts)} to a computed value, and then "
                 "waits; set it in a statement of its own, or to a constant"
             )
-        self._reply(session, _with_sorted_rows(shown) if traits and traits.is_unordered else shown)
+        self._reply(session, shown)
 
     def _report(self, session: Session, code: bytes) -> None:
         if code in _NOTES:
@@ -292,27 +310,6 @@ class Database:
         if session.backend.rest is Rest.ENDED and not session.is_closed:
             self.outcome.replies.append((session.end, b""))
 
-    def _scrubbed(self, kind: bytes, body: bytes, fields: dict[bytes, bytes]) -> bytes:
-        """Return a message without the numbers of processes, transactions and tables."""
-        pids = self.cluster.pids
-        if kind == wire.NOTIFY:
-            return pids.get(int.from_bytes(body[:4]), 0).to_bytes(4) + body[4:]
-        if kind == wire.COLUMNS:
-            made = bytearray(body)
-            for at, _, _ in wire.columns_of(body):
-                if int.from_bytes(body[at : at + 4]) >= _FIRST_USER_OID:
-                    made[at : at + 4] = _FIRST_USER_OID.to_bytes(4)
-            return bytes(made)
-        if fields.get(b"C") == _NOT_YET_CODE and fields.get(b"R") in (b"lastval", b"currval_oid"):
-            raise ServerError(
-                "currval() and lastval() are supported only in the transaction that has called "
-                "nextval(); use INSERT ... RETURNING"
-            )
-        if fields.get(b"C") in _NUMBERED_CODES:
-            body = _NUMBERED.sub(lambda match: re.sub(rb"\d+", b"0", match[0]), body)
-            body = re.sub(rb"(?<=rocess )\d+", lambda pid: b"%d" % pids.get(int(pid[0]), 0), body)
-        return re.sub(rb"pg_temp_\d+", b"pg_temp", body) if fields else body
-
     # -- waiters ---------------------------------------------------------------------------------
 
     def _look_at_waiters(self) -> None:
@@ -326,6 +323,8 @@ class Database:
         for pid, session in waiters.items():
             edges[pid], is_blocked = self.cluster.blockers(session.backend)
             session.is_granted = not is_blocked
+            for holder in (each for each in self.sessions if each.backend.pid in edges[pid]):
+                session.row_locks.wait_for(holder.row_locks)
         for pid, session in waiters.items():
             has_timer = any(name == DEADLOCK for name, _ in session.deadlines)
             if session.waits_since is not None and not has_timer and _is_in_cycle(pid, edges):
@@ -340,7 +339,9 @@ class Database:
 
     def _events_of(self, session: Session) -> Iterator[tuple[tuple[object, ...], Event]]:
         who, key = session.end.client, (session.end, session.rank)
-        if session.backend.rest is Rest.LOCKED and session.is_granted:
+        if session.is_uncommitted:
+            yield (*key, _COMMITS), Event(f"{who} commits")
+        elif session.backend.rest is Rest.LOCKED and session.is_granted:
             yield (*key, _GRANTED), Event(f"{who} gets its lock")
         elif session.deadlines and (session.is_waiting or session.backend.is_synced):
             name, at = min(session.deadlines, key=lambda each: each[::-1])
@@ -351,6 +352,10 @@ class Database:
         """Return what may happen without a request."""
         ordered = sorted(self.sessions, key=lambda each: (each.end, each.rank))
         return tuple(made._replace(key=key) for x in ordered for key, made in self._events_of(x))
+
+    def commits(self) -> list[Event]:
+        """Return those of `events` that commit a statement."""
+        return [each for each in self.events() if cast("Any", each.key)[-1] == _COMMITS]
 
     def drop_sessions(self) -> bool:
         """End all sessions and roll them back. Return False if the server has to be restarted."""
@@ -372,9 +377,16 @@ class Database:
                 self._report(session, code)
 
 
-def _with_sorted_rows(said: list[wire.Message]) -> list[wire.Message]:
-    runs = groupby(said, lambda each: each[0] == wire.ROW)
-    return [each for are_rows, run in runs for each in (sorted(run) if are_rows else run)]
+def _sent(
+    session: Session, begin: list[wire.Message], request: list[wire.Message]
+) -> list[wire.Message]:
+    """Run `request` and return its reply. The client does not hear the reply to `begin`."""
+    if session.late is not None:
+        has_timeout = bool(session.due(IDLE_IN_TRANSACTION, 0))
+        begin, request = session.late.statement(request, has_timeout)
+    kinds = b"".join(kind for kind, _ in begin + request)
+    said = session.backend.send(wire.joined(begin + request), kinds)
+    return said[said.index((wire.READY, wire.IN_TRANSACTION)) + 1 :] if begin else said
 
 
 def _ends_transaction(said: list[wire.Message]) -> bool:

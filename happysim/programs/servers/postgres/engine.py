@@ -11,14 +11,17 @@ from __future__ import annotations
 from collections import Counter
 from typing import Any
 
+from happysim.model.note import assumption
 from happysim.programs.engine import Effect, Engine, Event, Handshake, Request, ServerError, Survey
+from happysim.programs.fidelity.postgres import CONNECTIONS, JOINT_COMMIT, LATE_NOW, POLLING
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.packets import End
-from happysim.programs.servers.postgres import bootstrap, captions
+from happysim.programs.servers.postgres import bootstrap, captions, late_commit
 from happysim.programs.servers.postgres.backend import Rest, rows_of
 from happysim.programs.servers.postgres.catalog import HOUR_US, Catalog, Contents, leases_in
 from happysim.programs.servers.postgres.cluster import Cluster, find_postgres
-from happysim.programs.servers.postgres.database import Database, Kind, Outcome
+from happysim.programs.servers.postgres.database import Database
+from happysim.programs.servers.postgres.outcome import Kind, Outcome
 from happysim.programs.servers.postgres.session import Saved, Session
 from happysim.programs.servers.postgres.snapshots import (
     Input,
@@ -26,21 +29,22 @@ from happysim.programs.servers.postgres.snapshots import (
     Schema,
     Snapshot,
     identity_of,
+    with_traces,
 )
 from happysim.programs.servers.postgres.values import decoded, encoded
 
 _ENDS_REQUEST = (wire.QUERY, wire.SYNC, wire.FLUSH, wire.TERMINATE, wire.CALL)
 # These end a request too, unless a Sync or a Flush follows at once.
 _MAY_END_REQUEST = (wire.EXECUTE, wire.COPY_DONE, wire.COPY_FAIL)
-_ATOMIC = (
-    "each request to PostgreSQL was atomic and took no time except where it waited, also if it "
-    "called a function or had several statements; one row order was tried for a query without "
-    "ORDER BY"
+_ASSUMED = (
+    assumption(
+        "each statement in PostgreSQL was atomic and took no time, except where it waited",
+        "atomic SQL statements",
+    ),
+    assumption("one row order was tried for a query without ORDER BY", "one order of rows"),
 )
-_LATE_NOW = (
-    "in the first transaction that asked PostgreSQL for the time, now() was the time of that "
-    "statement, and not of BEGIN"
-)
+# A busy loop could go on forever before a late commit, with a new state in each round.
+_REPEATS_MAX = 4
 _OF_QUERIES = {b"default_transaction_read_only": b"on", b"timezone": b"UTC", b"datestyle": b"ISO"}
 
 
@@ -51,6 +55,8 @@ class Postgres(Engine):
     variable, url = "DATABASE_URL", "postgresql://postgres@{name}/postgres"
     drivers = frozenset({"asyncpg", "pg8000", "psycopg", "psycopg2"})
     cached = ("psycopg_pool.base:BasePool._num_pool",)
+    # The defaults of `max_connections` and `superuser_reserved_connections`.
+    connection_limit = 100 - 3, CONNECTIONS
     advice = (
         "Install version 15 or later with `apt install postgresql` or `dnf install "
         "postgresql-server`, or put the folder with `postgres` and `initdb` on the PATH"
@@ -136,7 +142,17 @@ class Postgres(Engine):
 
     def send(self, now: int, request: Request) -> Effect:
         startup = request.handshake[-1] if request.handshake else b""
-        return self._effect(Input(now, request.end, startup, request.data))
+        data = late_commit.MARK * bool(request.variant) + request.data
+        overdue = [Input(now, event=each) for each in self._overdue_commits(request)]
+        return self._effect(*overdue, Input(now, request.end, startup, data))
+
+    def _overdue_commits(self, request: Request) -> list[Event]:
+        """Only inputs with a trace count, so that states with one identity behave alike."""
+        commits = self._database.commits() if self._log else []
+        log = with_traces(self._base, self._log, self._database) if commits else []
+        sent = [each.given.request for each in log if each.given.end == request.end]
+        repeats = sent.count(request.data) + sent.count(late_commit.MARK + request.data)
+        return commits if repeats >= _REPEATS_MAX else []
 
     def close(self, now: int, end: End) -> Effect:
         return self._effect(Input(now, end))
@@ -144,15 +160,21 @@ class Postgres(Engine):
     def fire(self, now: int, event: Event) -> Effect:
         return self._effect(Input(now, event=event))
 
-    def _effect(self, given: Input) -> Effect:
-        outcome, replies = self._apply(given), list[tuple[End, bytes]]()
-        for end, data in outcome.replies:
+    def _effect(self, *inputs: Input) -> Effect:
+        """Return the effect of the last of `inputs`. Those before it are overdue commits."""
+        outcomes, replies = [*map(self._apply, inputs)], list[tuple[End, bytes]]()
+        given, outcome = inputs[-1], outcomes[-1]
+        for end, data in (reply for each in outcomes for reply in each.replies):
             if data and replies and replies[-1][0] == end:
                 replies[-1] = end, replies[-1][1] + data
             else:
                 replies.append((end, data))
-        notes = _ATOMIC, *outcome.notes
-        return Effect(tuple(replies), outcome.reads_clock, notes=notes, ticks=outcome.ticks)
+        notes = *_ASSUMED, *self._schema.catalog.notes, *outcome.notes
+        notes += (POLLING.note(),) * (len(inputs) > 1)
+        # A request that was queued behind a waiting one runs at an event, which has no variants.
+        variants = outcome.variants if given.request else ()
+        notes += (JOINT_COMMIT.note(),) * (variants != outcome.variants)
+        return Effect(tuple(replies), outcome.reads_clock, 1, notes, outcome.ticks, variants)
 
     def _apply(self, given: Input) -> Outcome:
         self._load_if_settled()
@@ -174,7 +196,7 @@ class Postgres(Engine):
         self._log.append(Logged(given, outcome, began))
         if outcome.untimed is not None:
             outcome = self._repeat(self._begun_at(outcome.untimed, given.now))
-            outcome.notes.append(_LATE_NOW)
+            outcome.notes.append(LATE_NOW.note())
         elif bootstrap.NEW_TYPE in outcome.reports and not self._has_first_oids:
             outcome = self._repeat([each.given for each in self._log], restarts=True)
         elif all(each.is_idle for each in database.sessions):

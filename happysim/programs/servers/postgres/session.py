@@ -13,6 +13,8 @@ from happysim.programs.net.postgres_wire import Bind, Parse
 from happysim.programs.packets import End
 from happysim.programs.servers.postgres.backend import Backend, QueryError, Rest, rows_of
 from happysim.programs.servers.postgres.cluster import Cluster
+from happysim.programs.servers.postgres.contention import RowLocks
+from happysim.programs.servers.postgres.late_commit import LateCommit
 from happysim.programs.servers.postgres.sql_text import TIMEOUTS, Traits, literal, microseconds
 from happysim.programs.servers.postgres.values import encoded
 
@@ -60,6 +62,8 @@ class Session:
         # The requests that have arrived while it waits, and what the current one may do.
         self.backlog: list[bytes] = []
         self.traits: Traits | None = None
+        self.late: LateCommit | None = None
+        self.row_locks = RowLocks()
         self.deadlines: Timeouts = frozenset()
         self.timeouts: Timeouts = frozenset()
         # When its lock wait began, until PostgreSQL has looked for a deadlock.
@@ -85,6 +89,11 @@ class Session:
     @property
     def is_waiting(self) -> bool:
         return self.backend.rest in (Rest.LOCKED, Rest.SLEEPING)
+
+    @property
+    def is_uncommitted(self) -> bool:
+        """Whether it has run a statement, and stopped before the implicit commit."""
+        return self.late is not None and not self.late.has_begun and not self.is_waiting
 
     @property
     def is_idle(self) -> bool:
@@ -151,7 +160,7 @@ class Session:
     def read_timeouts(self) -> None:
         """Replace the values that the timeouts may have by those that they have, if it can."""
         backend = self.backend
-        is_free = backend.rest is Rest.READING and backend.is_synced
+        is_free = backend.rest is Rest.READING and backend.is_synced and self.late is None
         if self.may_have_state and is_free and backend.status != wire.FAILED:
             self.timeouts = self._shown()
 
@@ -163,7 +172,7 @@ class Session:
         """Update the deadlines after a run at `now`. A timer that fires early has no effect."""
         backend, self.last_run = self.backend, now
         kept = frozenset(each for each in self.deadlines if each[1] > now)
-        if backend.rest is Rest.ENDED:
+        if backend.rest is Rest.ENDED or self.is_uncommitted:
             kept = frozenset()
         elif has_moved and backend.is_synced:
             kept = self.due(IDLE if backend.status == wire.IDLE else IDLE_IN_TRANSACTION, now)

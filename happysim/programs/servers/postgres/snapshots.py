@@ -7,14 +7,16 @@ identified by the inputs that made it.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from hashlib import blake2b
 from typing import NamedTuple
 
 from happysim.programs.engine import Event
 from happysim.programs.packets import End
 from happysim.programs.servers.postgres.catalog import Catalog, Contents
-from happysim.programs.servers.postgres.database import Database, Kind, Outcome
+from happysim.programs.servers.postgres.database import Database
+from happysim.programs.servers.postgres.late_commit import MARK
+from happysim.programs.servers.postgres.outcome import Kind, Outcome
 from happysim.programs.servers.postgres.session import Saved, Session
 from happysim.programs.servers.postgres.sql_text import Isolation
 
@@ -81,23 +83,55 @@ def _hashed(*parts: object) -> bytes:
     return blake2b(ascii(parts).encode(), digest_size=16).digest()
 
 
+def with_traces(base: Snapshot, log: list[Logged], database: Database) -> list[Logged]:
+    """Return the inputs in `log` that leave a trace. An ended session that only read has none."""
+    had_state = {each.end for each in base.sessions}
+    forgets_readers = _PASSES[database.isolation] and not database.has_waited
+
+    def leaves_trace(given: Input, outcome: Outcome) -> bool:
+        session = outcome.session
+        is_gone = session and session.is_reader and session not in database.sessions
+        if is_gone and forgets_readers and given.end not in had_state:
+            return False
+        return outcome.kind is not Kind.NOTHING or outcome.reads_clock
+
+    return [each for each in log if leaves_trace(each.given, each.outcome)]
+
+
+def _with_prompt_commits(log: list[Logged], passes: tuple[Kind, ...]) -> list[Logged]:
+    """Join each late commit with its statement, if only inputs that cannot notice lie between."""
+    unaware = Kind.NOTHING, Kind.PRIVATE, *[Kind.READ] * bool(passes)
+    made: list[Logged] = []
+    # The position of the last input that others can notice, if it is an uncommitted statement.
+    at = None
+    for each in log:
+        given, outcome, _ = each
+        if at is not None and given.event is not None and outcome.kind is Kind.COMMIT:
+            given, first, began = made[at]
+            if first.session is outcome.session:
+                del made[at]
+                usual = given._replace(request=given.request.removeprefix(MARK))
+                made.append(Logged(usual, replace(first, kind=Kind.COMMIT), began))
+                at = None
+                continue
+        if outcome.kind not in unaware:
+            is_late = outcome.kind is Kind.WRITE and each.given.request.startswith(MARK)
+            at = len(made) if is_late else None
+        made.append(each)
+    return made
+
+
 def identity_of(base: Snapshot, log: list[Logged], database: Database) -> bytes:
     """Return the identity of `base` and the inputs since, which are put in a canonical order.
 
     An input that commutes with later ones counts as coming just before the first that it does
-    not commute with. A session that has only read, and has ended, leaves no trace.
+    not commute with.
     """
     ordered = []
     passes = _PASSES[database.isolation]
-    had_state = {each.end for each in base.sessions}
     held: dict[Session | None, list[tuple[Kind, Input]]] = {}
-    for given, outcome, _ in log:
+    for given, outcome, _ in _with_prompt_commits(with_traces(base, log, database), passes):
         session, kind = outcome.session, outcome.kind
-        is_gone = session and session.is_reader and session not in database.sessions
-        if is_gone and passes and not database.has_waited and given.end not in had_state:
-            continue
-        if kind is Kind.NOTHING and not outcome.reads_clock:
-            continue
         if kind is not Kind.PRIVATE and kind not in passes:
             readers = [x for x in held if x is not session and Kind.READ in dict(held[x])]
             ordered += sorted(ascii(held.pop(each)) for each in readers)

@@ -12,6 +12,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from happysim.programs.engine import ServerError
+from happysim.programs.fidelity.postgres import ALWAYS_REJECTED, REJECTED_IN_USE
 
 TIMEOUTS = (
     *("deadlock_timeout", "lock_timeout", "statement_timeout"),
@@ -51,27 +52,9 @@ _SYSTEM_TABLE = re.compile(r"\b(information_schema|(from|join)\s+(pg_catalog\.)?
 _ORDERED = re.compile(r"\border\s+by\b", _FLAGS)
 _NOT_READ = re.compile(r"\b(for|into|chain|prepared)\b", _FLAGS)
 
-_OUTSIDE = "it would act outside the private server"
-_DIFFERS = "its result differs between runs; remove it from the code under test"
-_REJECTED = {
-    r"\b(dblink|\w+_fdw)\b(?=\"?\s*(\(|;|$|with|schema|options|cascade))": _OUTSIDE,
-    r"\b(create\s+(subscription|database|tablespace|server)|alter\s+system)\b(?=\s+\S)": _OUTSIDE,
-    r"\bcopy\b[^;]*\b(from|to)\s+(program\s*)?'": f"{_OUTSIDE}; copy from STDIN or to STDOUT",
-}
-_REJECTED_IN_USE = {
-    r"\b(lo_(creat|create|from_bytea|import|export|put|unlink|open))(?=\s*\()": (
-        "large objects are not supported; use a bytea column"
-    ),
-    r"\bpg_(terminate|cancel)_backend(?=\s*\()": "use Faults(drops=1) to break connections",
-    r"\btransaction_timeout(?=\W+(to\W+)?[1-9])": "it is not supported; use statement_timeout",
-    r"\b(x(min|max)|pg_stat_\w+|pg_blocking_pids|tablesample)\b": _DIFFERS,
-    r"\b(setseed|gen_salt|random_normal|array_s(huffle|ample)|uuidv[47]|pgp_\w+_encrypt\w*"
-    r"|txid_(current_\w+|status)|pg_current_(snapshot|wal_\w+|xact_id_\w+)|pg_export_snapshot"
-    r"|pg_xact_status|pg_postmaster_start_time)(?=\s*\()": _DIFFERS,
-}
 _ALWAYS, _IN_USE = (
-    [(re.compile(pattern, _FLAGS), why) for pattern, why in each.items()]
-    for each in (_REJECTED, _REJECTED_IN_USE)
+    [(re.compile(row.pattern, _FLAGS), row.text) for row in each]
+    for each in (ALWAYS_REJECTED, REJECTED_IN_USE)
 )
 _LITERAL = re.compile(r"'[^']*'")
 

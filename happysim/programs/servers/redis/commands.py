@@ -1,7 +1,7 @@
 """What happysim has to know about Redis commands: which block, read the clock, or are random.
 
-Redis reseeds its hash tables and its generator on each start. So replies in the order of a hash
-table are sorted, and random commands run as a script that picks from the sorted candidates.
+Redis reseeds its hash tables and its generator on each start. So scripts sort what is in the
+order of a hash table, and random commands run as a script that picks from the sorted candidates.
 """
 
 from __future__ import annotations
@@ -10,7 +10,6 @@ import math
 import re
 from typing import Any
 
-from happysim.programs.engine import ServerError
 from happysim.programs.servers.redis.resp import Command, Frame
 
 
@@ -23,7 +22,8 @@ SUBSCRIBES = _words("SUBSCRIBE PSUBSCRIBE SSUBSCRIBE")
 UNSUBSCRIBES = _words("UNSUBSCRIBE PUNSUBSCRIBE SUNSUBSCRIBE")
 # They change their connection for good.
 STICKY = HANDSHAKE - {b"AUTH"} | _words("CLIENT|NO-EVICT CLIENT|NO-TOUCH READONLY READWRITE")
-OPEN_SESSION = STICKY | SUBSCRIBES | _words("WATCH RESET")
+OPEN_SESSION = STICKY | SUBSCRIBES | _words("WATCH RESET CLIENT|ID")
+OF_CLIENTS = _words("INFO CLIENT|LIST CLIENT|INFO")
 # They change the server, but not its keys.
 SETTINGS = _words("CONFIG|SET FUNCTION|LOAD FUNCTION|DELETE FUNCTION|FLUSH")
 SCRIPTS = _words("EVAL EVAL_RO EVALSHA EVALSHA_RO")
@@ -34,10 +34,11 @@ _TIMED = _words(
     "XCLAIM XAUTOCLAIM XPENDING XINFO XGROUP"
 )
 _EXPIRY_OPTIONS = _words("EX PX EXAT PXAT")
-_UNORDERED = _words(
+UNORDERED = _words(
     "KEYS SMEMBERS SINTER SUNION SDIFF PUBSUB|CHANNELS PUBSUB|SHARDCHANNELS COMMAND|LIST"
 )
-_SCANS = _words("SCAN SSCAN HSCAN ZSCAN")
+SCANS = _words("SCAN SSCAN HSCAN ZSCAN")
+OF_HASHES = _words("HGETALL HKEYS HVALS")
 # By random command: the command that counts its candidates.
 RANDOM = {
     b"SPOP": b"SCARD",
@@ -46,25 +47,7 @@ RANDOM = {
     b"ZRANDMEMBER": b"ZCARD",
     b"RANDOMKEY": b"DBSIZE",
 }
-_REJECTED = {
-    "it would stop the server, or reach outside it": _words(
-        "SHUTDOWN REPLICAOF SLAVEOF MIGRATE FAILOVER SYNC PSYNC MODULE SAVE BGSAVE BGREWRITEAOF "
-        "CONFIG|REWRITE"
-    ),
-    "its result depends on the real process": _words(
-        "DEBUG MONITOR LASTSAVE SLOWLOG LATENCY MEMORY OBJECT|IDLETIME OBJECT|FREQ ACL|GENPASS"
-    ),
-    "it changes state that happysim cannot restore": _words(
-        "CLIENT|PAUSE CLIENT|KILL CLIENT|UNBLOCK CLIENT|REPLY CLIENT|TRACKING ACL|SETUSER "
-        "ACL|DELUSER ACL|LOAD FUNCTION|RESTORE SCRIPT|DEBUG HEXPIRE HPEXPIRE HEXPIREAT HPEXPIREAT "
-        "HSETEX HGETEX"
-    ),
-}
 _CONTAINERS = _words("CLIENT CONFIG FUNCTION SCRIPT PUBSUB OBJECT ACL COMMAND")
-_STABLE_INFO = re.compile(
-    rb"#|$|(redis_version|valkey_version|server_name|redis_mode|server_mode|arch_bits|role|loading"
-    rb"|connected_slaves|cluster_enabled|maxmemory|maxmemory_policy):|db\d+:"
-)
 _ALL = b"1000000000"
 
 
@@ -74,7 +57,7 @@ def _mentions(names: Any) -> re.Pattern[bytes]:
 
 _SCRIPT_IS_TIMED = _mentions(_TIMED | _EXPIRY_OPTIONS)
 _SCRIPT_ASKS_TIME = _mentions({b"TIME"})
-_SCRIPT_IS_UNORDERED = _mentions({*_UNORDERED, *_SCANS})
+_SCRIPT_IS_UNORDERED = _mentions({*UNORDERED, *SCANS})
 _SCRIPT_IS_RANDOM = re.compile(rb"%b|math\.random\b" % _mentions(RANDOM).pattern, re.IGNORECASE)
 # A command whose name is not a literal may be any.
 _SCRIPT_IS_OPEN = re.compile(rb"""\.p?call\b(?!\s*\(\s*['"]\w+['"]\s*[,)])""")
@@ -129,17 +112,9 @@ def name_of(command: Command) -> bytes:
     return b"%b|%b" % (name, command[1].upper()) if name in _CONTAINERS and command[1:] else name
 
 
-def check(command: Command) -> None:
-    """Raise `ServerError` if `command` cannot be checked."""
-    name = name_of(command)
-    why = next((why for why, names in _REJECTED.items() if {name, command[0]} & names), "")
-    if name == b"CONFIG|SET" and {each.lower() for each in command[2::2]} - {NOTIFICATIONS}:
-        why = f"only {NOTIFICATIONS.decode()} can be set"
-    if name == b"FUNCTION|LOAD" and is_unrepeatable(command[-1], is_open=False):
-        why = "the function uses random or unordered commands, which only EVAL makes repeatable"
-    if why:
-        shown = name.decode(errors="replace").replace("|", " ")
-        raise ServerError(f"the Redis command {shown} cannot be checked: {why}; remove or mock it")
+def shown(name: bytes) -> str:
+    """Return the `name_of` a command as it is typed."""
+    return name.decode(errors="replace").replace("|", " ")
 
 
 NOTIFICATIONS = b"notify-keyspace-events"
@@ -184,6 +159,11 @@ def random_in(script: bytes) -> str:
     return "" if found is None else (found[1].upper() if found[1] else found[0]).decode()
 
 
+def is_open_script(script: bytes) -> bool:
+    """Return whether `script` may call a command whose name is not a literal."""
+    return bool(_SCRIPT_IS_OPEN.search(script))
+
+
 def is_unrepeatable(script: bytes, is_open: bool = True) -> bool:
     """Return whether `script` needs the prelude."""
     patterns = _SCRIPT_IS_RANDOM, _SCRIPT_IS_UNORDERED, *[_SCRIPT_IS_OPEN] * is_open
@@ -198,9 +178,16 @@ def repeatable(command: Command, script: bytes, pick: int) -> Command:
         return b"EVAL", body, b"0", *command
     if script and is_unrepeatable(script):
         return name.replace(b"SHA", b""), _with_prelude(script, 0), *command[2:]
-    if name in _SCANS and len(command) > 1 + (name != b"SCAN"):
-        return *command, b"COUNT", _ALL
+    if name in SCANS and len(command) > 1 + (name != b"SCAN"):
+        key, (cursor, *options) = split_scan(command)
+        return name, *key, b"0" if cursor.isdigit() else cursor, *options, b"COUNT", _ALL
     return without_password(command)
+
+
+def split_scan(command: Command) -> tuple[Command, Command]:
+    """Return the key of a scan, if it has one, and its cursor with the options."""
+    at = 1 + (command[0] != b"SCAN")
+    return command[1:at], command[at:]
 
 
 def _is_valid_draw(command: Command) -> bool:
@@ -227,27 +214,16 @@ def without_password(command: Command) -> Command:
 
 def scrubbed(command: Command, reply: Frame, is_resp3: bool) -> Frame:
     """Return the `reply` to `command` without what differs between two starts of the server."""
-    name, (kind, value) = name_of(command), reply
+    name, value = name_of(command), reply.value
     if reply.is_error or value is None or reply == Frame(b"+", b"QUEUED"):
         return reply
-    if name in _UNORDERED:
-        return Frame(kind, sorted(value))
-    if name in (b"SCAN", b"SSCAN"):
-        return Frame(kind, [value[0], Frame(value[1].kind, sorted(value[1].value))])
-    if name in (b"ZSCAN", b"CONFIG|GET"):
-        pairs = value[1] if name == b"ZSCAN" else reply
-        pairs.value[:] = [each for pair in sorted(_pairs(pairs.value)) for each in pair]
+    if name == b"CONFIG|GET":
+        value[:] = [each for pair in sorted(_pairs(value)) for each in pair]
     elif name in RANDOM and type(value) is list and is_resp3:
         return _draw_in_resp3(command, value)
     elif name == b"HELLO":
         value[value.index(Frame(b"$", b"id")) + 1] = Frame(b":", b"1")
-    elif name == b"INFO":
-        head = value[:4] * (kind == b"=")
-        lines = filter(_STABLE_INFO.match, value[len(head) :].split(b"\r\n"))
-        return Frame(kind, head + re.sub(rb"avg_ttl=\d+", b"avg_ttl=0", b"\r\n".join(lines)))
-    elif name in (b"CLIENT|LIST", b"CLIENT|INFO"):
-        return Frame(b"$", b"id=1 addr=127.0.0.1:0 name= db=0\n")
-    return {b"AUTH": Frame(b"+", b"OK"), b"CLIENT|ID": Frame(b":", b"1")}.get(name, reply)
+    return Frame(b"+", b"OK") if name == b"AUTH" else reply
 
 
 def _pairs(flat: list[Frame]) -> list[tuple[Frame, Frame]]:

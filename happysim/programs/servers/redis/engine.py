@@ -9,16 +9,20 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any, NamedTuple
 
-from happysim.model.note import unexplored
+from happysim.model.note import assumption
 from happysim.programs.engine import Effect, Event, Handshake, Request, ServerError, Survey
-from happysim.programs.packets import End
+from happysim.programs.fidelity import redis as rows
+from happysim.programs.packets import End, Peers
 from happysim.programs.servers.process import PrivateServer
-from happysim.programs.servers.redis import commands, keyspace, resp
+from happysim.programs.servers.redis import commands, fidelity, keyspace, resp
+from happysim.programs.servers.redis.clients import Clients
 from happysim.programs.servers.redis.keyspace import Key
+from happysim.programs.servers.redis.orders import MEASURE, Orders, Size
 from happysim.programs.servers.redis.protocol import RedisProtocol
 from happysim.programs.servers.redis.resp import Command, Frame
 from happysim.programs.servers.redis.session import Connection, Session
@@ -40,18 +44,26 @@ _READ_BYTES = 16 * 1024
 # Idle connections are kept for so many handshakes, which differ by the names of clients.
 _HANDSHAKES_MAX = 32
 _DIRTY = re.compile(rb"^id=(\d+) .* flags=\w*d", re.MULTILINE)
+_ON_TIME = assumption(
+    "Redis's blocking commands timed out on time; on an idle server they can be 0.1 s late",
+    "exact Redis timeouts",
+)
 
 
 class _Snapshot(NamedTuple):
     keys: tuple[Key, ...] = ()
     scripts: tuple[bytes, ...] = ()
     settings: tuple[Command, ...] = ()
+    reverses_listings: bool | None = None
+    retired: tuple[tuple[End, int], ...] = ()
 
 
 @dataclass
 class _Output:
     """The parts of an `Effect`, while they are collected."""
 
+    orders: Orders
+    peers: Peers = ()
     replies: dict[End, bytes] = field(default_factory=lambda: defaultdict(bytes))
     closed: list[End] = field(default_factory=list)
     reads_clock: bool = False
@@ -73,7 +85,9 @@ class Redis(RedisProtocol):
         self._settings: list[Command] = []
         # The keys, if they were read since the last command.
         self._keys: tuple[Key, ...] | None = ()
-        self._output, self._control = _Output(), None
+        self._output, self._control = _Output(Orders(None, None)), None
+        # By end: how many connections have closed after they asked for their ID.
+        self._retired = Counter[End]()
         try:
             self._server.start([self.find() or "", *_OPTIONS])
             self._control = Connection(self._server.connect(_SOCKET))
@@ -119,7 +133,7 @@ class Redis(RedisProtocol):
             return session.greet(command).encoded()
 
     def send(self, now: int, request: Request) -> Effect:
-        self._begin(now)
+        self._begin(now, request.variant, request.peers)
         end, handshake = request.end, request.handshake
         if end not in self._sessions:
             idle = self._idle[handshake]
@@ -130,13 +144,20 @@ class Redis(RedisProtocol):
 
     def close(self, now: int, end: End) -> Effect:
         self._begin(now)
-        self._sessions.pop(end).sock.close()
+        self._end(end)
         self._rest()
         return self._finish()
 
     def fire(self, now: int, event: Event) -> Effect:
         self._begin(now)
+        self._output.notes += [_ON_TIME] * bool(event.key)
         return self._finish()
+
+    def _end(self, end: End) -> None:
+        session = self._sessions.pop(end)
+        session.sock.close()
+        if b"CLIENT|ID" in session.changes:
+            self._retired[end] += 1
 
     @property
     def _now(self) -> int:
@@ -146,9 +167,9 @@ class Redis(RedisProtocol):
         assert self._control is not None
         return self._control.ask(*words)
 
-    def _begin(self, now: int) -> None:
+    def _begin(self, now: int, variant: str | None = None, peers: Peers = ()) -> None:
         """Move the clock. Keys expire now, and not when Redis happens to look at them."""
-        self._output = _Output()
+        self._output = _Output(Orders(variant, self._output.orders.reverses_listings), peers)
         if now == self._now:
             return
         gone = [each for each in self._read_keys() if each.expires and each.gone_at <= now]
@@ -158,6 +179,12 @@ class Redis(RedisProtocol):
             self._keys = None
         if self._sessions:
             self._rest()
+
+    @property
+    def _is_expiry_heard(self) -> bool:
+        flags = [each[-1] for each in self._settings if each[0] == b"CONFIG"]
+        is_sent = any(each in flags[-1] for each in b"xA") if flags else False
+        return is_sent and any(each.channels for each in self._sessions.values())
 
     def _finish(self, pick: int = 0) -> Effect:
         while ready := [e for e, s in self._sessions.items() if s.backlog and not s.blocked]:
@@ -170,13 +197,17 @@ class Redis(RedisProtocol):
                 session.sock.close()
         output = self._output
         replies = (*sorted(output.replies.items()), *((end, b"") for end in output.closed))
-        return Effect(replies, output.reads_clock, output.draws, tuple(output.notes), output.ticks)
+        notes = *output.notes, *output.orders.notes
+        if self._is_expiry_heard and any(each.expires for each in self._read_keys()):
+            notes += (rows.EXPIRY.note(),)
+        variants = () if output.orders.variant is None else (*output.orders.variants.values(),)
+        return Effect(replies, output.reads_clock, output.draws, notes, output.ticks, variants)
 
     def _run(self, end: End, command: Command, pick: int) -> None:
         session, output, name = self._sessions[end], self._output, command[0]
-        commands.check(command)
+        fidelity.check(command)
         if name == b"QUIT":
-            self._sessions.pop(end).sock.close()
+            self._end(end)
             output.replies[end] += b"+OK\r\n"
             output.closed.append(end)
             return
@@ -184,6 +215,7 @@ class Redis(RedisProtocol):
             kind = name.replace(b"UN", b"")
             command += tuple(sorted(each for how, each in session.channels if how == kind))
         script = self._script_of(command, session)
+        output.notes += fidelity.notes_on(commands.name_of(command), script)
         self._note_randomness(session, command, script)
         data = resp.encoded(*commands.repeatable(command, script, pick))
         timeout = commands.timeout_ms(command) if session.queued is None else None
@@ -233,9 +265,7 @@ class Redis(RedisProtocol):
             if count <= 1 or (command[2:3] in ((), (b"1",)) and count <= OUTCOMES_MAX):
                 return
         if source:
-            self._output.notes.append(
-                unexplored(f"not all outcomes of Redis's {source} were tried")
-            )
+            self._output.notes.append(rows.DRAWS.note(source))
 
     def _answer(self, end: End, command: Command, script: bytes, reply: Frame) -> None:
         session = self._sessions[end]
@@ -244,14 +274,14 @@ class Redis(RedisProtocol):
         elif command[0] == b"EXEC" and type(reply.value) is list:
             pairs = zip(session.queued or (), reply.value, strict=True)
             session.follow(command, reply)
-            reply.value[:] = [self._result(session, *queued, each) for queued, each in pairs]
+            reply.value[:] = [self._result(end, *queued, each) for queued, each in pairs]
         else:
-            reply = self._result(session, command, script, reply)
+            reply = self._result(end, command, script, reply)
         self._output.replies[end] += reply.encoded()
 
-    def _result(self, session: Session, command: Command, script: bytes, reply: Frame) -> Frame:
+    def _result(self, end: End, command: Command, script: bytes, reply: Frame) -> Frame:
         """Record the effects of a `command` that has run, and return its reply for the client."""
-        name = commands.name_of(command)
+        name, session = commands.name_of(command), self._sessions[end]
         self._output.reads_clock |= commands.reads_clock(command, script, reply)
         self._output.ticks |= commands.shows_time(command, script)
         session.follow(command, reply)
@@ -263,7 +293,19 @@ class Redis(RedisProtocol):
             self._scripts.clear()
         elif name in commands.SETTINGS and command not in self._settings[-1:]:
             self._settings.append(command)
-        return commands.scrubbed(command, reply, session.is_resp3)
+        elif name in commands.OF_CLIENTS or name == b"CLIENT|ID":
+            known = Clients(self._output.peers, self._sessions, self._retired)
+            return known.answer(end, command, reply, self._ask(("CLIENT", "INFO"))[0])
+        measure = partial(self._measure, session.db)
+        for each in sorted(fidelity.calls_in(script) & commands.OF_HASHES):
+            keys = (key.name for key in self._read_keys() if key.kind == b"hash")
+            if any(measure(key).is_table(b"H") for key in keys):
+                self._output.notes.append(rows.ORDER_IN_SCRIPT.note(each.decode()))
+        reply = commands.scrubbed(command, reply, session.is_resp3)
+        return self._output.orders.arranged(command, reply, measure)
+
+    def _measure(self, db: int, *key: bytes) -> Size:
+        return Size(*self._ask(("EVAL", MEASURE, 0, db, *key))[0])
 
     def _rest(self, turns: int = 0) -> None:
         """Wait until the server has sent all that it can, and collect it."""
@@ -305,8 +347,9 @@ class Redis(RedisProtocol):
         held = [(end, e.identity(), b"%d" % e.id in dirty) for end, e in sorted(sessions.items())]
         waiting = [end for end, each in sessions.items() if each.blocked]
         identity = [each[:4] for each in keys], sorted(self._scripts), self._settings, held, waiting
+        rare = self._output.orders.reverses_listings, sorted(self._retired.items())
         return Survey(
-            repr(identity).encode(),
+            repr(identity if rare == (None, []) else (identity, rare)).encode(),
             tuple(sorted(sessions)),
             self._events(keys),
             keyspace.leases(keys, self._now),
@@ -324,9 +367,9 @@ class Redis(RedisProtocol):
             if each.blocked and each.deadline is not None:
                 texts[each.deadline].append(f"{each.blocked[0].decode()} of {end.client} times out")
                 awaited.add(each.deadline)
-        is_heard = bool(self._settings) and any(each.channels for each in self._sessions.values())
+        is_heard = self._is_expiry_heard
         return tuple(
-            Event(", ".join(texts[at][:3]), at, None, not is_heard and at not in awaited)
+            Event(", ".join(texts[at][:3]), at, at in awaited, not is_heard and at not in awaited)
             for at in sorted(texts)
         )
 
@@ -335,10 +378,13 @@ class Redis(RedisProtocol):
         keys = self._read_keys()
         if self._sessions or any(each.expires == self._now // 1000 for each in keys):
             return None
-        return _Snapshot(keys, tuple(sorted(self._scripts.values())), tuple(self._settings))
+        scripts, retired = tuple(sorted(self._scripts.values())), tuple(self._retired.items())
+        order = None if is_initial else self._output.orders.reverses_listings
+        return _Snapshot(keys, scripts, tuple(self._settings), order, retired)
 
     def restore(self, now: int, snapshot: _Snapshot | None) -> None:
-        keys, scripts, settings = snapshot or _Snapshot()
+        keys, scripts, settings, order, retired = snapshot or _Snapshot()
+        self._output, self._retired = _Output(Orders(None, order)), Counter(dict(retired))
         if self._sessions:
             while self._sessions:
                 self._sessions.popitem()[1].sock.close()

@@ -25,7 +25,7 @@ for db in string.gmatch(redis.call('info', 'keyspace'), 'db(%d+):') do
     elseif kind == 'zset' then shown = redis.call('zrange', key, 0, 8, 'withscores')
     elseif kind == 'hash' and redis.call('hlen', key) < 9 then shown = redis.call('hgetall', key)
     end
-    found[#found + 1] = {tonumber(db), key, redis.call('pttl', key), value, shown}
+    found[#found + 1] = {tonumber(db), key, redis.call('pttl', key), value, shown, kind}
   end
 end
 return found"""
@@ -43,6 +43,7 @@ class Key(NamedTuple):
     expires: int
     value: Any
     shown: Any
+    kind: bytes
 
     @property
     def gone_at(self) -> int:
@@ -54,8 +55,8 @@ def read(control: Connection, now: int) -> tuple[Key, ...]:
     """Return all keys at the time `now`."""
     [rows] = control.ask(("EVAL", _READ, 0))
     return tuple(
-        Key(db, name, 0 if left < 0 else now // 1000 + left, value, shown)
-        for db, name, left, value, shown in rows
+        Key(db, name, 0 if left < 0 else now // 1000 + left, *rest)
+        for db, name, left, *rest in rows
     )
 
 

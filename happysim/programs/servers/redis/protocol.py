@@ -45,6 +45,11 @@ class RedisProtocol(Engine):
         return any(each[0] in commands.SUBSCRIBES for each in resp.commands_of(request))
 
     @classmethod
+    @lru_cache(maxsize=1 << 10)
+    def lists_peers(cls, request: bytes) -> bool:
+        return not commands.OF_CLIENTS.isdisjoint(map(commands.name_of, resp.commands_of(request)))
+
+    @classmethod
     def opens_session(cls, request: bytes) -> bool:
         names = [*map(commands.name_of, resp.commands_of(request))]
         is_open = b"MULTI" in names and names[-1] not in (b"EXEC", b"DISCARD")

@@ -112,6 +112,8 @@ class Session(Connection):
         elif name == b"RESET":
             self.queued, self.is_aborted, self.db, self.is_resp3 = None, False, 0, False
             self.changes, self.watched, self.channels = {name: command}, set(), set()
+        elif name == b"CLIENT|ID":  # Its closing has to be seen, so that the ID is not used again.
+            self.changes[name] = command
         elif name in commands.STICKY:
             self.changes[name] = command
             self.db = int(command[1]) if name == b"SELECT" else self.db

@@ -387,6 +387,7 @@ async def poll_a_pool():
             pass
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("worker", [(poll, psycopg.connect), (poll, psycopg2.connect), poll_a_pool])
 def test_a_polling_loop_has_finitely_many_states(worker):
     assert outcomes(worker, log_once) == {(None, None)}

@@ -96,6 +96,7 @@ def test_timeouts_and_sleeps_follow_virtual_time(statements, expected):
     assert found == {(None, expected)}
 
 
+@pytest.mark.slow
 def test_an_idle_transaction_is_ended_and_its_locks_are_released():
     idles = (
         run,
@@ -310,6 +311,7 @@ def test_the_rows_of_a_system_table_do_not_depend_on_earlier_runs():
     assert outcomes((names, f"{sql} order by 1 desc")) == {(("id", "co"),)}
 
 
+@pytest.mark.slow
 def test_ddl_in_programs_is_undone_between_runs():
     creates = run, "create table made (by text)", "drop table wallet"
     assert outcomes(creates, (run, "table wallet")) == {(None, 1), (None, "42P01")}
@@ -446,6 +448,7 @@ def test_two_servers_are_selected_by_their_host_names():
     assert check(differ).holds
 
 
+@pytest.mark.slow
 def test_a_search_goes_back_less_often_than_it_computes_a_step(monkeypatch):
     calls = []
     for name in ("restore", "survey"):

@@ -1,0 +1,67 @@
+"""`Behavior`: one row of the table."""
+
+from __future__ import annotations
+
+import enum
+from dataclasses import dataclass
+
+from happysim.model.note import Note, approximation
+
+
+class Status(enum.Enum):
+    """How the emulation of a behavior relates to the real thing."""
+
+    EXACT = "exact"
+    APPROXIMATED = "approximated"
+    REJECTED = "rejected"
+
+
+@dataclass(frozen=True)
+class Behavior:
+    """A group of commands or calls, or one aspect of a system.
+
+    Attributes:
+        status: Its fidelity.
+        title: Its name in the manual.
+        names: The commands, functions or options that it covers, if the emulation looks them up.
+        test: If it is exact: the differential test that shows it, as a pytest node ID.
+        text: If it is approximated: what a run did instead. If it is rejected: why, or what to do.
+        brief: If it is approximated: its name in a verdict. `{}` here and in `text` is the name
+            of what the run used.
+        pattern: If it is rejected SQL: the regular expression that finds it.
+    """
+
+    status: Status
+    title: str
+    names: tuple[str, ...] = ()
+    test: str = ""
+    text: str = ""
+    brief: str = ""
+    pattern: str = ""
+
+    def note(self, name: object = "") -> Note:
+        """Return the note for a run that has used this approximation."""
+        return approximation(self.text.format(name), self.brief.format(name))
+
+
+class Table(list[Behavior]):
+    """The rows of one system. Each method adds a row, and returns it."""
+
+    def exact(self, title: str, test: str, names: str = "") -> Behavior:
+        return self._add(Behavior(Status.EXACT, title, tuple(names.split()), test))
+
+    def approximated(self, title: str, brief: str, text: str, names: str = "") -> Behavior:
+        made = Behavior(Status.APPROXIMATED, title, tuple(names.split()), text=text, brief=brief)
+        return self._add(made)
+
+    def rejected(self, title: str, why: str, names: str = "", pattern: str = "") -> Behavior:
+        made = Behavior(Status.REJECTED, title, tuple(names.split()), text=why, pattern=pattern)
+        return self._add(made)
+
+    def _add(self, row: Behavior) -> Behavior:
+        self.append(row)
+        return row
+
+    def by_name(self, status: Status) -> dict[str, Behavior]:
+        """Return the rows that have `status`, under each of their names."""
+        return {name: row for row in self if row.status is status for name in row.names}

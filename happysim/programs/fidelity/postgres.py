@@ -1,0 +1,143 @@
+"""The features of PostgreSQL. Statements are named by their first word."""
+
+from happysim.programs.fidelity.behavior import Table
+
+TABLE = Table()
+_FILE = "tests/programs/differential/test_postgres.py"
+_TEST = f"{_FILE}::test_exact_features_behave_as_on_a_plain_server"
+
+STATEMENTS = TABLE.exact(
+    "Statements",
+    _TEST,
+    "select insert update delete merge with values table copy truncate lock begin start commit end "
+    "rollback abort savepoint release prepare execute deallocate declare fetch move close listen "
+    "unlisten notify set reset show discard create alter drop comment do call",
+)
+FUNCTIONS = TABLE.exact(
+    "Functions of their arguments alone, and these",
+    _TEST,
+    "nextval setval currval lastval now clock_timestamp timeofday pg_sleep pg_sleep_for "
+    "pg_sleep_until gen_random_uuid uuid_generate_v4 set_config pg_notify pg_listening_channels "
+    "pg_backend_pid pg_advisory_lock pg_advisory_lock_shared pg_advisory_unlock "
+    "pg_advisory_unlock_shared pg_advisory_unlock_all pg_advisory_xact_lock "
+    "pg_advisory_xact_lock_shared pg_try_advisory_lock pg_try_advisory_lock_shared "
+    "pg_try_advisory_xact_lock pg_try_advisory_xact_lock_shared pg_is_in_recovery pg_typeof "
+    "pg_table_is_visible pg_type_is_visible pg_get_serial_sequence pg_get_expr "
+    "pg_get_constraintdef pg_get_indexdef pg_get_viewdef",
+)
+SETTINGS = TABLE.exact(
+    "Custom settings, and these",
+    _TEST,
+    "application_name client_encoding client_min_messages datestyle intervalstyle timezone "
+    "extra_float_digits bytea_output standard_conforming_strings search_path jit server_version "
+    "server_version_num max_identifier_length transaction_isolation transaction_read_only "
+    "default_transaction_isolation default_transaction_read_only statement_timeout lock_timeout "
+    "deadlock_timeout idle_in_transaction_session_timeout idle_session_timeout",
+)
+TABLE.exact(
+    "Isolation levels, lock waits and deadlocks",
+    f"{_FILE}::test_the_search_finds_the_outcome_of_a_race_on_a_plain_server",
+)
+TABLE.exact(
+    "The commit of a statement outside a transaction, which may come later",
+    f"{_FILE}::test_a_late_commit_replies_as_a_plain_server",
+)
+
+SEVERAL = TABLE.approximated(
+    "Several queries in one string, function, trigger or `DO` block",
+    "atomic SQL functions",
+    "nothing came between the queries of one string, function or trigger in PostgreSQL, except "
+    "where they waited",
+)
+JOINT_COMMIT = TABLE.approximated(
+    "`COPY` outside a transaction, a procedure that commits, or a write and `COMMIT` in one string",
+    "a commit without a delay",
+    "nothing came between a write to PostgreSQL and its commit in the same request",
+)
+POLLING = TABLE.approximated(
+    "A loop without a sleep that repeats a request while another is about to commit",
+    "commits overtake busy loops",
+    "a statement in PostgreSQL committed before another client had repeated a request five times",
+)
+ROW_LOCKS = TABLE.approximated(
+    "Two statements that contend for several rows",
+    "rows locked in one step",
+    "two statements that each lock several rows did not interleave, so they could not deadlock",
+)
+CACHED_SEQUENCE = TABLE.approximated(
+    "Sequences with a `CACHE`",
+    "no cached sequence values",
+    "a session lost its cached values of the sequence {} (CACHE) after each transaction",
+)
+CONNECTIONS = TABLE.approximated(
+    "Over 97 connections, or a `CONNECTION LIMIT`",
+    "no connection limit",
+    "PostgreSQL's limits on connections, such as max_connections, were not those of a plain server",
+)
+LATE_NOW = TABLE.approximated(
+    "The first `now()` inside a transaction, if no table has a time",
+    "a late now()",
+    "in the first transaction that asked PostgreSQL for the time, now() was the time of that "
+    "statement, and not of BEGIN",
+)
+INTERNALS = TABLE.approximated(
+    "Physical details",
+    "PostgreSQL's {}",
+    "PostgreSQL's {} showed the private server, whose rows and sessions are restored between steps",
+    "ctid cmin cmax pg_locks pg_settings pg_prepared_statements pg_stats reltuples relpages",
+)
+UNKNOWN = TABLE.approximated(
+    "Any other statement, setting, or volatile or system function, and `CONCURRENTLY`",
+    "PostgreSQL's {}",
+    "PostgreSQL's {} ran on the private server, but is not known to behave as on a plain one",
+)
+
+_OUTSIDE = "it would act outside the private server"
+_DIFFERS = "its result differs between runs; remove it from the code under test"
+# These are rejected even in a definition, and the others only if they are used.
+ALWAYS_REJECTED = (
+    TABLE.rejected(
+        "`dblink` and foreign data wrappers",
+        _OUTSIDE,
+        pattern=r"\b(dblink|\w+_fdw)\b(?=\"?\s*(\(|;|$|with|schema|options|cascade))",
+    ),
+    TABLE.rejected(
+        "`ALTER SYSTEM`, and new databases, tablespaces, servers and subscriptions",
+        _OUTSIDE,
+        pattern=r"\b(create\s+(subscription|database|tablespace|server)|alter\s+system)\b(?=\s+\S)",
+    ),
+    TABLE.rejected(
+        "`COPY` with a file or a program",
+        f"{_OUTSIDE}; copy from STDIN or to STDOUT",
+        pattern=r"\bcopy\b[^;]*\b(from|to)\s+(program\s*)?'",
+    ),
+)
+REJECTED_IN_USE = (
+    TABLE.rejected(
+        "Large objects",
+        "large objects are not supported; use a bytea column",
+        pattern=r"\b(lo_(creat|create|from_bytea|import|export|put|unlink|open))(?=\s*\()",
+    ),
+    TABLE.rejected(
+        "`pg_terminate_backend` and `pg_cancel_backend`",
+        "use Faults(drops=1) to break connections",
+        pattern=r"\bpg_(terminate|cancel)_backend(?=\s*\()",
+    ),
+    TABLE.rejected(
+        "`transaction_timeout`",
+        "it is not supported; use statement_timeout",
+        pattern=r"\btransaction_timeout(?=\W+(to\W+)?[1-9])",
+    ),
+    TABLE.rejected(
+        "`xmin`, `xmax`, `pg_stat_*`, `pg_blocking_pids` and `TABLESAMPLE`",
+        _DIFFERS,
+        pattern=r"\b(x(min|max)|pg_stat_\w+|pg_blocking_pids|tablesample)\b",
+    ),
+    TABLE.rejected(
+        "Snapshot and WAL functions, and random ones other than `random()` and UUIDs",
+        _DIFFERS,
+        pattern=r"\b(setseed|gen_salt|random_normal|array_s(huffle|ample)|uuidv[47]"
+        r"|pgp_\w+_encrypt\w*|txid_(current_\w+|status)|pg_current_(snapshot|wal_\w+|xact_id_\w+)"
+        r"|pg_export_snapshot|pg_xact_status|pg_postmaster_start_time)(?=\s*\()",
+    ),
+)

@@ -1,0 +1,130 @@
+"""The behaviors of sockets and files, as on Linux."""
+
+from happysim.programs.fidelity.behavior import Table
+
+SOCKETS, FILES = Table(), Table()
+_FOLDER = "tests/programs/differential"
+_PROBES = f"{_FOLDER}/test_network_probes.py::test_a_probe_has_the_outcomes_of_stock_python"
+
+SOCKETS.exact("TCP, UDP and Unix sockets: connecting, reading, writing, closing, resets", _PROBES)
+SOCKETS.exact("`select`, `poll`, level-triggered `epoll`, and asyncio's transports", _PROBES)
+SOCKETS.exact("TLS within one program, except that it does not encrypt", _PROBES)
+OPTIONS = SOCKETS.exact(
+    "Options",
+    f"{_FOLDER}/test_calls.py::test_exact_socket_options_behave_as_real_ones",
+    "SO_REUSEADDR SO_LINGER SO_KEEPALIVE TCP_NODELAY TCP_KEEPIDLE TCP_KEEPINTVL TCP_KEEPCNT "
+    "IPV6_V6ONLY",
+)
+SOCKETS.exact(
+    "HTTP and WebSockets of an ASGI app",
+    f"{_FOLDER}/test_asgi_probes.py::test_a_probe_has_the_outcomes_of_uvicorn",
+)
+TIME_WAIT = SOCKETS.approximated(
+    "Binding a port again without `SO_REUSEADDR`",
+    "no TIME_WAIT",
+    "a port was bound again at once; without SO_REUSEADDR on both sockets, a connection in "
+    "TIME_WAIT makes that fail for a minute",
+)
+BACKLOG = SOCKETS.approximated(
+    "More waiting connections than the backlog",
+    "no limit on the backlog",
+    "more connections waited than the backlog of their listener, and none was held up",
+)
+DATAGRAM_BUFFER = SOCKETS.approximated(
+    "A burst of datagrams that may fill 208 KiB",
+    "no overflow of datagram buffers",
+    "enough datagrams came at once to overflow a receive buffer, and none was dropped",
+)
+STREAM_BUFFER = SOCKETS.approximated(
+    "A full stream, unless the program sets `window=`",
+    "one size of socket buffers",
+    "a writer had to wait for a full socket buffer, whose real size varies; choose one with "
+    "program(..., window=...)",
+)
+UNIX_BUFFER = SOCKETS.approximated(
+    "Over 200 unread writes, or 208 KiB, on a Unix stream",
+    "larger Unix socket buffers",
+    "a Unix socket took more unread writes than Linux may buffer, and its writer did not wait",
+)
+KEEPALIVE = SOCKETS.approximated(
+    "`SO_KEEPALIVE` with `partitions`",
+    "no TCP keepalive",
+    "TCP keepalive did not end a connection during a partition",
+)
+ADDRESSES = SOCKETS.approximated(
+    "Binding to one of several addresses, and mixing IPv4 and IPv6",
+    "one address per program",
+    "a socket was reached by its port alone, whatever its address and IP version",
+)
+CERTIFICATES = SOCKETS.approximated(
+    "TLS between programs, or without its certificate files",
+    "no certificate checks",
+    "TLS did not encrypt the data, and no certificate was checked",
+)
+DESCRIPTORS = SOCKETS.approximated(
+    "Over 1,000 sockets or open files",
+    "no limit on descriptors",
+    "a program had over 1,000 descriptors open, and no limit applied",
+)
+OPTION = SOCKETS.approximated(
+    "Any other option, and `SO_REUSEADDR` or `MSG_MORE` for datagrams",
+    "{} ignored",
+    "the socket option {} had no effect",
+)
+SOCKETS.rejected("Other hosts, and subprocesses", "use another `program`")
+SOCKETS.rejected("Raw sockets, multicast, ancillary data and other flags", "mock that call")
+SOCKETS.rejected("`SO_RCVTIMEO` and `SO_SNDTIMEO`", "use `settimeout`")
+SOCKETS.rejected("`EPOLLET`, `EPOLLONESHOT` and `kqueue`", "use level-triggered polling")
+
+FILES.exact(
+    "`open`, `pathlib`, `shutil` and `tempfile`",
+    f"{_FOLDER}/test_files.py::test_file_operations_do_what_real_ones_do_and_leave_those_alone",
+)
+CALLS = FILES.exact(
+    "Calls of `os` and `fcntl`",
+    f"{_FOLDER}/test_calls.py::test_exact_file_calls_behave_as_real_ones",
+    "open close read readinto readv pread write writev pwrite lseek fsync fdatasync truncate "
+    "ftruncate sendfile copy_file_range stat lstat fstat access listdir scandir mkdir rmdir unlink "
+    "remove rename replace link symlink readlink chmod fchmod utime listxattr chdir getcwd getcwdb "
+    "pipe pipe2 dup dup2 isatty device_encoding get_blocking set_blocking get_inheritable "
+    "set_inheritable flock lockf fcntl",
+)
+FILES.exact(
+    "SQLite, which is the real library",
+    f"{_FOLDER}/test_sqlite.py::test_statements_succeed_wait_and_fail_as_real_ones_do",
+)
+LISTING = FILES.approximated(
+    "The listing of a folder with over two entries",
+    "two orders of folder listings",
+    "folders were only listed in ascending and descending order",
+)
+SHARED = FILES.approximated(
+    "A path that one program changes and another uses",
+    "no shared files",
+    "programs used the same path, but did not see each other's changes; make them threads of one "
+    "program",
+)
+TIMES = FILES.approximated(
+    "The times of a file that was written, in code that reads them",
+    "exact file times",
+    "files got the exact virtual time; the kernel's clock for files lags by some milliseconds",
+)
+INODES = FILES.approximated(
+    "The inode of a new file, in code that reads `st_ino`",
+    "made-up inode numbers",
+    "the inode number of a new file followed from its path, and not from the deleted files",
+)
+LAYOUT = FILES.approximated(
+    "What depends on the file system, in code that reads it (`st_nlink` only of a folder)",
+    "made-up {}",
+    "the {} of a file did not come from a real file system",
+    "st_blocks st_blksize st_dev st_nlink",
+)
+CALL = FILES.approximated(
+    "Any other call, such as `statvfs` or `chown`",
+    "os.{}()",
+    "os.{}() ran on the virtual disk, but is not known to behave as on a real one",
+)
+FILES.rejected("`mmap`, FIFOs, devices, extended attributes and `ioctl`", "mock that call")
+FILES.rejected("dbm in C, and a virtual file in `io.FileIO` or an extension", "use `open`")
+FILES.rejected("Over 16 KiB unread in a pipe", "use a queue or a socket pair")

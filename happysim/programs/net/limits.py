@@ -1,0 +1,103 @@
+"""Notices when a program comes up against something of Linux that its sockets do not emulate."""
+
+from __future__ import annotations
+
+import socket
+from typing import Any
+
+from happysim.programs import packets
+from happysim.programs.fidelity import system as rows
+from happysim.programs.net.addresses import HERE, parts_of
+from happysim.programs.packets import End
+
+# The usual soft limit is 1,024, and a process has some open anyway.
+DESCRIPTORS_MAX = 1000
+# The default of `net.core.rmem_default` and `wmem_default`, and a bound on the kernel's bytes for
+# one packet. Its data may be rounded up to twice the size.
+_BUFFER_BYTES, _OVERHEAD = 212_992, 1024
+_ONE_ADDRESS = ("", "0.0.0.0", "::", "localhost", HERE, "::1")
+_LEVELS = {"SO": socket.SOL_SOCKET, "TCP": socket.IPPROTO_TCP, "IP": socket.IPPROTO_IP}
+_LEVELS["IPV6"] = socket.IPPROTO_IPV6
+# By level and number. Of two names for one option, that of the table wins.
+_OPTION_NAMES = {
+    (_LEVELS[prefix], getattr(socket, name)): name
+    for name in (*sorted(vars(socket), reverse=True), *rows.OPTIONS.names)
+    if (prefix := name.partition("_")[0]) in _LEVELS and hasattr(socket, name)
+}
+
+
+def after_option(endpoint: Any, option: tuple[int, int], value: Any) -> None:
+    """Note that `option`, a level and a number, was set."""
+    name, loop = _OPTION_NAMES.get(option, str(option)), endpoint.network.loop
+    if name == "SO_REUSEADDR":
+        endpoint.reuses_address = bool(value)
+    if name not in rows.OPTIONS.names or (endpoint.is_datagram and endpoint.reuses_address):
+        loop.note(rows.OPTION.note(name))
+    elif name == "SO_KEEPALIVE" and value and loop.start.faults.partitions:
+        loop.note(rows.KEEPALIVE.note())
+
+
+def after_bind(endpoint: Any, address: Any) -> None:
+    """Note that `endpoint` was bound to `address`."""
+    network, (host, port) = endpoint.network, parts_of(address)
+    if not isinstance(port, int):
+        return
+    start = network.loop.start
+    if host not in (*_ONE_ADDRESS, network.name, network.address_of(network.name)):
+        network.loop.note(rows.ADDRESSES.note())
+    if port > 0 and not endpoint.is_datagram:
+        # After a crash, the earlier socket was made by the same code.
+        first = endpoint.reuses_address if start.may_crash or start.faults.crashes else None
+        earlier = network.setting("closed ports", {}).get(port, first)
+        if earlier is not None and not (earlier and endpoint.reuses_address):
+            network.loop.note(rows.TIME_WAIT.note())
+
+
+def before_close(endpoint: Any) -> None:
+    """Keep the port of `endpoint` if it may have had connections, for `after_bind`."""
+    port, network = endpoint.port, endpoint.network
+    is_tcp = isinstance(port, int) and not endpoint.is_datagram
+    if is_tcp and port > 0 and (endpoint.backlog is not None or endpoint.end):
+        ports = network.setting("closed ports", {}) | {port: endpoint.reuses_address}
+        network.keep("closed ports", dict(sorted(ports.items())))
+
+
+def before_connect(endpoint: Any, host: Any, port: Any) -> None:
+    """Note a connection to a socket of the same program that has another IP version."""
+    other = endpoint.network.bound.get((endpoint.is_datagram, port))
+    if other is not None and other.family != endpoint.family and host in (HERE, "::1"):
+        endpoint.network.loop.note(rows.ADDRESSES.note())
+
+
+def count_sockets(network: Any, more: int) -> None:
+    """Note that the program has `more` sockets open, which is negative for fewer."""
+    network.sockets += more
+    if network.sockets > DESCRIPTORS_MAX:
+        network.loop.note(rows.DESCRIPTORS.note())
+
+
+def after_data(receiver: Any, was_empty: bool) -> None:
+    """Note that a write has reached a stream. Unlike TCP, a Unix socket keeps each apart."""
+    if receiver.family not in (socket.AF_INET, socket.AF_INET6):
+        receiver.unread_writes = 1 if was_empty else receiver.unread_writes + 1
+        if len(receiver.buffer) + receiver.unread_writes * _OVERHEAD > _BUFFER_BYTES:
+            receiver.network.loop.note(rows.UNIX_BUFFER.note())
+
+
+def after_arrival(receiver: Any) -> None:
+    """Note that a connection or a datagram has joined the queue of `receiver`."""
+    if receiver.is_datagram:
+        _check_burst(receiver.network, [len(data) for data, _ in receiver.queue])
+    elif receiver.backlog is not None and len(receiver.queue) > receiver.backlog + 1:
+        receiver.network.loop.note(rows.BACKLOG.note())
+
+
+def after_datagram(network: Any, end: End) -> None:
+    """Note that a datagram was sent to `end`. A burst can outrun a receiver that reads at once."""
+    burst = [each for each in network.sent if each.kind == packets.DATAGRAM and each.end == end]
+    _check_burst(network, [len(each.data) for each in burst])
+
+
+def _check_burst(network: Any, sizes: list[int]) -> None:
+    if sum(2 * each + _OVERHEAD for each in sizes) > _BUFFER_BYTES:
+        network.loop.note(rows.DATAGRAM_BUFFER.note())

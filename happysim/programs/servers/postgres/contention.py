@@ -1,0 +1,43 @@
+"""Notices statements that could deadlock if they took their row locks one at a time."""
+
+from __future__ import annotations
+
+import re
+
+from happysim.programs.net import postgres_wire as wire
+from happysim.programs.servers.postgres.fidelity import Features
+
+_SEVERAL_ROWS = re.compile(rb"(INSERT 0|UPDATE|DELETE|MERGE|SELECT) (?![01]\0)\d+\0")
+
+
+class RowLocks:
+    """The statements of one transaction that have locked several rows.
+
+    Equal statements lock their rows in the same order, so only different ones contend.
+    """
+
+    def __init__(self) -> None:
+        self._held: set[str] = set()
+        self._features: Features | None = None
+        self._statement, self._has_waited = "", False
+
+    def begin(self, statement: str, features: Features, is_first: bool) -> None:
+        """Note that `statement`, with its parameters, begins."""
+        if is_first:
+            self._held.clear()
+        self._statement, self._features, self._has_waited = statement, features, False
+
+    def wait_for(self, holder: RowLocks) -> None:
+        """Note that the current statement waits for the transaction of `holder`."""
+        self._has_waited |= bool(holder._held - {self._statement})
+
+    def has_contended(self, said: list[wire.Message]) -> bool:
+        """Note what the statement has `said`. Return whether it and a holder lock several rows."""
+        features = self._features
+        if features is None or not features.may_write:
+            return False
+        if any(kind == wire.COMPLETE and _SEVERAL_ROWS.fullmatch(body) for kind, body in said):
+            self._held.add(self._statement)
+            return self._has_waited
+        # The rows that conflict are not counted.
+        return self._has_waited and features.lists_rows

@@ -1,0 +1,69 @@
+"""The implicit commit of a statement, as a step of its own.
+
+A statement outside a transaction takes its snapshot and its locks before it commits, and another
+session can run in between. To stop there, the extended protocol's Sync is held back. The simple
+protocol has none, so its query is put between BEGIN and COMMIT. The client gets the reply that the
+request would have had.
+"""
+
+from __future__ import annotations
+
+import re
+
+from happysim.programs.net import postgres_wire as wire
+from happysim.programs.servers.postgres.fidelity import Features
+
+# The variant's name in traces, and the message that marks its request.
+VARIANT, MARK = "commits later", wire.message(wire.LATE)
+_NO_ROWS = re.compile(rb"(INSERT 0|UPDATE|DELETE|MERGE|SELECT) 0\0")
+
+
+def can_stop(kinds: bytes) -> bool:
+    """Return whether a request with messages of `kinds` runs a statement, and then commits."""
+    return kinds == wire.QUERY or (wire.EXECUTE in kinds and kinds.endswith(wire.SYNC))
+
+
+def may_hold_something(features: Features, said: list[wire.Message]) -> bool:
+    """Return whether a statement that has `said` this may have had writes or locks to commit."""
+    if any(kind == wire.ERROR for kind, _ in said):
+        return False
+    tags = [body for kind, body in said if kind == wire.COMPLETE]
+    return not (features.counts_its_rows and tags and all(map(_NO_ROWS.fullmatch, tags)))
+
+
+class LateCommit:
+    """Holds the reply to a request of `kinds` until its commit is over."""
+
+    def __init__(self, kinds: bytes) -> None:
+        self._is_simple, self.has_begun = kinds == wire.QUERY, False
+        self._before: list[wire.Message] = []
+        self._after: list[wire.Message] = []
+
+    def statement(
+        self, request: list[wire.Message], has_idle_timeout: bool
+    ) -> tuple[list[wire.Message], list[wire.Message]]:
+        """Return our BEGIN, if one is needed, and `request` without its commit."""
+        if not self._is_simple:
+            return [], [*request[:-1], (wire.FLUSH, b"")]
+        no_timeout = b"; set local idle_in_transaction_session_timeout = 0" * has_idle_timeout
+        return [(wire.QUERY, b"begin%b\0" % no_timeout)], request
+
+    def commit(self) -> wire.Message:
+        """Return the message that commits, or rolls back after an error."""
+        self.has_begun = True
+        return (wire.QUERY, b"commit\0") if self._is_simple else (wire.SYNC, b"")
+
+    def hold(self, said: list[wire.Message]) -> None:
+        """Keep what the backend has `said`."""
+        (self._after if self.has_begun else self._before).extend(said)
+
+    def reply(self) -> list[wire.Message]:
+        """Return all that the client hears. A simple query commits before it sends its last tag."""
+        if not self._is_simple:
+            return self._before + self._after
+        before = [each for each in self._before if each[0] != wire.READY]
+        kinds = [kind for kind, _ in before]
+        tags = [at for at, kind in enumerate(kinds) if kind == wire.COMPLETE]
+        last = [before.pop(tags[-1])] if tags and wire.ERROR not in kinds else []
+        after = (last if each[0] == wire.COMPLETE else [each] for each in self._after)
+        return before + [each for part in after for each in part]

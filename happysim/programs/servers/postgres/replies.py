@@ -1,0 +1,44 @@
+"""Removes from PostgreSQL's replies what differs between two runs."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from itertools import groupby
+
+from happysim.programs.engine import ServerError
+from happysim.programs.net import postgres_wire as wire
+
+_FIRST_USER_OID = 16384
+_NUMBERED = re.compile(rb"(transaction|pivot|relation|database|token) \d+|\(\d+,\d+\)")
+# The details of a conflict, a deadlock, a lock timeout and a cancellation have such numbers.
+_NUMBERED_CODES, _NOT_YET_CODE = (b"40001", b"40P01", b"55P03", b"57014"), b"55000"
+
+
+def scrubbed(
+    kind: bytes, body: bytes, fields: dict[bytes, bytes], pids: Mapping[int, int]
+) -> bytes:
+    """Return a message without the numbers of processes, transactions and tables."""
+    if kind == wire.NOTIFY:
+        return pids.get(int.from_bytes(body[:4]), 0).to_bytes(4) + body[4:]
+    if kind == wire.COLUMNS:
+        made = bytearray(body)
+        for at, _, _ in wire.columns_of(body):
+            if int.from_bytes(body[at : at + 4]) >= _FIRST_USER_OID:
+                made[at : at + 4] = _FIRST_USER_OID.to_bytes(4)
+        return bytes(made)
+    if fields.get(b"C") == _NOT_YET_CODE and fields.get(b"R") in (b"lastval", b"currval_oid"):
+        raise ServerError(
+            "currval() and lastval() are supported only in the transaction that has called "
+            "nextval(); use INSERT ... RETURNING"
+        )
+    if fields.get(b"C") in _NUMBERED_CODES:
+        body = _NUMBERED.sub(lambda match: re.sub(rb"\d+", b"0", match[0]), body)
+        body = re.sub(rb"(?<=rocess )\d+", lambda pid: b"%d" % pids.get(int(pid[0]), 0), body)
+    return re.sub(rb"pg_temp_\d+", b"pg_temp", body) if fields else body
+
+
+def with_sorted_rows(said: list[wire.Message]) -> list[wire.Message]:
+    """Return the messages `said`, with the rows of each result in order."""
+    runs = groupby(said, lambda each: each[0] == wire.ROW)
+    return [each for are_rows, run in runs for each in (sorted(run) if are_rows else run)]

@@ -1,0 +1,125 @@
+"""Differential test: Redis commands run on a plain server, and in a program."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+import shlex
+import socket
+
+import pytest
+
+from happysim import program, redis_server, run_programs
+from happysim.programs.fidelity.behavior import Status
+from happysim.programs.fidelity.redis import TABLE
+from happysim.programs.servers.redis import commands, resp
+from tests.support.approximations import searched
+from tests.support.plain_servers import plain_redis
+from tests.support.redis import needs_redis
+
+pytestmark = needs_redis
+SHA = hashlib.sha1(b"return 7", usedforsecurity=False).hexdigest()
+# `@` selects the second connection, `~` ignores the numbers in the reply, and `<` only reads.
+EXACT = f"""
+FLUSHALL; PING; ECHO hi; CLIENT SETNAME me; CLIENT GETNAME; CLIENT SETINFO lib-name x; ~TIME
+SELECT 1; SET a 1; MOVE a 0; FLUSHDB; SELECT 0; WAIT 0 1; EXISTS a b; TYPE a; TOUCH a; RENAME a b
+RENAMENX b c; COPY c a; DEL a; UNLINK c; SET a 1 EX 100; TTL a; ~PTTL a; PERSIST a; TTL a
+EXPIRE a 50; PEXPIRE a 9000 GT; EXPIREAT a 4000000000; EXPIRETIME a; PEXPIREAT a 4000000000001
+PEXPIRETIME a; SET a 2 KEEPTTL GET; EXPIRE a 0; GET a; SETNX a 1; SET a 2 NX; SETEX b 9 x
+PSETEX b 9000 y; GETSET b z; GETEX b EX 70; TTL b; GETDEL b; MSET a 1 b 2; MSETNX b 1 c 1; MGET a c
+APPEND a 0; STRLEN a; GETRANGE a 0 0; SETRANGE a 1 5; INCR a; INCRBY a 4; DECR a; DECRBY a 2
+INCRBYFLOAT a 0.5; INCR a; SETBIT c 7 1; GETBIT c 7; BITCOUNT c; BITPOS c 1; BITOP NOT d c
+BITFIELD d INCRBY u4 0 1; PFADD p x y; PFMERGE q p; PFCOUNT q
+LPUSH l b a; RPUSH l c d e f g h i j; LPUSHX l 0; RPUSHX no 0; LPOP l; RPOP l 2; LLEN l; LINDEX l 1
+LSET l 0 z; LINSERT l AFTER z y; LREM l 1 y; LTRIM l 0 -1; LPOS l c; LMOVE l m LEFT LEFT
+RPOPLPUSH l m; LMPOP 1 m LEFT; BLPOP l 1; BRPOP l 1; BLMOVE l m LEFT LEFT 1; BRPOPLPUSH l m 1
+BLMPOP 1 1 m LEFT; LRANGE m 0 -1; BLPOP no 0.001; GET l
+HSET h b 1 a 2; HSETNX h a 3; HMSET h c 4; HGET h a; HMGET h a z; HEXISTS h z; HLEN h; HSTRLEN h a
+HINCRBY h a 1; HINCRBYFLOAT h b 0.5; HGETALL h; HKEYS h; HVALS h; HSCAN h 0 COUNT 1; HDEL h a
+SADD s 10 2 1; SADD t 2 x; SMEMBERS s; SSCAN s 0 COUNT 1; SCARD s; SISMEMBER s 1; SMISMEMBER s 1 5
+SMOVE s t 1; SINTERCARD 2 s t; SINTERSTORE u s t; SUNIONSTORE u s t; SDIFFSTORE u s t; SREM t x
+ZADD z 3 a 2 b 1 c 4 d 5 e 6 f 7 g 8 h 9 i; ZSCAN z 0 COUNT 2; ZADD y 0 a 0 b 0 c; ZCARD z
+ZCOUNT z 1 2; ZLEXCOUNT y - +; ZSCORE z a; ZMSCORE z a x; ZINCRBY z 0.5 a; ZRANK z a; ZREVRANK z a
+ZRANGE z 0 1 WITHSCORES; ZREVRANGE z 0 1; ZRANGEBYSCORE z 1 2; ZREVRANGEBYSCORE z 2 1
+ZRANGEBYLEX y - +; ZREVRANGEBYLEX y + -; ZRANGESTORE w z 0 1; ZUNION 2 y z; ZINTER 2 y z
+ZDIFF 2 z y; ZUNIONSTORE w 2 y z; ZINTERSTORE w 2 y z; ZDIFFSTORE w 2 z y; ZREM z i; ZPOPMIN z
+ZPOPMAX z; ZMPOP 1 z MIN; BZPOPMIN z 1; BZPOPMAX z 1; BZMPOP 1 1 z MIN; ZREMRANGEBYRANK w 0 0
+ZREMRANGEBYSCORE w 0 5; ZREMRANGEBYLEX y - [a
+XADD x 1-1 f 1; XADD x 2-1 f 2; XLEN x; XRANGE x - +; XREVRANGE x + - COUNT 1; XREAD STREAMS x 1-1
+XGROUP CREATE x g 0; XREADGROUP GROUP g c STREAMS x >; XPENDING x g; XCLAIM x g d 0 1-1
+XAUTOCLAIM x g e 0 0; ~XPENDING x g - + 9; XINFO GROUPS x; XACK x g 1-1; XDEL x 1-1; ~XADD x * f 3
+XTRIM x MAXLEN 1
+MULTI; INCR n; GET l; EXEC; MULTI; INCR n; DISCARD; WATCH n; @INCR n; MULTI; INCR n; EXEC; WATCH n
+@INCR n; UNWATCH; MULTI; NOPE; EXEC; EVAL "return redis.call('incr', KEYS[1])" 1 n
+EVAL_RO "return redis.call('get', KEYS[1])" 1 n; SCRIPT LOAD "return 7"; EVALSHA {SHA} 0
+EVALSHA_RO {SHA} 0; SCRIPT FLUSH; SCRIPT EXISTS {SHA}; EVALSHA {SHA} 0
+CONFIG SET notify-keyspace-events E$; @SUBSCRIBE news; @PSUBSCRIBE __key*; PUBSUB NUMSUB news
+PUBSUB NUMPAT; PUBLISH news hi; @<; SET a 1; @<; @UNSUBSCRIBE; @PUNSUBSCRIBE
+CONFIG SET notify-keyspace-events ""; @RESET; @~HELLO 2; @QUIT
+"""
+FILL = "FLUSHALL; SADD s b a; SADD t a b c; HSET h b 1 a 2; ZADD z 1 b 2 a"
+LONG = "x" * 65
+UNORDERED = [
+    *("KEYS [st]", "SMEMBERS s", "SINTER s t", "SUNION s s", "SDIFF s no", "SCAN 0 TYPE set"),
+    *("SSCAN s 0", f"HSET h a {LONG}; HSCAN h 0", f"ZREM z a; ZADD z 3 {LONG}; ZSCAN z 0"),
+    *("@SUBSCRIBE a; @SUBSCRIBE b; PUBSUB CHANNELS", f"HSET h a {LONG}; HGETALL h"),
+    *(f"HSET h a {LONG}; HVALS h", "SPOP s", "SRANDMEMBER s", "HRANDFIELD h", "ZRANDMEMBER z"),
+]
+
+
+@pytest.fixture(scope="module")
+def plain():
+    with plain_redis() as path:
+        yield path
+
+
+def lines_of(script):
+    return [each.strip() for each in re.split("[;\n]", script) if each.strip()]
+
+
+def ask(sock, line):
+    if line != "<":
+        sock.sendall(resp.encoded(*shlex.split(line.lstrip("~"))))
+    data = b""
+    while not (found := resp.parse(data)):
+        data += sock.recv(1 << 16)
+    assert found[1] == len(data)
+    return re.sub(rb"\d+", b"0", data) if line[0] == "~" else data
+
+
+def replies(address, script, protocol=2):
+    family = socket.AF_UNIX if isinstance(address, str) else socket.AF_INET
+    with socket.socket(family) as one, socket.socket(family) as two:
+        for each in one, two:
+            each.connect(address)
+            ask(each, f"HELLO {protocol}")
+        return [(e, ask(two if e[0] == "@" else one, e.lstrip("@"))) for e in lines_of(script)]
+
+
+def last_reply(address, script):
+    return replies(address, script)[-1][1]
+
+
+@pytest.mark.parametrize("protocol", [2, 3])
+def test_exact_commands_reply_as_on_a_plain_server(plain, protocol):
+    ann = program("ann", replies, ("db", 6379), EXACT, protocol)
+    assert run_programs(redis_server("db"), ann)["ann"] == replies(plain, EXACT, protocol)
+
+
+@pytest.mark.parametrize("script", UNORDERED, ids=lambda script: lines_of(script)[-1])
+def test_the_search_finds_the_reply_of_a_plain_server(plain, script):
+    ann = program("ann", last_reply, ("db", 6379), f"{FILL}; {script}")
+    found, approximations = searched(redis_server("db"), ann)
+    assert last_reply(plain, f"{FILL}; {script}") in found
+    assert (len(found), approximations) == (2, set())
+
+
+def test_each_exact_command_is_compared():
+    scripts = {
+        test_exact_commands_reply_as_on_a_plain_server.__name__: EXACT,
+        test_the_search_finds_the_reply_of_a_plain_server.__name__: ";".join(UNORDERED),
+    }
+    for row in (each for each in TABLE if each.status is Status.EXACT):
+        lines = lines_of(scripts[row.test.partition("::")[2]])
+        sent = {commands.name_of(tuple(each.lstrip("@~").encode().split())) for each in lines}
+        assert set(row.names) <= {each.decode() for each in sent}

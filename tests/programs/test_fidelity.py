@@ -1,0 +1,368 @@
+"""The table of exact, approximated and rejected behaviors, its notes, and its page in the manual.
+
+To write the page after a change of the table: python -m tests.programs.test_fidelity
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import socket
+import ssl
+import time
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from happysim import Faults, World, check, no_deadlock, postgres_server, program, redis_server
+from happysim.programs.fidelity import postgres, redis, system
+from happysim.programs.fidelity.behavior import Status
+from happysim.programs.net import limits
+from happysim.programs.servers.postgres.engine import Postgres
+from happysim.programs.servers.postgres.fidelity import features_of
+from happysim.programs.shims import files
+from tests.support.approximations import approximations_in, searched
+from tests.support.postgres import URL, WALLETS, needs_postgres
+from tests.support.redis import connect, needs_redis
+
+psycopg = pytest.importorskip("psycopg")
+
+ROOT = Path(__file__).resolve().parents[2]
+PAGE, HERE = ROOT / "docs" / "fidelity.md", "127.0.0.1"
+TABLES = {
+    "Redis": redis.TABLE,
+    "PostgreSQL": postgres.TABLE,
+    "Sockets": system.SOCKETS,
+    "Files": system.FILES,
+}
+
+
+def page() -> str:
+    """Return the page, whose text before the first table is written by hand."""
+    lines = [PAGE.read_text().partition("\n## ")[0].rstrip()]
+    for title, table in TABLES.items():
+        lines += (
+            "",
+            f"## {title}",
+            "",
+            "| Behavior | Status | Test, note or reason |",
+            "|---|---|---|",
+        )
+        for row in table:
+            names = ", ".join(f"`{each.replace('|', ' ')}`" for each in row.names)
+            said = f"`{Path(row.test.partition('::')[0]).name}`" if row.test else row.text
+            said = f"*{row.brief}*: {said}".replace("{}", "X") if row.brief else said
+            lines.append(f"| {row.title}{names and f': {names}'} | {row.status.value} | {said} |")
+    return "\n".join([*lines, ""])
+
+
+def test_the_manual_has_the_table():
+    assert PAGE.read_text() == page(), f"run: python -m {__name__}"
+
+
+def test_each_exact_row_names_a_differential_test_that_exists():
+    for row in (row for table in TABLES.values() for row in table if row.status is Status.EXACT):
+        path, _, name = row.test.partition("::")
+        assert path.startswith("tests/programs/differential/"), row
+        assert re.search(rf"^def {name}\(", (ROOT / path).read_text(), re.MULTILINE), row
+
+
+def test_no_name_is_in_two_rows_and_each_brief_fits_a_list():
+    for table in TABLES.values():
+        names = [name for row in table for name in row.names]
+        assert len(names) == len(set(names))
+        for row in (each for each in table if each.status is Status.APPROXIMATED):
+            assert re.fullmatch(r"[^; ]+( [^; ]+){0,4}", row.note("x").brief), row
+
+
+def noted(function, *arguments, server=None, faults=None, **how):
+    ann = program("ann", function, *arguments, **how)
+    return searched(ann, *filter(None, [server]), faults=faults)[1]
+
+
+# -- Redis ---------------------------------------------------------------------------------------
+
+
+def sends(*commands):
+    store = connect(client_name="ann", health_check_interval=9, socket_keepalive=True)
+    for each in commands:
+        store.execute_command(*each.split() if isinstance(each, str) else each)
+
+
+LARGE = f"HSET h a {'x' * 65} b 1"
+
+
+@needs_redis
+@pytest.mark.parametrize(
+    ("commands", "expected"),
+    [
+        (["SET a 1 EX 9", "MULTI", "INCR a", "EXEC", "GET a", "BLPOP l 1", "KEYS *"], None),
+        (["HSET h a 1 b 2 c 3", "HGETALL h", ("EVAL", "redis.call('hkeys', 'h')", 0)], None),
+        (["SADD s a b c", "SMEMBERS s"], "two orders of SMEMBERS"),
+        (["RPUSH l 1", "SORT l"], "Redis's SORT"),
+        (["SET a 1", "OBJECT ENCODING a"], "Redis's OBJECT ENCODING"),
+        (["DBSIZE"], "no lazy expiry"),
+        ([("EVAL", "redis.call('dbsize')", 0)], "no lazy expiry"),
+        ([("EVAL", "redis.call('smembers', 's')", 0)], "sorted SMEMBERS in Lua"),
+        ([LARGE, ("EVAL", "redis.call('hkeys', 'h')", 0)], "sorted HKEYS in Lua"),
+        ([("EVAL", "redis.call(ARGV[1])", 0, "ping")], "computed commands in Lua"),
+    ],
+)
+def test_redis_commands_are_approximated_unless_they_are_listed(commands, expected):
+    assert noted(sends, *commands, server=redis_server("db")) == {expected} - {None}
+
+
+@needs_redis
+@pytest.mark.parametrize(("events", "expected"), [("Ex", {"no lazy expiry"}), ("E$", set())])
+def test_a_subscriber_to_expiries_could_notice_that_they_are_lazy(events, expected):
+    def listens():
+        store = connect()
+        store.config_set("notify-keyspace-events", events)
+        with store.pubsub() as listener:
+            listener.subscribe("__keyevent@0__:expired")
+            store.set("lease", 1, px=10)
+            time.sleep(1)
+
+    assert noted(listens, server=redis_server("db")) == expected
+
+
+# -- PostgreSQL ----------------------------------------------------------------------------------
+
+VOLATILE = {
+    **dict.fromkeys(("nextval", "pg_relation_size", "crypt_in_c"), ""),
+    "touch": "begin new.at = now(); if new.n is distinct from 1 then return new; end if; end",
+    "add": "insert into t values (1)",
+    "book": "begin select n into v from t; update t set n = v + 1; end",
+    "batch": "begin delete from t; commit; end",
+}
+
+
+@pytest.mark.parametrize(
+    ("sql", "expected"),
+    [
+        ("insert into t select nextval('s'), 'vacuum; ctid' /* ; explain */ from u;", None),
+        ("SELECT pg_advisory_unlock_all(); CLOSE ALL; UNLISTEN *; RESET ALL;", None),
+        ("set local time zone 'UTC'; set app.user = 1; show transaction isolation level", None),
+        ("create function f() returns int as $x$ select 1; vacuum $x$ language sql", None),
+        ("update t set n = touch(), m = extract(epoch from now())", None),
+        ("select add()", None),
+        ("select book()", "atomic SQL functions"),
+        ("select add() from t", "atomic SQL functions"),
+        ("delete from t; insert into t values (1)", "atomic SQL functions"),
+        ("do $$ begin perform from t; delete from t; end $$", "atomic SQL functions"),
+        ("begin; delete from t; commit", "a commit without a delay"),
+        ("call batch()", "a commit without a delay"),
+        ("vacuum t", "PostgreSQL's VACUUM"),
+        ("create index concurrently on t (n)", "PostgreSQL's CONCURRENTLY"),
+        ("set synchronous_commit = off", "PostgreSQL's synchronous_commit"),
+        ("select current_setting('max_connections')", "PostgreSQL's max_connections"),
+        ("select crypt_in_c()", "PostgreSQL's crypt_in_c()"),
+        ("select txid_current()", "PostgreSQL's txid_current()"),
+        ("select ctid from t", "PostgreSQL's ctid"),
+    ],
+)
+def test_sql_is_approximated_unless_it_is_listed(sql, expected):
+    assert {each.brief for each in features_of(sql, "", VOLATILE).notes} == {expected} - {None}
+
+
+def runs(*statements):
+    with psycopg.connect(URL) as db:
+        for each in statements:
+            db.execute(each)
+
+
+@needs_postgres
+@pytest.mark.parametrize(
+    ("setup", "expected"),
+    [
+        ("", None),
+        pytest.param(
+            "alter sequence spare cache 5", "no cached sequence values", marks=pytest.mark.slow
+        ),
+        pytest.param(
+            "create role r connection limit 1", "no connection limit", marks=pytest.mark.slow
+        ),
+        pytest.param(
+            """create function f() returns trigger language plpgsql as $$ begin
+                insert into log default values; return new; end $$;
+            create trigger t before update on wallet for each row execute function f()""",
+            "atomic SQL functions",
+            marks=pytest.mark.slow,
+        ),
+    ],
+)
+def test_the_schema_can_make_plain_sql_approximated(setup, expected):
+    server = postgres_server("db", setup=WALLETS + setup)
+    statements = "select from wallet for update", "update wallet set coins = nextval('spare')"
+    assert noted(runs, *statements, server=server) == {expected} - {None}
+
+
+@needs_postgres
+@pytest.mark.parametrize(
+    ("rows", "expected"),
+    [
+        ("select n from generate_series(4, 3, -1) n", {"rows locked in one step"}),
+        pytest.param("values (4)", set(), marks=pytest.mark.slow),
+    ],
+)
+def test_statements_that_contend_for_several_rows_could_deadlock(rows, expected):
+    insert = "insert into wallet {} on conflict do nothing"
+    ann = program("ann", runs, insert.format("values (3), (4)"))
+    bob = program("bob", runs, insert.format(rows))
+    assert searched(postgres_server("db", setup=WALLETS), ann, bob)[1] == expected
+
+
+@needs_postgres
+def test_the_connections_of_all_programs_count_towards_the_limit(monkeypatch):
+    def opens():
+        with psycopg.connect(URL), psycopg.connect(URL):
+            time.sleep(1)
+
+    monkeypatch.setattr(Postgres, "connection_limit", (3, postgres.CONNECTIONS))
+    server, ann = postgres_server("db", setup=WALLETS), program("ann", opens)
+    assert searched(server, ann)[1] == set()
+    assert searched(server, ann, program("bob", opens))[1] == {"no connection limit"}
+
+
+# -- sockets and files ---------------------------------------------------------------------------
+
+
+async def echoes():
+    async def serve(reader, writer):
+        writer.write(await reader.readline())
+        writer.close()
+
+    for _ in "ab":
+        async with await asyncio.start_server(serve, "localhost", 80):
+            reader, writer = await asyncio.open_connection("localhost", 80)
+            writer.write(b"hi\n")
+            await reader.read()
+            writer.close()
+
+
+def binds_again(first, second):
+    for reuses in first, second:
+        with socket.socket() as sock:
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, reuses)
+            sock.bind((HERE, 80))
+            sock.listen()
+
+
+def connects(count, backlog=0, host=HERE, data=b""):
+    with ExitStack() as stack:
+        stack.enter_context(socket.create_server((HERE, 80), backlog=backlog))
+        for _ in range(count):
+            stack.enter_context(socket.create_connection((host, 80))).send(data)
+
+
+def sends_datagrams(count):
+    with socket.socket(type=socket.SOCK_DGRAM) as sock:
+        sock.bind((HERE, 80))
+        for _ in range(count):
+            sock.sendto(bytes(60_000), (HERE, 80))
+
+
+def wakes(count, reads):
+    one, other = socket.socketpair()
+    with one, other:
+        for _ in range(count):
+            one.send(bytes(60_000))
+            other.recv(60_000 * reads)
+
+
+def sets(name, kind=socket.SOCK_STREAM):
+    with socket.socket(type=kind) as sock:
+        sock.setsockopt(socket.SOL_SOCKET, getattr(socket, name), 1)
+
+
+def writes(names, looks=None):
+    Path("folder").mkdir()
+    for each in names:
+        Path("folder", each).write_text("x")
+    return looks and looks("folder") and None
+
+
+@pytest.mark.parametrize(
+    ("call", "expected"),
+    [
+        ((echoes,), None),
+        ((binds_again, True, True), None),
+        ((binds_again, True, False), "no TIME_WAIT"),
+        ((binds_again, False, True), "no TIME_WAIT"),
+        ((connects, 1), None),
+        ((connects, 2), "no limit on the backlog"),
+        ((connects, 1, 0, "::1"), "one address per program"),
+        ((connects, 1, 0, HERE, bytes(300_000)), "one size of socket buffers"),
+        ((sends_datagrams, 1), None),
+        ((sends_datagrams, 4), "no overflow of datagram buffers"),
+        ((wakes, 4, True), None),
+        ((wakes, 4, False), "larger Unix socket buffers"),
+        ((sets, "SO_KEEPALIVE"), None),
+        ((sets, "SO_RCVBUF"), "SO_RCVBUF ignored"),
+        ((sets, "SO_REUSEADDR", socket.SOCK_DGRAM), "SO_REUSEADDR ignored"),
+        ((writes, "ab", lambda path: os.listdir(path)), None),  # noqa: PLW0108, PTH208
+        ((writes, "abc", lambda path: [*Path(path).iterdir()]), "two orders of folder listings"),
+        ((writes, "a", lambda path: Path(path).stat().st_mtime), "exact file times"),
+        ((writes, "a", lambda path: Path(path).stat().st_ino), "made-up inode numbers"),
+        ((writes, "a", lambda path: Path(path, "a").stat().st_nlink), None),
+        ((writes, "a", lambda path: Path(path).stat().st_nlink), "made-up st_nlink"),
+        ((writes, "a", lambda path: Path(path, "a").stat().st_blocks), "made-up st_blocks"),
+        ((writes, "a", lambda path: os.statvfs(path)), "os.statvfs()"),  # noqa: PLW0108
+    ],
+    ids=lambda each: each[0].__name__ if type(each) is tuple else each,
+)
+def test_sockets_and_files_name_what_they_approximate(monkeypatch, tmp_path, call, expected):
+    monkeypatch.chdir(tmp_path)
+    assert noted(*call, latency=0) == {expected} - {None}
+
+
+def test_a_window_that_the_user_has_chosen_is_not_an_approximation():
+    assert noted(connects, 1, 0, HERE, bytes(300), window=100) == set()
+
+
+def test_keepalive_would_notice_a_partition():
+    programs = program("ann", sets, "SO_KEEPALIVE"), program("bob", sets, "SO_KEEPALIVE")
+    assert searched(*programs, faults=Faults(partitions=1))[1] == {"no TCP keepalive"}
+
+
+def test_many_descriptors_could_reach_the_limit(monkeypatch):
+    def opens():
+        with Path(__file__).open(), Path(__file__).open():
+            pass
+
+    for module in limits, files:
+        monkeypatch.setattr(module, "DESCRIPTORS_MAX", 1)
+    assert noted(opens) == noted(wakes, 0, False) == {"no limit on descriptors"}
+    assert noted(binds_again, True, True) == set()
+
+
+@pytest.mark.parametrize(("other", "expected"), [("a", {"no shared files"}), ("b", set())])
+def test_programs_that_use_one_path_would_share_it(tmp_path, other, expected):
+    ann = program("ann", lambda: (tmp_path / "a").write_text("x"))
+    bob = program("bob", lambda: Path(tmp_path, other).is_file() or None)
+    assert searched(ann, bob)[1] == expected
+
+
+@pytest.mark.filterwarnings("ignore::ResourceWarning")
+def test_tls_between_programs_checks_no_certificate():
+    async def serves():
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        server = await asyncio.start_server(lambda *ends: None, port=443, ssl=context)
+        await server.serve_forever()
+
+    async def asks():
+        await asyncio.open_connection("bob", 443, ssl=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
+
+    assert searched(program("bob", serves), program("ann", asks))[1] == {"no certificate checks"}
+
+
+def test_the_verdict_has_the_approximation_in_its_text():
+    verdict = check(no_deadlock(lambda: World.of(program("ann", binds_again, False, False))))
+    assert approximations_in(verdict) == {"no TIME_WAIT"}
+    assert "TIME_WAIT" in str(verdict)
+
+
+if __name__ == "__main__":
+    PAGE.write_text(page())
