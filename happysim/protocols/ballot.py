@@ -1,10 +1,10 @@
-"""Ballots: the numbers of attempts to choose, in the protocols of the Paxos family.
+"""Ballot numbers for the protocols of the Paxos family.
 
-**Source**: Lamport, *Paxos made simple*, 2001, section 2.5: no two proposals have one number.
+**Source**: Lamport, *Paxos made simple*, 2001, section 2.5: proposal numbers are unique.
 
-**Assumes**: no two nodes have one name, and a node keeps on disk which rounds it has used.
+**Assumes**: node names are unique, and a node records on disk which rounds it has used.
 
-**Deviates**: not at all. The ballots with a node's name are its own set of numbers.
+**Deviates**: not at all. Each node's disjoint set of numbers is the ballots with its name.
 """
 
 from __future__ import annotations
@@ -13,14 +13,14 @@ from typing import NamedTuple
 
 
 class Ballot(NamedTuple):
-    """Ordered by round, then by name. Only the node of that name uses it, and each round once.
+    """A ballot, ordered by round and then by name. Only the named node uses it, and only once.
 
-    So no two nodes share a ballot, and there is one above any that a node has heard of.
+    So no two nodes share a ballot, and a node can always pick one above any that it has seen.
     """
 
     round: int
     name: str
 
 
-# Below every ballot in use, whose rounds count from 1.
+# Lower than every real ballot, because rounds count from 1.
 NO_BALLOT = Ballot(0, "")

@@ -23,7 +23,7 @@ from happysim.model.node import Node, durable, on, optional
 from happysim.model.script import TimedOut, call, sleep
 from happysim.protocols.requests import Answered, ClientRequest, OldSerial, Refusal
 
-# For so many attempts a server, a client goes where it is sent.
+# A client follows redirects for this many attempts per server.
 _TRUSTING_ROUNDS = 3
 # How often a client that has never been answered doubles its timeout.
 _DOUBLINGS_MAX = 4
@@ -56,7 +56,7 @@ class ClusterClient:
         self.timeout, self.pause = timeout, pause
         self.leader = self.servers[0]
         self.serial = 0
-        self._in_vain = 0  # attempts at the present command
+        self._in_vain = 0  # failed attempts for the current command
         self._doublings_left = _DOUBLINGS_MAX
 
     def ask(self, command: Any) -> Generator[Any, Any, Any]:
@@ -135,10 +135,10 @@ class ClientNode(Node):
     answer_seconds: float | None = 0.5
     pause_seconds: float = 0.05
 
-    commands: list[Any] = durable(default=[])  # not answered yet; the first is asked for
-    serial: int = durable(default=1)  # of the first, or of the next
-    leader: str = ""  # whom to ask
-    asked_in_vain: int | None = optional()  # for the first; not counted without `answer_seconds`
+    commands: list[Any] = durable(default=[])  # unanswered; the first is in flight
+    serial: int = durable(default=1)  # of the first command, or of the next one
+    leader: str = ""  # the server to contact
+    asked_in_vain: int | None = optional()  # failed attempts; None without `answer_seconds`
 
     def __post_init__(self) -> None:
         self.servers = names_of(self.name, self.servers)
@@ -147,7 +147,7 @@ class ClientNode(Node):
             self.asked_in_vain = 0
 
     def on_start(self, host: Host) -> None:
-        """Go on with what was asked before a crash."""
+        """Resubmit the command that was pending before a crash."""
         self.ask_first(host)
 
     def ask(self, host: Host, command: Any) -> None:
@@ -165,7 +165,7 @@ class ClientNode(Node):
 
     @on.timer("ask again")
     def ask_first(self, host: Host) -> None:
-        """Ask for the first command, under its number."""
+        """Send the first queued command with its serial."""
         if self.commands:
             host.send(self.leader, ClientRequest(self.commands[0], self.serial))
             if self.answer_seconds is not None:
@@ -173,13 +173,13 @@ class ClientNode(Node):
 
     @on.timer("no answer")
     def ask_next(self, host: Host) -> None:
-        """The server that was asked may be down, or cut off."""
+        """Try another server, because the last one may be down or partitioned."""
         self._turn_elsewhere(None)
         self.ask_first(host)
 
     @on(Answered)
     def take_answer(self, host: Host, server: str, answer: Answered) -> None:
-        """A result, or a reason to ask again. A late one is about a command that is done."""
+        """Handle a result or a refusal. Late responses to completed commands are ignored."""
         if answer.serial != self.serial or not self.commands:
             return
         host.cancel_timer("no answer")
@@ -187,7 +187,7 @@ class ClientNode(Node):
             self.take_refusal(host, answer.result)
             return
         host.cancel_timer("ask again")
-        # What is asked for meanwhile comes behind this one, which is still the first.
+        # Pop afterwards, so that commands which `take_result` submits queue behind this one.
         self.take_result(host, self.commands[0], answer.result)
         self.commands.pop(0)
         if self.asked_in_vain:
@@ -197,10 +197,10 @@ class ClientNode(Node):
         self.ask_first(host)
 
     def take_refusal(self, host: Host, refusal: Refusal) -> None:
-        """After a pause ask whom it names, or the next server."""
+        """Retry after a pause, at the server that `refusal` names or else the next one."""
         self._turn_elsewhere(refusal)
         if isinstance(refusal, OldSerial):
-            # The disk here has lost numbers that were used: this command was not done yet.
+            # The disk has lost serials that were used, and this command has not been applied.
             self.serial = refusal.last + 1
             host.sync()
         host.set_timer("ask again", self.pause_seconds)

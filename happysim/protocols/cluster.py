@@ -17,7 +17,7 @@ _Server = TypeVar("_Server", bound=Node)
 _K = TypeVar("_K")
 _V = TypeVar("_V")
 
-# The fewest servers of which a majority outlives a crash.
+# The smallest cluster that tolerates a crash.
 _CLUSTER_MIN = 3
 
 
@@ -70,9 +70,11 @@ def warn_of_two_clusters(node: Any, peers: Iterable[Node]) -> None:
 
 
 def _like_several_clusters(names: list[str]) -> str:
-    """Who looks so, if any: a1 to a3 and b1 to b3; or twice an odd number, not of one series.
+    """Describe `names` for a warning if they look like several clusters, or else return "".
 
-    Few mean a cluster of six or ten: it outlives no more crashes than one of five or nine.
+    They do if they form several series (a1 to a3 and b1 to b3), or if their count is twice an odd
+    number and they are not one series. Clusters of six or ten are rare, because they tolerate no
+    more crashes than those of five or nine.
     """
     series: dict[str, list[str]] = {}
     for name in names:
@@ -81,7 +83,7 @@ def _like_several_clusters(names: list[str]) -> str:
     if len(groups) > 1:
         return " and ".join(map(str, groups))
     half, rest = divmod(len(names), 2)
-    # In node-a, node-b, ... each last letter is as far from the first as its name is.
+    # In node-a, node-b, ... the last letter advances by one with each name.
     is_lettered = len({(name[:-1], ord(name[-1]) - at) for at, name in enumerate(names)}) == 1
     is_one_series = is_lettered or any(len(group) > half for group in groups)
     if rest or half < _CLUSTER_MIN or half % 2 == 0 or is_one_series:

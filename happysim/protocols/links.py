@@ -1,15 +1,16 @@
-"""Servers that cannot reach each other, where whoever names the servers reaches both.
+"""Detection of partial partitions: two servers reach their master, but not each other.
 
-A master that judges servers by its own pings misses a link that is cut between two of them, and all
-wait. So a server that gets no answer from one that it depends on says so, and one of the two is
-taken out. It stays out until the two have reached each other again: the master has them try.
+A master that relies on its own pings cannot see a cut link between two servers, so the system would
+block. A server therefore reports a peer that does not respond, and the master removes one of the
+two. It keeps asking them to test the link, and readmits the server once that succeeds.
 
 **Source**: Alfatafta et al., *Toward a generic fault tolerance technique for partial network
 partitioning*, OSDI 2020, which shows how common such cuts are.
 
-**Assumes**: a clock, to tell silence from a pause. A search has none: nobody loses patience in it.
+**Assumes**: a clock, to measure how long a peer is silent. A search has none, so it never reports a
+link.
 
-**Deviates**: messages are not routed around the cut, as that paper does.
+**Deviates**: that paper routes messages around the cut, and this module does not.
 """
 
 from __future__ import annotations
@@ -18,33 +19,33 @@ from happysim.errors import NoClock
 from happysim.model.host import Host
 from happysim.model.message import message
 
-# How many times something is sent again before its sender complains.
+# The number of unanswered retransmissions after which a server reports the link.
 RESENDS = 4
 
 
 @message
 class Unreachable:
-    """To the master: the sender has sent `server` the same for a while, and gets no answer."""
+    """Tells the master that `server` has not responded to the sender's retransmissions."""
 
     server: str
 
 
 @message
 class TryLink:
-    """From the master: is `server` within reach again?"""
+    """The master's request to test whether `server` is reachable again."""
 
     server: str
 
 
 @message
 class Reached:
-    """To the master: `server` has answered the sender."""
+    """Tells the master that `server` has responded to the sender."""
 
     server: str
 
 
 def clock_of(host: Host) -> int | None:
-    """The node's clock; None in a search, which has none."""
+    """Return the node's clock reading, or None in a search, which has no clock."""
     try:
         return host.now
     except NoClock:
@@ -52,14 +53,14 @@ def clock_of(host: Host) -> int | None:
 
 
 def to_blame(apart: list[tuple[str, str]], sender: str, server: str) -> str:
-    """Which of the two to take out: the sender, where it does not reach another server either.
+    """Return the server to remove: `sender` if it also cannot reach another, or else `server`.
 
-    `apart` has who complained of whom.
+    `apart` has the (reporter, unreachable server) pairs so far.
     """
     others = [each for by, each in apart if by == sender and each != server]
     return sender if others else server
 
 
 def are_apart(apart: list[tuple[str, str]], one: str, other: str) -> bool:
-    """Whether one of the two has complained of the other."""
+    """Return whether `one` or `other` has reported the other as unreachable."""
     return (one, other) in apart or (other, one) in apart

@@ -1,4 +1,4 @@
-"""What the servers of Raft and of Multi-Paxos have in common.
+"""Code shared by the Raft and Multi-Paxos servers.
 
 **Source**, **Assumes**, **Deviates**: see the `server.py` of each.
 """
@@ -12,7 +12,7 @@ from happysim.protocols.status import ServerStatus
 
 
 class LogServer(CallsTheRoll):
-    """For nodes with these fields. Each declares them itself, in the order of its arguments."""
+    """A mixin for nodes with these fields. Each declares them itself, to fix its argument order."""
 
     machine: Machine
     peers: tuple[str, ...] | None
@@ -27,5 +27,5 @@ class LogServer(CallsTheRoll):
         check_timeouts(self.name, self.heartbeat_seconds, self.election_seconds, "election_seconds")
 
     def status(self) -> ServerStatus:
-        """Who leads, and who is alive, as far as this server knows."""
+        """Return the leader and the live servers, as far as this server knows."""
         return ServerStatus(self.leader, self.found_alive())

@@ -147,7 +147,7 @@ class Journal:
         return None
 
 
-# -- machines that answer late, and in which time passes ------------------------------------------
+# -- state machines with deferred responses and time ----------------------------------------------
 
 Answers: TypeAlias = tuple[tuple[Operation, Any], ...]
 

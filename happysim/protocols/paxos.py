@@ -43,7 +43,7 @@ from happysim.protocols.cluster import (
 from happysim.protocols.requests import operation_of_script
 from happysim.protocols.roll_call import CallsTheRoll, RollCall, check_roll_call
 
-# After so many attempts the pause before the next one does not grow any more.
+# The backoff stops growing after this many attempts.
 _DOUBLINGS_MAX = 6
 
 # -- clients -------------------------------------------------------------------------------------
@@ -146,14 +146,15 @@ class PaxosNode(Node, CallsTheRoll):
     catch_up_seconds: float | None = 1.0
     network: InitVar[Network | None] = None
 
-    # Acceptor: what it must remember (sections 2.2 and 2.5).
+    # Acceptor: its stable storage (sections 2.2 and 2.5).
     promised: Ballot = durable(default=NO_BALLOT)
     accepted: Proposal | None = durable(default=None)
 
     # Learner: the value that was chosen, once this node knows it.
     chosen: Any = durable(default=None)
 
-    # Proposer: its attempt, if any. `value` is None in phase 1; `best` is what promises reported.
+    # Proposer: the current attempt. `value` is None in phase 1. `best` is the highest proposal that
+    # the promises have reported.
     ballot: Ballot = NO_BALLOT
     promised_by: set[str] = set()
     best: Proposal | None = None
@@ -172,40 +173,40 @@ class PaxosNode(Node, CallsTheRoll):
             network.join(self)
 
     def others(self, host: Host) -> tuple[str, ...]:
-        """The rest of the nodes."""
+        """Return the names of the other nodes."""
         return host.peers if self.peers is None else self.peers
 
     def on_the_roll(self, host: Host) -> Iterable[str]:
-        """The rest of the cluster."""
+        """Return the names of the peers to ping."""
         return self.others(host)
 
     def happysim_check_together(self, peers: Sequence[Node]) -> None:
-        """Two clusters have to say so."""
+        """Warn if the implicit cluster looks like several."""
         warn_of_two_clusters(self, peers)
 
     def happysim_too_slow(self, peers: tuple[str, ...], round_trip: Callable[[str], float]) -> str:
-        """Where a majority answers after the longest pause, each attempt is given up before."""
+        """Return a message if no majority can respond within the longest backoff, or else ""."""
         needed = nearest_quorum(self.name, peers if self.peers is None else self.peers, round_trip)
         longest = self.retry_seconds[1] * 2**_DOUBLINGS_MAX
         return no_answer_in(self.name, "retry_seconds", longest, needed)
 
     def is_quorum(self, host: Host, acceptors: Collection[str]) -> bool:
-        """Section 2.2: any two majorities have an acceptor in common."""
+        """Return whether `acceptors` are a majority (section 2.2)."""
         return 2 * len(acceptors) > len(self.others(host)) + 1
 
     def persist(self, host: Host) -> None:
-        """Section 2.5: an acceptor records its response on disk before it sends it."""
+        """Sync, because an acceptor must record a response before sending it (section 2.5)."""
         host.sync()
 
     def send(self, host: Host, to: str, sent: Any) -> None:
-        """Send to another node."""
+        """Sync, and then send the message `sent` to the node `to`."""
         self.persist(host)
         host.send(to, sent)
 
     # -- clients -------------------------------------------------------------------------------
 
     def on_start(self, host: Host) -> None:
-        """A node that knows no decision goes on, or goes and asks. So it does after a crash."""
+        """Start or restart. An undecided node resumes proposing and asking for the decision."""
         self.call_roll(host)
         if self.chosen is not None:
             return
@@ -218,7 +219,7 @@ class PaxosNode(Node, CallsTheRoll):
 
     @on(Propose)
     def take_proposal(self, host: Host, client: str, request: Propose) -> None:
-        """A client is answered when this node learns the decision, whoever brought it about."""
+        """Propose a client's value, and respond once this node learns any decision."""
         operation = operation_of_script(host, client, request)
         if request.value is None:
             raise ProtocolError(f"{client} proposed None, which means no value; propose another")
@@ -234,30 +235,30 @@ class PaxosNode(Node, CallsTheRoll):
 
     @on.timer("retry")
     def prepare(self, host: Host) -> None:
-        """Phase 1a: choose a new ballot, and ask the acceptors for it, this node first."""
+        """Phase 1a: start a new ballot, promise it, and send `Prepare` to the others."""
         self.ballot = self.next_ballot()
         self.promised = self.ballot
         self.promised_by, self.best, self.value, self.accepted_by = set(), None, None, set()
         self.set_retry_timer(host)
-        # This acceptor's own word counts too, and so has to be on disk.
+        # This node's own promise counts towards the quorum, so it must be on disk.
         self.persist(host)
         for peer in self.others(host):
             self.send(host, peer, Prepare(self.ballot))
         self.take_promise(host, self.name, Promise(self.ballot, self.accepted))
 
     def next_ballot(self) -> Ballot:
-        """Section 2.5: above all used before, which `promised` has on disk; and above the rest."""
+        """Return a ballot above all seen. `promised` is durable, so none is reused (2.5)."""
         return Ballot(max(self.promised.round, self.round_seen) + 1, self.name)
 
     def set_retry_timer(self, host: Host) -> None:
-        """Section 2.4: two proposers must not overtake each other for ever."""
+        """Set the retry timer, with randomized backoff against duelling proposers (2.4)."""
         shortest, longest = self.retry_seconds
         attempts = min(self.promised.round - 1, _DOUBLINGS_MAX)
         host.set_timer("retry", (shortest, longest * 2**attempts))
 
     @on(Prepare)
     def promise(self, host: Host, sender: str, request: Prepare) -> None:
-        """Phase 1b: promise to accept nothing lower, and report the highest accepted so far."""
+        """Phase 1b: promise to accept no lower ballot, and report the accepted proposal."""
         if self.tells_decision(host, sender):
             return
         if request.ballot < self.promised:
@@ -268,7 +269,7 @@ class PaxosNode(Node, CallsTheRoll):
 
     @on(Promise)
     def take_promise(self, host: Host, sender: str, promise: Promise) -> None:
-        """Phase 2a begins once a quorum has promised. What comes later changes nothing."""
+        """Count `promise`, and start phase 2 once there is a quorum. Ignore later ones."""
         if promise.ballot != self.ballot or self.value is not None:
             return
         self.promised_by.add(sender)
@@ -278,13 +279,13 @@ class PaxosNode(Node, CallsTheRoll):
             self.propose(host, self.proposal if self.best is None else self.best.value)
 
     def higher(self, best: Proposal | None, other: Proposal) -> Proposal | None:
-        """The proposal of the higher ballot."""
+        """Return whichever of `best` and `other` has the higher ballot."""
         return other if best is None or other.ballot > best.ballot else best
 
     # -- phase 2 (section 2.2) -----------------------------------------------------------------
 
     def propose(self, host: Host, value: Any) -> None:
-        """Phase 2a: ask to accept the value reported for the highest ballot, or a value at will."""
+        """Phase 2a: send `Accept` for `value`, the highest reported value or else its own."""
         self.value = value
         proposal = Proposal(self.ballot, value)
         accepts = self.promised == self.ballot
@@ -298,7 +299,7 @@ class PaxosNode(Node, CallsTheRoll):
 
     @on(Accept)
     def accept(self, host: Host, sender: str, request: Accept) -> None:
-        """Phase 2b: accept, unless a higher ballot was promised."""
+        """Phase 2b: accept `request`, unless a higher ballot was promised."""
         if self.tells_decision(host, sender):
             return
         proposal = request.proposal
@@ -310,12 +311,12 @@ class PaxosNode(Node, CallsTheRoll):
             self.send(host, sender, Rejected(self.promised))
 
     def may_accept(self, ballot: Ballot) -> bool:
-        """P1a: unless this acceptor has responded to a Prepare of a higher ballot."""
+        """Return whether no ballot higher than `ballot` has been promised (P1a)."""
         return ballot >= self.promised
 
     @on(Accepted)
     def take_accepted(self, host: Host, sender: str, accepted: Accepted) -> None:
-        """A value is chosen when a quorum has accepted it under one ballot (section 2.3)."""
+        """Count an acceptance, and decide once a quorum has accepted this ballot (2.3)."""
         if accepted.ballot != self.ballot:
             return
         self.accepted_by.add(sender)
@@ -324,9 +325,9 @@ class PaxosNode(Node, CallsTheRoll):
 
     @on(Rejected)
     def note_round(self, host: Host, sender: str, rejected: Rejected) -> None:
-        """Section 2.5: the next attempt, when the timer fires, is above what others promised.
+        """Record the round of `rejected`, so that the next attempt exceeds it (section 2.5).
 
-        The present one is not given up: a quorum may do without the sender.
+        The current attempt continues, because it may reach a quorum without `sender`.
         """
         if self.ballot != NO_BALLOT:
             self.round_seen = max(self.round_seen, rejected.ballot.round)
@@ -334,18 +335,18 @@ class PaxosNode(Node, CallsTheRoll):
     # -- learning (section 2.3) ----------------------------------------------------------------
 
     def decide(self, host: Host, value: Any) -> None:
-        """This node's ballot has chosen a value: tell everyone."""
+        """Learn `value`, which this node's ballot has chosen, and announce it."""
         self.learn(host, value)
         for peer in self.others(host):
             self.send(host, peer, Decided(value))
 
     @on(Decided)
     def take_decision(self, host: Host, sender: str, decided: Decided) -> None:
-        """Another node knows that this value is chosen."""
+        """Learn the decision from another node."""
         self.learn(host, decided.value)
 
     def learn(self, host: Host, value: Any) -> None:
-        """Keep the decision, end any attempt, and answer every client that waits for it."""
+        """Store the decision `value`, end any attempt, and respond to the waiting clients."""
         if self.chosen is not None:
             return
         self.chosen = value
@@ -357,25 +358,25 @@ class PaxosNode(Node, CallsTheRoll):
         self.answer(host)
 
     def answer(self, host: Host) -> None:
-        """Tell the clients that wait what was chosen, their own value or another."""
+        """Send the decision to the waiting clients, whichever value they proposed."""
         for operation in self.waiting:
             host.respond(self.chosen, to=operation)
         self.waiting = []
 
     @on.timer("catch up")
     def ask(self, host: Host) -> None:
-        """A node that was away, or whose decision got lost, asks for it."""
+        """Ask the others for the decision, in case this node has missed it."""
         for peer in self.others(host):
             self.send(host, peer, Ask())
         host.set_timer("catch up", self.catch_up_seconds or 0)
 
     @on(Ask)
     def answer_ask(self, host: Host, sender: str, question: Ask) -> None:
-        """Only a node that knows a decision has something to say."""
+        """Send `sender` the decision, if this node knows it."""
         self.tells_decision(host, sender)
 
     def tells_decision(self, host: Host, to: str) -> bool:
-        """Tell the decision, where this node knows it, instead of what was asked for."""
+        """Send the decision to the node `to` if it is known, and return whether it is."""
         if self.chosen is not None:
             self.send(host, to, Decided(self.chosen))
         return self.chosen is not None

@@ -79,7 +79,7 @@ class PhiAccrualDetector:
     def _check(
         self, name: str, value: Time, wanted: str, fits: Callable[[Time], bool] = lambda value: True
     ) -> None:
-        # Not a number is not below anything, and an int beyond all floats counts as infinite.
+        # NaN fails every comparison, and an int too large for a float counts as infinite.
         is_finite = isinstance(value, Real) and abs(value) <= sys.float_info.max
         if not is_finite or not fits(value):
             raise ProtocolError(
@@ -102,7 +102,7 @@ class PhiAccrualDetector:
             self.last_heard = timestamp
 
     def _interval_until(self, timestamp: Time) -> Time:
-        """The time since the last heartbeat, as it counts for the estimate."""
+        """Return the time since the last heartbeat, capped if it ends a suspicion."""
         assert self.last_heard is not None
         interval = timestamp - self.last_heard
         if self.is_available(timestamp):
@@ -134,14 +134,14 @@ class PhiAccrualDetector:
 
 def mean_and_deviation(intervals: Sequence[Time]) -> tuple[float, float]:
     """Return the mean and standard deviation of `intervals`, independently of their order."""
-    # Summed anew each time, without rounding: a running sum of floats would drift.
+    # Recompute exact sums each time, because a running sum of floats would drift.
     mean = math.fsum(intervals) / len(intervals)
     variance = math.fsum((each - mean) ** 2 for each in intervals) / len(intervals)
     return mean, math.sqrt(variance)
 
 
-# From here on the tail of the normal distribution comes from its expansion; erfc, which ends in 0
-# near 38, is still exact here.
+# Beyond this many deviations, the normal tail comes from its asymptotic expansion. erfc is still
+# accurate here, and underflows to 0 near 38.
 _FAR_OUT = 26.0
 
 

@@ -160,7 +160,7 @@ def answer(host: Host, result: Any, operation: Operation) -> None:
         host.respond(result, to=operation)
 
 
-# -- patient servers: they keep what they cannot serve, until they have applied it -----------------
+# -- patient servers, which hold requests until they have applied them -----------------------------
 
 
 def keep(kept: list[Forwarded], asked: Forwarded, leader: str | None) -> None:

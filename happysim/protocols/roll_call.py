@@ -39,8 +39,8 @@ class RollCall:
 
     seconds: float = 0.25
     rounds: int = 4
-    number: int = 0  # of the round under way
-    answered: tuple[tuple[str, int], ...] = ()  # who is alive, and the last round that it answered
+    number: int = 0  # of the current round
+    answered: tuple[tuple[str, int], ...] = ()  # (live peer, last round that it answered)
 
     def __post_init__(self) -> None:
         if not all(

@@ -1,14 +1,13 @@
-"""Rounds: time passes for a replicated service by way of its log, at the same place for all.
+"""Rounds: time advances for a replicated service at the same log position on every server.
 
-**Source**: Ongaro, *Consensus: bridging theory and practice*, 2014, section 6.3: servers agree by
-way of the log on the leader's time, by which sessions expire.
+**Source**: Ongaro, *Consensus: bridging theory and practice*, 2014, section 6.3: servers agree on
+the leader's time through the log, and expire sessions by it.
 
-**Assumes**: nothing of how far the servers' clocks agree. A round lasts as long as the clock of the
-leader says.
+**Assumes**: nothing about clock synchronization. The leader's clock measures each round.
 
-**Deviates**: the log has the ends of rounds, and no time of day. The leader lets a round go by, and
-then proposes what its end means. A new leader begins one anew, also where another was in the middle
-of one.
+**Deviates**: the log records the ends of rounds instead of timestamps. After each round the leader
+proposes the machine's command for ending it. A new leader starts a full round, even if its
+predecessor was in the middle of one.
 """
 
 from __future__ import annotations
@@ -21,12 +20,12 @@ from happysim.protocols.machine import Machine, is_service
 
 
 def begin(host: Host, machine: Machine) -> None:
-    """A round goes by from here on, where the machine has rounds."""
+    """Start a round, if `machine` has rounds."""
     if is_service(machine):
         host.set_timer("round", seconds=machine.round_seconds)
 
 
 def command_at_end(machine: Machine, state: Any, proposed: Iterable[Any]) -> Any:
-    """What the end of a round means; None for nothing, or where it is `proposed` already."""
+    """Return the command that ends a round, or None if there is none or it is in `proposed`."""
     command = machine.round_over(state) if is_service(machine) else None
     return None if command in proposed else command

@@ -1,12 +1,12 @@
-"""The last command of each client, for servers that answer one when others have it, too.
+"""Client sessions for primary-backup and chain replication, which apply before they respond.
 
 **Source**: Ongaro, *Consensus: bridging theory and practice*, 2014, section 6.3 (numbered commands,
 applied once).
 
-**Assumes**: a client has one command open at a time, and numbers all of its commands or none.
+**Assumes**: a client has one outstanding command at a time, and numbers all its commands or none.
 
-**Deviates**: where a client numbers none, the number of its call will do, and is where the answer
-goes. It then cannot repeat a command.
+**Deviates**: if a client does not number its commands, the number of its call serves as the serial
+and as the address of the response. Such a client cannot retry a command.
 """
 
 from __future__ import annotations
@@ -28,16 +28,16 @@ from happysim.protocols.requests import (
 
 @dataclass(frozen=True)
 class NumberedOperation(Operation):
-    """A call of a client script that numbers its commands: `serial` is the number of this one."""
+    """A call of a client script that numbers its commands, with the command's `serial`."""
 
     serial: int
 
 
 @dataclass(frozen=True)
 class Session:
-    """A client's last command: which of the client's, its place in the order, and its result.
+    """A client's last command: its serial (`operation`), its log position (`number`) and result.
 
-    The result is the client's to know once the command is on enough servers.
+    The result may be sent to the client only once enough servers have the command.
     """
 
     operation: int
@@ -47,13 +47,13 @@ class Session:
 
 @dataclass(frozen=True)
 class NumberedSession(Session):
-    """That of a client that numbers its commands: `asked` is how it asked last, and awaits it."""
+    """The session of a client that numbers its commands. `asked` is its latest attempt."""
 
     asked: Operation
 
 
 def numbered_operation(host: Host, client: str, request: ClientRequest) -> Operation:
-    """The operation that a request is. Raises `ProtocolError` for one that awaits no answer."""
+    """Return the operation of `request`, or raise `ProtocolError` if it expects no response."""
     operation = operation_of(host, client, request)
     if operation is None:
         raise ProtocolError(
@@ -66,30 +66,30 @@ def numbered_operation(host: Host, client: str, request: ClientRequest) -> Opera
 
 
 def serial_of(operation: Operation) -> int:
-    """Which of its client's commands an operation is: a repetition is the same one."""
+    """Return the serial of the command of `operation`, which is the same for a retry."""
     return operation.serial if isinstance(operation, NumberedOperation) else operation.number
 
 
 def session_of(operation: Operation, number: int, result: Any) -> Session:
-    """The session of a client after that operation."""
+    """Return the session after `operation`, which had the log position `number` and `result`."""
     if type(operation) is Operation:
         return Session(operation.number, number, result)
     return NumberedSession(serial_of(operation), number, result, operation)
 
 
 def asked_again(session: Session, operation: Operation) -> Session:
-    """The session of a client that has asked for the same command once more."""
+    """Return `session` with the retry `operation` as the one to respond to."""
     return replace(session, asked=operation) if isinstance(session, NumberedSession) else session
 
 
 def refuse_old(host: Host, operation: Operation, last: int) -> None:
-    """A command from before the last one: a late copy, or of a node that has lost count."""
+    """Send `OldSerial` if the client is a node, which may have lost count. Otherwise do nothing."""
     if isinstance(operation, NodeOperation):
         answer(host, OldSerial(last), operation)
 
 
 def awaited_by(client: str, session: Session) -> Operation:
-    """The operation by which a client awaits the result."""
+    """Return the operation through which `client` waits for the result in `session`."""
     if isinstance(session, NumberedSession):
         return session.asked
     return Operation(client, session.operation)

@@ -1,18 +1,17 @@
-"""The master of a chain: it takes failed servers out, and appends those that come back.
+"""The master of a chain, which removes failed servers and appends recovered ones.
 
 **Source**: van Renesse and Schneider, OSDI 2004, sections 3 and 3.2.
 
-**Assumes**, **Deviates**: see `server.py`. How a failure is found is not the paper's matter:
-anyone may say `Failed(server)`, and vouches for it. With `check_seconds` the master finds out by
-itself: who has answered none of several pings for a whole round is taken out.
+**Assumes**, **Deviates**: see `server.py`. The paper leaves failure detection open. Here any node
+may send `Failed(server)`, and the master trusts it. With `check_seconds` the master also detects
+failures itself: it removes a server that answers no ping for a whole round.
 
-It may be up all the same. So with each answer a server gets a lease, which ends before the master
-can have taken it out, and without one it answers no query (Gray and Cheriton, *Leases*, SOSP 1989).
-The lease counts from when the server answered, by its own clock. It is safe where no clock runs
-faster than another by a tenth, or is set back.
+A removed server may still be up. So the master grants a lease for each ping response, which expires
+before the server can be removed, and a server without a lease answers no queries (Gray and
+Cheriton, *Leases*, SOSP 1989). The lease starts when the server responded, by the server's clock.
+This is safe if clock rates differ by at most 10% and no clock goes back.
 
-In a search, which has no clock, there are neither leases nor several pings: there the servers have
-to be fail-stop.
+A search has no clock, and therefore no leases or repeated pings. It needs fail-stop servers.
 """
 
 from __future__ import annotations
@@ -38,7 +37,7 @@ from happysim.protocols.cluster import no_answer_in
 from happysim.protocols.links import Reached, TryLink, Unreachable, are_apart, clock_of, to_blame
 from happysim.protocols.status import ServerStatus, TellsStatus
 
-# In a round, and the part of a round that a lease lasts.
+# The number of pings per round, and the length of a lease as a fraction of a round.
 PINGS = 4
 LEASE = 0.8
 
@@ -66,9 +65,9 @@ class ChainMaster(Node, TellsStatus):
     check_seconds: float | None = None
 
     chain: Chain = durable(default=None)  # type: ignore[assignment]  # the newest
-    heard: set[str] = set()  # who has answered in this round
-    apart: list[tuple[str, str]] = []  # who has complained of whom, and not reached it since
-    refused: set[str] = set()  # who gets no lease any more, and is taken out when it has none
+    heard: set[str] = set()  # the servers that have responded in this round
+    apart: list[tuple[str, str]] = []  # unresolved (reporter, unreachable server) pairs
+    refused: set[str] = set()  # denied new leases, and removed once the last one expires
 
     def __post_init__(self) -> None:
         if not isinstance(self.servers, tuple):
@@ -79,22 +78,22 @@ class ChainMaster(Node, TellsStatus):
         self.chain = self.chain or first
 
     def on_start(self, host: Host) -> None:
-        """Nobody is suspected before a ping has gone unanswered."""
+        """Start the failure detector. No server is suspected until it has missed a ping."""
         self.heard = set(self.chain.servers)
         if self.check_seconds is not None:
-            # At once: who never had a lease does not know that it needs one.
+            # Start immediately, because a server only learns from a ping that it needs a lease.
             host.set_timer("check", seconds=0.0)
 
     @on.timer("ping")
     def ping(self, host: Host) -> None:
-        """One lost message, or two, are no reason to take anyone out."""
+        """Ping all servers, several times per round so that a lost message removes none."""
         assert self.check_seconds is not None
         host.broadcast(Ping(), to=self.everyone())
         host.set_timer("ping", seconds=self.check_seconds / PINGS)
 
     @on(Alive)
     def grant(self, host: Host, server: str, answer: Alive) -> None:
-        """The server is not taken out for a round from now, and it answered before that."""
+        """Grant `server` a lease. It cannot be removed for a round after its `answer`."""
         if server not in self.refused and self.check_seconds is not None:
             self.heard.add(server)
             if server in self.chain.servers:
@@ -103,7 +102,7 @@ class ChainMaster(Node, TellsStatus):
 
     @on.timer("check")
     def check(self, host: Host) -> None:
-        """Act on the answers in the last round, and begin the next."""
+        """Remove or append servers according to this round's responses, and start the next."""
         failed = tuple(each for each in self.chain.servers if each not in self.heard)
         back = [each for each in self.everyone() if self.is_back(each)]
         self.heard = set()
@@ -121,29 +120,29 @@ class ChainMaster(Node, TellsStatus):
                 self.ping(host)
 
     def everyone(self) -> tuple[str, ...]:
-        """All servers that are, or may be, in the chain."""
+        """Return all servers that are in the chain or may join it."""
         return (*self.servers, *self.spares)
 
     def is_back(self, server: str) -> bool:
-        """Whether a server has been heard of that is not in the chain. One at a time joins."""
+        """Return whether `server` has recovered and can join now. Only one joins at a time."""
         is_out = server not in self.chain.servers
         is_heard = server in self.heard and not are_apart(self.apart, self.chain.tail, server)
         return is_out and is_heard and not self.chain.joining
 
     def tell(self, host: Host) -> None:
-        """Ping everyone, with the newest chain."""
+        """Broadcast the current chain, which also serves as a ping."""
         host.sync()
         host.broadcast(CurrentChain(self.chain), to=self.everyone())
 
     @on(Here)
     def hear(self, host: Host, server: str, answer: Here) -> None:
-        """The server is up, or was a while ago."""
+        """Record that `server` was recently up."""
         if server not in self.refused:
             self.heard.add(server)
 
     @on(Hello)
     def greet(self, host: Host, server: str, hello: Hello) -> None:
-        """Tell a server that has restarted what it may have missed."""
+        """Send the current chain to `server`, which has restarted."""
         if server not in self.refused:
             self.heard.add(server)
         host.reply(CurrentChain(self.chain, hello.life))
@@ -151,11 +150,11 @@ class ChainMaster(Node, TellsStatus):
             host.reply(Ping())
 
     def status(self) -> ServerStatus:
-        """Who takes updates, and who is in the chain."""
+        """Return the head and the servers of the chain."""
         return ServerStatus(self.chain.head, self.chain.servers)
 
     def happysim_too_slow(self, peers: tuple[str, ...], round_trip: Callable[[str], float]) -> str:
-        """A lease that is over when it comes serves nobody."""
+        """Return a message if leases would expire before they arrive, or else ""."""
         if self.check_seconds is None:
             return ""
         seconds = self.check_seconds * LEASE
@@ -165,7 +164,7 @@ class ChainMaster(Node, TellsStatus):
 
     @on(Unreachable)
     def hear_complaint(self, host: Host, sender: str, complaint: Unreachable) -> None:
-        """One of the two has to go, though both are up. It is refused a lease, and so taken out."""
+        """Handle a cut link: deny leases to one of its two ends, so that it gets removed."""
         server = complaint.server
         if self.chain.after(sender) == server and self.check_seconds is not None:
             self.refused.add(to_blame(self.apart, sender, server))
@@ -173,16 +172,16 @@ class ChainMaster(Node, TellsStatus):
 
     @on(Reached)
     def hear_of_link(self, host: Host, sender: str, news: Reached) -> None:
-        """The two can be neighbours again."""
+        """Record that a link has healed, so that its two ends can be neighbours again."""
         self.apart = [each for each in self.apart if each != (sender, news.server)]
 
     # -- the chain -------------------------------------------------------------------------------
 
     @on(Failed)
     def take_report(self, host: Host, sender: str, report: Failed) -> None:
-        """A server has stopped. It may come back, and join, without what it had.
+        """Remove a server that is reported as failed. It may rejoin later without its state.
 
-        Said again, it is news no more; but some server may not have heard of the chain without it.
+        A repeated report only rebroadcasts the chain, which some server may have missed.
         """
         self.heard.discard(report.server)
         if report.server in self.chain.servers:
@@ -190,9 +189,9 @@ class ChainMaster(Node, TellsStatus):
         self.tell(host)
 
     def take_out(self, host: Host, *failed: str) -> None:
-        """Section 3.2: the neighbours of a failed server become neighbours.
+        """Remove the `failed` servers, and link their neighbours (section 3.2).
 
-        The chain is kept where no server would be left that has all of the state.
+        The chain stays unchanged if no remaining server would have the full state.
         """
         left = tuple(each for each in self.chain.servers if each not in failed)
         if any(self.is_safe(each) for each in left):
@@ -200,17 +199,17 @@ class ChainMaster(Node, TellsStatus):
             self.chain = Chain(self.chain.epoch + 1, left, joining)
 
     def is_safe(self, server: str) -> bool:
-        """Whether a server of the chain is known to have all of the state."""
+        """Return whether `server`, a member of the chain, is known to have the full state."""
         return not self.chain.since(server)
 
     def append(self, host: Host, server: str) -> None:
-        """Section 3.2: a new server becomes the tail."""
+        """Append `server` as the new tail (section 3.2)."""
         epoch = self.chain.epoch + 1
         self.chain = Chain(epoch, (*self.chain.servers, server), ((server, epoch),))
 
     @on(Joined)
     def take_joined(self, host: Host, server: str, news: Joined) -> None:
-        """The state is on one server more. That is no new epoch: nobody's place changes."""
+        """Record that `server` has the full state. The order is unchanged, and so is the epoch."""
         if (server, news.since) in self.chain.joining:
             self.chain = Chain(self.chain.epoch, self.chain.servers)
             host.sync()

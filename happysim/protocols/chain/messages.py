@@ -1,4 +1,4 @@
-"""What clients, servers and the master of a chain tell each other. Numbers count from 1.
+"""The messages of chain replication. Sequence numbers count from 1.
 
 **Source**, **Assumes**, **Deviates**: see `server.py`.
 """

@@ -1,28 +1,28 @@
-"""A server of a chain: updates enter at the head, pass along, and are answered at the tail.
+"""A chain replication server: updates enter at the head, and the tail acknowledges them.
 
 **Source**: van Renesse and Schneider, *Chain replication for supporting high throughput and
 availability*, OSDI 2004; with `Reads.ANY`, Terrace and Freedman, *Object storage on CRAQ*, USENIX
-2009. Sections named below are of the first, unless said otherwise.
+2009. Section numbers refer to the first paper unless stated otherwise.
 
-**Assumes**: messages may be lost, delayed, reordered and copied. Servers crash, and restart with
-what they have synced to disk. Servers are fail-stop (section 2): one that the master has taken out
-of the chain answers no more queries, because it has stopped, or has heard of it, or its lease has
-ended (`master.py`). A live tail that was cut off from the master from the beginning, and so knows
-of no leases, answers from the past once it is taken out; updates stay safe even then, for its old
-predecessor is in a newer epoch. The master is one node with a disk (section 3: a Paxos group).
+**Assumes**: messages may be lost, delayed, reordered and duplicated. Servers crash, and restart
+with what they have synced. Servers are fail-stop (section 2): a removed server answers no more
+queries, because it has crashed, knows of its removal, or has an expired lease (`master.py`). A tail
+that has never reached the master does not know that it needs a lease, and serves stale reads after
+its removal. Updates are safe even then, because its old predecessor is in a newer epoch. The master
+is a single node with a disk (in section 3, a Paxos group).
 
 **Deviates**:
-- Links lose, reorder and copy. Numbers make up for that: a server takes updates in order of their
-  numbers, says how far it is, and is sent the rest again by a timer.
-- Every message along the chain carries its epoch, and one of another epoch is ignored.
-- A server that joins becomes the tail at once, and answers when it has got the state. In the paper
-  the old tail goes on until then (section 3.2).
-- Hist is not kept: a server keeps the state after its last update, the state after the last one
-  that the tail has, and the updates between, which are the paper's Sent.
-- A version (CRAQ) is the number of an update. What an object is, the machine says by `key`.
+- Links are unreliable, so updates are numbered. A server applies them in order and acknowledges its
+  progress, and its predecessor resends the rest on a timer.
+- Every message along the chain carries its epoch. Messages from other epochs are ignored.
+- A joining server becomes the tail immediately, and serves once it has the state. In the paper the
+  old tail serves until then (section 3.2).
+- Hist is not stored. A server keeps the state after its last update, the state after the last
+  update that the tail has, and the updates in between, which are the paper's Sent.
+- A CRAQ version is the number of an update. The state machine's `key` defines the objects.
 
-Update Propagation Invariant: what a server has is a prefix of what its predecessor has. So a server
-that fails takes nothing with it that was answered, and its neighbours can be joined.
+Update Propagation Invariant: a server's updates are a prefix of its predecessor's. So a failure
+loses no acknowledged update, and the failed server's neighbours can be linked.
 """
 
 from __future__ import annotations
@@ -85,7 +85,7 @@ class ChainServer(ChainState):
     """
 
     def on_start(self, host: Host) -> None:
-        """In a new chain the successor has nothing. After a restart, ask it and the master."""
+        """Start up. After a restart, ask for the current chain and the successor's progress."""
         self.life += 1
         host.sync()
         if self.life == 1:
@@ -96,11 +96,11 @@ class ChainServer(ChainState):
             self.link(host)
 
     def trusts_its_disk(self) -> bool:
-        """It may have been taken out of the chain while it was down, and others put in."""
+        """Return False, because the chain may have changed while this server was down."""
         return False
 
     def say_hello(self, host: Host) -> None:
-        """Ask for the newest chain."""
+        """Ask the master for the current chain, unless it is already known."""
         if not self.is_sure:
             host.send(self.master, Hello(self.life))
 
@@ -108,9 +108,9 @@ class ChainServer(ChainState):
 
     @on(Ping)
     def answer_ping(self, host: Host, master: str, ping: Ping) -> None:
-        """From the first one on, also after a restart, queries need a lease.
+        """Respond to the master's ping. From the first ping on, queries need a lease.
 
-        It counts from now, however long the answer is under way.
+        That requirement survives restarts. The lease starts now, however long the response takes.
         """
         if not self.has_leases:
             self.has_leases = True
@@ -119,17 +119,17 @@ class ChainServer(ChainState):
 
     @on(Lease)
     def take_lease(self, host: Host, master: str, lease: Lease) -> None:
-        """Go on with the queries that waited for it.
+        """Extend the lease, and resume the queries that were waiting for it.
 
-        One of a newer chain is no good here: this server may have been taken out and put back, and
-        lack what was answered between.
+        A lease for a newer chain is ignored, because this server may have been removed and added
+        again, and may lack the updates acknowledged in between.
         """
         if lease.epoch <= self.chain.epoch:
             self.lease_until = max(lease.until, self.lease_until or lease.until)
             self.ask_tail(host)
 
     def lose_patience(self, host: Host) -> None:
-        """The successor does not answer, and the master may reach it: who pings knows no links."""
+        """Report a successor that stays silent. The master's pings cannot detect a cut link."""
         successor, now = self.chain.after(self.name), clock_of(host)
         if successor is None or now is None or not self.has_leases:
             return
@@ -140,29 +140,29 @@ class ChainServer(ChainState):
 
     @on(TryLink)
     def try_link(self, host: Host, master: str, request: TryLink) -> None:
-        """Any node answers that."""
+        """Test a link for the master with a `HostPing`, which every node answers."""
         host.send(request.server, HostPing(self.life, self.name))
 
     @on(HostPong)
     def tell_of_link(self, host: Host, server: str, pong: HostPong) -> None:
-        """There is a way to the server, and back."""
+        """Tell the master that `server` is reachable in both directions."""
         host.send(self.master, Reached(server))
 
     # -- section 3.1: updates --------------------------------------------------------------------
 
     @on(Update)
     def update(self, host: Host, client: str, request: Update) -> None:
-        """A client script asks, and numbers nothing."""
+        """Handle a client script's update, which has no serial."""
         self.put_in_order(host, operation_of_script(host, client, request), request.command)
 
     @on(ClientRequest)
     def update_numbered(self, host: Host, client: str, request: ClientRequest) -> None:
-        """A script or a node asks, perhaps once more for the same."""
+        """Handle an update from a script or a node, which may be a retry."""
         asked = sessions.numbered_operation(host, client, request)
         self.put_in_order(host, asked, request.command)
 
     def put_in_order(self, host: Host, asked: Operation, command: Any) -> None:
-        """The head puts updates in order, each once."""
+        """As the head, number and apply `command`, unless `asked` is a duplicate."""
         session, serial = self.sessions.get(asked.client), sessions.serial_of(asked)
         if not (self.is_head and self.is_full):
             answer(host, Redirect(self.chain.head), asked)
@@ -178,7 +178,7 @@ class ChainServer(ChainState):
             answer(host, session.result, asked)
 
     def pass_on(self, host: Host, previous: int) -> None:
-        """Send the successor the updates after a number, once they are on disk here."""
+        """Sync, and then send the successor the updates after number `previous`."""
         successor = self.chain.after(self.name)
         self.persist(host)
         if successor is not None:
@@ -186,12 +186,12 @@ class ChainServer(ChainState):
             host.send(successor, Forward(self.chain.epoch, previous, entries))
 
     def persist(self, host: Host) -> None:
-        """A successor must not have what a crash could take from its predecessor."""
+        """Sync, so that the successor never has an update that this server could lose."""
         host.sync()
 
     @on(Forward)
     def take_updates(self, host: Host, sender: str, request: Forward) -> None:
-        """Apply what comes next, pass it on, and say how far this server is."""
+        """Apply the next updates, forward them, and acknowledge them."""
         if not self.is_from(sender, self.chain.before(self.name), request.epoch):
             return
         before = self.last
@@ -206,7 +206,7 @@ class ChainServer(ChainState):
     # -- section 3.1: answers --------------------------------------------------------------------
 
     def advance(self, host: Host) -> None:
-        """What the tail has is stable; have the timer set exactly while there is more."""
+        """As the tail, commit all updates. Run the resend timer only while work is pending."""
         if self.is_tail and self.is_full:
             self.settle(host, self.last)
         lacks = self.chain.after(self.name) and (self.acked < self.last or self.stable < self.last)
@@ -215,7 +215,7 @@ class ChainServer(ChainState):
         )
 
     def keep_resending(self, host: Host, is_wanted: bool) -> None:
-        """Have the timer set or not. Set anew by every update, it would never fire."""
+        """Start or stop the resend timer. If every update restarted it, it would never fire."""
         if is_wanted and not self.is_resending:
             host.set_timer("resend", seconds=self.resend_seconds)
         elif not is_wanted:
@@ -223,7 +223,7 @@ class ChainServer(ChainState):
         self.is_resending = is_wanted
 
     def settle(self, host: Host, number: int) -> None:
-        """The tail has all up to `number`. If this is the tail, it answers what it has not yet."""
+        """Commit the updates up to `number`. The tail also responds to their clients."""
         answers = [
             (sessions.awaited_by(client, session), session.result)
             for client, session in self.sessions.items()
@@ -238,7 +238,7 @@ class ChainServer(ChainState):
             answer(host, result, operation)
 
     def acknowledge(self, host: Host) -> None:
-        """Tell the predecessor how far this server and the tail are."""
+        """Send the predecessor the progress of this server and of the tail."""
         predecessor = self.chain.before(self.name)
         self.persist(host)
         if predecessor is not None and self.is_full:
@@ -246,7 +246,7 @@ class ChainServer(ChainState):
 
     @on(Ack)
     def take_ack(self, host: Host, sender: str, ack: Ack) -> None:
-        """Remove from Sent what the tail has, and pass the word on."""
+        """Remove committed updates from Sent, and propagate `ack` towards the head."""
         if not self.is_from(sender, self.chain.after(self.name), ack.epoch) or not self.is_full:
             return
         self.silent_since = None
@@ -261,7 +261,7 @@ class ChainServer(ChainState):
 
     @on.timer("resend")
     def resend(self, host: Host) -> None:
-        """Whatever was lost: send it again."""
+        """Resend everything that is still unanswered."""
         self.is_resending = False
         self.say_hello(host)
         if self.acked < self.last or self.stable < self.last:
@@ -271,12 +271,12 @@ class ChainServer(ChainState):
         self.advance(host)
 
     def ask_tail(self, host: Host) -> None:
-        """For queries that wait: which version is committed? The tail may ask itself."""
+        """Ask the tail, which may be this server, for the version of each pending query."""
         for operation, command in self.asking.items():
             host.send(self.chain.tail, AskVersion(command, operation))
 
     def catch_up(self, host: Host) -> None:
-        """Send the successor what it lacks; ask one that was not heard of yet where it is."""
+        """Send the successor the updates that it lacks, or ask for its progress if unknown."""
         successor = self.chain.after(self.name)
         if successor is None:
             return
@@ -294,14 +294,14 @@ class ChainServer(ChainState):
 
     @on(CurrentChain)
     def take_chain(self, host: Host, master: str, news: CurrentChain) -> None:
-        """Take the place that the newest chain gives to this server."""
+        """Adopt the master's chain if it is newer, and respond to the master."""
         is_new = news.chain.epoch > self.chain.epoch
         if is_new:
             was_below = self.is_full and not self.is_head
             self.chain = news.chain
             self.acked, self.silent_since = UNKNOWN, None
             if was_below and not self.is_full:
-                self.sessions = {}  # Whoever was its predecessor goes on with its updates.
+                self.sessions = {}  # Its old predecessor takes over its pending updates.
         if news.life == self.life:
             self.is_sure = True
         host.sync()
@@ -314,7 +314,7 @@ class ChainServer(ChainState):
             self.advance(host)
 
     def link(self, host: Host) -> None:
-        """Ask a new successor where it is, and answer what a tail before this one may not have."""
+        """Resume after a change of chain: catch up the successor, and respond if now the tail."""
         if self.is_full:
             self.catch_up(host)
         else:
@@ -322,14 +322,14 @@ class ChainServer(ChainState):
         self.advance(host)
 
     def send_away(self, host: Host) -> None:
-        """CRAQ: what a server has that is not in the chain may never be committed: ask another."""
+        """Redirect pending queries, because a removed server's updates may never commit."""
         for asked in self.asking:
             host.respond(Redirect(self.chain.tail), to=asked)
         self.asking = {}
 
     @on(Snapshot)
     def take_snapshot(self, host: Host, sender: str, snapshot: Snapshot) -> None:
-        """Take over the state, once. What this server had from before it was added is no good."""
+        """Install the predecessor's state once, replacing any from before this server joined."""
         if not self.is_from(sender, self.chain.before(self.name), snapshot.epoch):
             return
         if not self.is_full:
@@ -344,7 +344,7 @@ class ChainServer(ChainState):
         self.acknowledge(host)
 
     def refuse_undone(self, host: Host, kept: dict[str, Session]) -> None:
-        """As the head of before: nobody answers whose last update goes with the state here."""
+        """Redirect clients whose last update is not in `kept`. No other server would respond."""
         for client, session in self.sessions.items():
             if client not in kept or kept[client].operation < session.operation:
                 answer(host, Redirect(self.chain.head), sessions.awaited_by(client, session))
@@ -353,7 +353,7 @@ class ChainServer(ChainState):
 
     @on(Query)
     def query(self, host: Host, client: str, request: Query) -> None:
-        """The tail answers from its state. CRAQ: so does any server where the key is clean."""
+        """Serve a read at the tail, or with CRAQ at any server if the key is clean."""
         asked = operation_of_script(host, client, request)
         if not self.may_answer or not (self.is_tail or self.reads is Reads.ANY):
             host.respond(Redirect(self.chain.tail))
@@ -368,19 +368,19 @@ class ChainServer(ChainState):
             self.advance(host)
 
     def answer_clean(self, host: Host, asked: Operation, command: Any) -> None:
-        """Answer with the newest version: the tail has it."""
+        """Respond to `asked` from the latest version, which is committed."""
         host.respond(apply_command(self.machine, self.state, command)[1], to=asked)
 
     @on(AskVersion)
     def tell_version(self, host: Host, server: str, request: AskVersion) -> None:
-        """CRAQ: the tail commits what it takes on, so its newest version is the last committed."""
+        """As the tail, reply with the latest version, which is always committed (CRAQ)."""
         if self.is_tail and self.may_answer and self.has_lease(host):
             self.persist(host)
             host.reply(Version(self.last, request.command, request.operation))
 
     @on(Version)
     def answer_version(self, host: Host, tail: str, version: Version) -> None:
-        """CRAQ: answer with the version that the tail named, or a newer one that it has by now."""
+        """Serve a pending query from the tail's `version`, or a newer committed one (CRAQ)."""
         if self.has_lease(host) and self.asking.pop(version.operation, None) is not None:
             _, result = apply_command(self.machine, self.state_at(version.number), version.command)
             host.respond(result, to=version.operation)

@@ -1,4 +1,4 @@
-"""What a server of a chain is made with, what it keeps, and what can be read off that.
+"""The settings and state of a chain server, and queries on that state.
 
 **Source**, **Assumes**, **Deviates**: see `server.py`.
 """
@@ -38,25 +38,25 @@ class ChainState(Node, TellsStatus):
     master: str = "master"
     resend_seconds: float = 0.5
 
-    # `last`: the newest update here, `stable`: the newest that the tail is known to have; with the
-    # states after each. `sent`: the updates between.
+    # `last` is the latest update on this server, and `stable` the latest that the tail is known to
+    # have. Each comes with the state after it. `sent` has the updates in between.
     last: int = durable(default=0)
     state: Any = durable(default=None)
     stable: int = durable(default=0)
     stable_state: Any = durable(default=None)
     sent: list[Entry] = durable(default=[])
     sessions: dict[str, Session] = durable(factory=dict)
-    joined: int = durable(default=0)  # as one that was added in this epoch it has got the state
-    life: int = durable(default=0)  # one more with each restart
+    joined: int = durable(default=0)  # the epoch of the last join that it completed
+    life: int = durable(default=0)  # incremented on each start
 
-    is_sure: bool = True  # whether the chain is not one from before a crash
-    acked: int = UNKNOWN  # what the successor has
+    is_sure: bool = True  # false after a restart, until the master confirms the chain
+    acked: int = UNKNOWN  # the successor's latest update
     asking: dict[Operation, Any] = {}  # queries that wait for the tail
     is_resending: bool = False  # whether the resend timer is set
 
-    has_leases: bool = durable(default=False)  # the master pings, so queries need a lease
-    lease_until: int | None = None  # by the clock of this server
-    silent_since: int | None = None  # the successor, though it is asked to answer
+    has_leases: bool = durable(default=False)  # whether queries need a lease
+    lease_until: int | None = None  # by this server's clock
+    silent_since: int | None = None  # when the successor stopped responding
 
     def __post_init__(self) -> None:
         self.reads = option(self.name, "reads", Reads, self.reads)
@@ -65,37 +65,37 @@ class ChainState(Node, TellsStatus):
 
     @property
     def is_head(self) -> bool:
-        """Whether updates enter here."""
+        """Whether this server is the head."""
         return self.chain.head == self.name
 
     @property
     def is_tail(self) -> bool:
-        """Whether updates are answered here."""
+        """Whether this server is the tail."""
         return self.chain.tail == self.name
 
     @property
     def may_answer(self) -> bool:
-        """Whether queries may be answered from here."""
+        """Whether this server may serve queries."""
         return self.is_full and self.is_sure
 
     @property
     def is_full(self) -> bool:
-        """Whether this server is in the chain, and has got the state if it was added to it."""
+        """Whether this server is in the chain and has the full state."""
         is_joined = self.chain.since(self.name) in (0, self.joined)
         return self.name in self.chain.servers and is_joined
 
     def status(self) -> ServerStatus:
-        """Who takes updates, and who is in the chain, as far as this server knows."""
+        """Return the head and the servers of the chain, as far as this server knows."""
         return ServerStatus(self.chain.head, self.chain.servers)
 
     def has_lease(self, host: Host) -> bool:
-        """Whether the master cannot have taken this server out of the chain."""
+        """Return whether this server has a valid lease, or needs none."""
         if not self.has_leases:
             return True
         return self.lease_until is not None and host.now < self.lease_until
 
     def apply(self, entry: Entry) -> None:
-        """Take the next update on."""
+        """Apply `entry`, the next update."""
         self.state, result = apply_command(self.machine, self.state, entry.command)
         session = sessions.session_of(entry.operation, entry.number, result)
         self.sessions = with_session(self.sessions, entry.operation.client, session)
@@ -103,17 +103,17 @@ class ChainState(Node, TellsStatus):
         self.sent.append(entry)
 
     def next_of(self, request: Forward) -> tuple[Entry, ...]:
-        """Those that come right behind the last one here: none where there is a gap."""
+        """Return the entries of `request` that follow `last`, or none if there is a gap."""
         if request.previous > self.last:
             return ()
         return tuple(entry for entry in request.entries if entry.number > self.last)
 
     def is_from(self, sender: str, neighbour: str | None, epoch: int) -> bool:
-        """Whether a message is from that neighbour, and of this epoch."""
+        """Return whether `sender` is `neighbour`, and `epoch` is the current epoch."""
         return sender == neighbour and epoch == self.chain.epoch
 
     def is_dirty(self, command: Any) -> bool:
-        """CRAQ: whether there is a version here that the tail is not known to have."""
+        """Return whether the key of `command` has an uncommitted version here (CRAQ)."""
         key = self._key(command)
         changed = (self._key(each.command) for each in self.sent)
         return any(other == key or None in (other, key) for other in changed)
@@ -123,7 +123,7 @@ class ChainState(Node, TellsStatus):
         return None if isinstance(key, Rejected) else key
 
     def state_at(self, number: int) -> Any:
-        """The state after an update; after the last stable one, where that is newer."""
+        """Return the state after update `number`, or the committed state if that is newer."""
         state = self.stable_state
         for entry in self.sent:
             if entry.number <= number:

@@ -1,8 +1,8 @@
-"""Values with their type beside them, so that `1`, `True`, `1.0` and `"1"` stay four values.
+"""Type-tagged values, which keep `1`, `True`, `1.0` and `"1"` distinct.
 
-Python says `1 == True == 1.0`, and JSON says that a tuple is a list. A tagged value is a tuple of
-a type name and plain fields: it is hashable, compares by type first, and survives JSON. Two
-tagged values can always be ordered, because fields are compared only under equal tags.
+In Python `1 == True == 1.0`, and JSON turns tuples into lists. A tagged value is a tuple of a type
+name and plain fields. It is hashable, compares by type first, and survives JSON. Any two tagged
+values can be ordered, because fields are compared only if the tags are equal.
 """
 
 from __future__ import annotations
@@ -17,7 +17,8 @@ Value: TypeAlias = Union[
 ]
 Tagged: TypeAlias = tuple[Any, ...]
 
-# A float is written in hexadecimal: exact, equal to itself when it is NaN, and 0.0 is not -0.0.
+# Floats are written in hexadecimal, which is exact, makes NaN equal to itself, and distinguishes
+# 0.0 from -0.0.
 _FIELDS: dict[type, Callable[[Any], tuple[Any, ...]]] = {
     NoneType: lambda value: (),
     bool: lambda value: (value,),
@@ -40,13 +41,13 @@ _CONTAINERS: dict[str, type] = {"tuple": tuple, "frozenset": frozenset}
 
 
 def encode(value: Value) -> Tagged:
-    """The tagged form of `value`.
+    """Return the tagged form of `value`.
 
-    Types are matched exactly: an enum member or a named tuple is refused, for it would come back
-    as something else.
+    Types must match exactly. An enum member or a named tuple is rejected, because it would decode
+    to a different type.
 
     Raises:
-        TypeError: `value`, or something inside it, is of another type than those of `Value`.
+        TypeError: If `value`, or anything inside it, is not one of the types in `Value`.
     """
     fields = _FIELDS.get(type(value))
     if fields is None:
@@ -59,10 +60,10 @@ def encode(value: Value) -> Tagged:
 
 
 def decode(tagged: object) -> Any:
-    """The value whose tagged form is `tagged`.
+    """Return the value whose tagged form is `tagged`.
 
     Raises:
-        ValueError: `tagged` is not exactly what `encode` writes.
+        ValueError: If `tagged` is not exactly an output of `encode`.
     """
     try:
         value = _decode(tagged)
@@ -74,7 +75,7 @@ def decode(tagged: object) -> Any:
 
 
 def _decode(tagged: object) -> Any:
-    # Without `match`, which takes several times as long: states are full of these.
+    # This is a hot path, and `match` would be several times slower.
     if type(tagged) is tuple and tagged and type(tagged[0]) is str:
         tag, *items = tagged
         if tag in _ATOMS and len(items) == 1:
@@ -89,10 +90,10 @@ def _decode(tagged: object) -> Any:
 
 
 def to_lists(plain: Any) -> Any:
-    """Nested tuples as nested lists: what JSON makes of them anyway, made explicit."""
+    """Convert nested tuples to nested lists, as JSON would."""
     return [to_lists(item) for item in plain] if isinstance(plain, tuple) else plain
 
 
 def to_tuples(plain: Any) -> Any:
-    """Nested lists as nested tuples; undoes `to_lists`."""
+    """Convert nested lists to nested tuples. This is the inverse of `to_lists`."""
     return tuple(to_tuples(item) for item in plain) if isinstance(plain, list | tuple) else plain

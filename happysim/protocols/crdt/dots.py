@@ -1,16 +1,16 @@
-"""Events with names of their own, and which of them a replica has seen: what causal types rest on.
+"""Dot stores and causal contexts, the basis of `ORSet` and `MVRegister`.
 
 **Source**: Bieniusa et al., INRIA RR-8083, 2012; Almeida, Shoker, Baquero, *Delta state replicated
 data types*, JPDC 2018, section 7 (causal types: a dot store and a causal context).
 
 **Assumes**: one writer per replica id (see `replica.py`).
 
-**Deviates**: the causal context is a version vector, where that of the second paper may be any set
-of dots. So a delta that would leave a gap is not taken.
+**Deviates**: the causal context is a version vector, whereas in the second paper it may be any set
+of dots. So a delta that would leave a gap is rejected.
 
-A write is an event, its *dot* is (replica id, count). A replica keeps the dots whose writes are
-still visible, each with its value, and a version vector of all dots ever seen. A dot that the
-vector covers and that is not kept was overwritten or removed: a remove needs no tombstone.
+Each write is identified by a *dot*, (replica id, count). A replica stores the dots of the visible
+writes with their values, and a version vector of all dots that it has seen. A dot that the vector
+covers but the store lacks was overwritten or removed, so removals need no tombstones.
 """
 
 from __future__ import annotations
@@ -24,27 +24,27 @@ from happysim.protocols.crdt.codec import Tagged, decode
 from happysim.protocols.crdt.version_vector import VersionVector
 
 Dot: TypeAlias = tuple[str, int]
-Dots: TypeAlias = dict[Dot, Tagged]  # only such as the vector beside it covers
+Dots: TypeAlias = dict[Dot, Tagged]  # only dots that the replica's version vector covers
 Packed: TypeAlias = tuple[tuple[Dot, Tagged], ...]
 
 
 def covers(seen: VersionVector, dot: Dot) -> bool:
-    """Whether an event has been seen, and may have been overwritten since."""
+    """Return whether `dot` is in the causal context `seen`."""
     replica, count = dot
     return count <= seen.get(replica, 0)
 
 
 def new_dot(seen: VersionVector, replica: str) -> Dot:
-    """The name of the next event of a replica, which has seen it then."""
+    """Return the next dot of `replica`, and add it to `seen`."""
     seen[replica] = seen.get(replica, 0) + 1
     return replica, seen[replica]
 
 
 def join(mine: Dots, seen: VersionVector, theirs: Dots, their_seen: VersionVector) -> Dots:
-    """What stays: kept by both, or kept by one and not yet seen by the other.
+    """Return the merged dot store: dots that both have, or that one has and the other never saw.
 
     Raises:
-        ValueError: one dot names two values, so that two write under one replica id.
+        ValueError: If a dot has two values, which means that two writers share a replica id.
     """
     refuse_reused(mine, theirs)
     kept = {
@@ -54,14 +54,14 @@ def join(mine: Dots, seen: VersionVector, theirs: Dots, their_seen: VersionVecto
 
 
 def leq(mine: Dots, seen: VersionVector, theirs: Dots, their_seen: VersionVector) -> bool:
-    """Whether joining the first into the second would change nothing there."""
+    """Return whether merging `mine` into `theirs` would leave `theirs` unchanged."""
     return version_vector.leq(seen, their_seen) and all(
         mine.get(dot) == tagged for dot, tagged in theirs.items() if covers(seen, dot)
     )
 
 
 def refuse_reused(mine: Dots, theirs: Dots) -> None:
-    """Raise ValueError where a dot names two values."""
+    """Raise `ValueError` if a dot has different values in `mine` and `theirs`."""
     for dot in sorted(mine.keys() & theirs.keys()):
         if mine[dot] != theirs[dot]:
             first, second = sorted((mine[dot], theirs[dot]))
@@ -73,15 +73,15 @@ def refuse_reused(mine: Dots, theirs: Dots) -> None:
 
 
 def pack(dots: Dots) -> Packed:
-    """The dots with their values, as an immutable value in order."""
+    """Return `dots` as a sorted tuple of (dot, value) pairs."""
     return tuple(sorted(dots.items()))
 
 
 def unpack(packed: object, where: str) -> Dots:
-    """The dots that were packed; `where` names the part of the state for the error.
+    """Return the dots in `packed`. `where` names this part of the state in errors.
 
     Raises:
-        ValueError: `packed` is not a tuple of (dot, tagged value), each dot once.
+        ValueError: If `packed` is not a tuple of (dot, tagged value) with distinct dots.
     """
     found: Dots = {}
     for entry in packed if isinstance(packed, tuple) else (packed,):
@@ -102,9 +102,9 @@ def unpack(packed: object, where: str) -> Dots:
 def delta(
     before: Dots, seen_before: VersionVector, after: Dots, seen: VersionVector
 ) -> tuple[tuple[Dot, ...], Packed]:
-    """What the second state knows and the first does not: the dots it is about, and those kept.
+    """Return the delta from `before` to `after`: the dots that it covers, and those still live.
 
-    The first may be another replica's, with dots that the second has not seen: they are no news.
+    `before` may be another replica's state. Its dots that `seen` does not cover are left out.
     """
     new = {
         (replica, count)
@@ -116,13 +116,14 @@ def delta(
 
 
 def join_delta(mine: Dots, seen: VersionVector, about: Any, kept: Any) -> Dots | None:
-    """The dots after a delta has been joined, and `seen` moved up; None where one before it lacks.
+    """Return `mine` merged with a delta, and advance `seen`. Return None if it is too early.
 
-    A vector has no room for a gap. So a delta waits for those before it (the paper's causal
-    delta-merging condition), or a whole state makes up for them.
+    The delta covers the dots `about`, of which `kept` are live. A version vector cannot represent
+    gaps, so earlier deltas or a full state must be merged first (the paper's causal delta-merging
+    condition).
 
     Raises:
-        ValueError: the delta is malformed.
+        ValueError: If the delta is malformed.
     """
     if not isinstance(about, tuple):
         raise ValueError(f"a delta must cover a tuple of dots, not {short(about)}")
@@ -143,5 +144,5 @@ def join_delta(mine: Dots, seen: VersionVector, about: Any, kept: Any) -> Dots |
 
 
 def of_value(dots: Dots, tagged: Tagged) -> Iterable[Dot]:
-    """The dots of a value."""
+    """Return the dots whose value is `tagged`."""
     return [dot for dot, value in dots.items() if value == tagged]

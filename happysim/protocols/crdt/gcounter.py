@@ -1,4 +1,4 @@
-"""A counter that grows: every increment at any replica is counted once.
+"""A grow-only counter, which counts every increment at any replica once.
 
 **Source**: Shapiro et al. 2011, section 3.1, the state-based increment-only counter.
 **Assumes**: one writer per replica id (see `replica.py`).
@@ -60,7 +60,7 @@ class GCounter(Replica):
 
 
 def add_count(counts: VersionVector, replica: str, amount: int, method: str) -> None:
-    """Add `amount` to the count of `replica`; `method` names the caller for the error.
+    """Add `amount` to the count of `replica`. `method` names the caller in errors.
 
     Raises: as `GCounter.increment`.
     """

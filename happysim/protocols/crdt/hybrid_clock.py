@@ -1,13 +1,13 @@
-"""A clock that never goes back, is near the time of day, and puts effects after their causes.
+"""Hybrid logical clocks: monotonic, consistent with causality, and close to real time.
 
 **Source**: Kulkarni, Demirbas, Madappa, Avva, Leone, *Logical physical clocks*, OPODIS 2014: the
 hybrid logical clock, in the compact form of section 6, one integer.
 
-**Assumes**: a node keeps its clock through crashes. Causes come before their effects whatever the
-clocks show; timestamps are as near to the time of day as the clocks are.
+**Assumes**: a node's clock survives crashes. Causal order holds whatever the physical clocks read,
+and timestamps are as close to real time as those clocks are.
 
-**Deviates**: 16 bits below the nanoseconds count the events that one reading of the clock has to
-tell apart. A counter that overflows borrows from the nanoseconds, so the order is right even then.
+**Deviates**: 16 bits below the nanoseconds count events with the same physical time. If the counter
+overflows it carries into the nanoseconds, so the order stays correct.
 """
 
 from __future__ import annotations
@@ -19,12 +19,13 @@ LOGICAL_BITS = 16
 
 
 def after(seen: int, now: int) -> int:
-    """The timestamp of an event: above `seen`, the largest seen before, and not below `now`, in ns.
+    """Return a timestamp above `seen` and not below the physical time `now`, in nanoseconds.
 
-    A clock that is wrong may show a time from before its origin: then the timestamp only counts.
+    `seen` is the highest timestamp so far. If a wrong clock makes `now` negative, the timestamp
+    acts as a plain counter.
 
     Raises:
-        TypeError: `now` is not an int.
+        TypeError: If `now` is not an int.
     """
     if type(now) is not int:
         raise TypeError(f"now must be an int, in nanoseconds, not {short(now)}")
@@ -32,7 +33,7 @@ def after(seen: int, now: int) -> int:
 
 
 def nanoseconds(timestamp: int) -> int:
-    """The reading of a clock that a timestamp was made from, or a later one."""
+    """Return the physical part of `timestamp`, which is not below the time that it was made at."""
     return timestamp >> LOGICAL_BITS
 
 

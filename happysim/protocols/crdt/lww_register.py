@@ -1,10 +1,12 @@
-"""A register in which the last writer wins, for a total order of writes on which all agree.
+"""A last-writer-wins register, whose replicas agree on a total order of writes.
 
 **Source**: Shapiro et al. 2011, section 3.2, the state-based LWW-Register.
+
 **Assumes**: one writer per replica id (see `replica.py`).
-**Deviates**: timestamps are a Lamport clock, or a hybrid logical clock (see `hybrid_clock.py`),
-unless the caller gives them, and ties are broken by replica id. With timestamps alone two equal
-ones keep whichever came first, and replicas diverge.
+
+**Deviates**: timestamps come from a Lamport clock, a hybrid logical clock (`hybrid_clock.py`) or
+the caller, and the replica id breaks ties. Without that, each replica would keep the first of two
+writes with equal timestamps, and they would diverge.
 """
 
 from __future__ import annotations
@@ -16,7 +18,7 @@ from happysim.protocols.crdt.codec import Tagged, Value, decode, encode
 from happysim.protocols.crdt.hybrid_clock import after
 from happysim.protocols.crdt.replica import Replica, State
 
-NOBODY = ""  # writer of the value that every register holds before the first write
+NOBODY = ""  # the writer of a register that has never been written
 
 
 class LWWRegister(Replica):

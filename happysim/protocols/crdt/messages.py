@@ -1,4 +1,4 @@
-"""What clients ask a `CRDTStore`, and what stores tell each other.
+"""The client requests and gossip messages of a `CRDTStore`.
 
 **Source**, **Assumes**, **Deviates**: see `store.py`.
 """
@@ -11,8 +11,8 @@ from happysim.model.map_operations import Set as Set  # noqa: PLC0414
 from happysim.model.message import message
 from happysim.protocols.crdt.replica import State
 
-# A counter, a register and a set may have one name: they are three keys, so that two nodes that
-# make different things of one name do not end with states that cannot be merged.
+# A key includes its kind. Otherwise two nodes could create different types under one name, and
+# their states could not be merged.
 Key: TypeAlias = tuple[str, str]  # (kind, name)
 Entries: TypeAlias = tuple[tuple[Key, State], ...]
 Digests: TypeAlias = tuple[tuple[Key, str], ...]
@@ -87,30 +87,30 @@ class Value:
 
 @message
 class Gossip:
-    """The sender's states of the keys that the receiver may lack something of."""
+    """The sender's states of the keys for which the receiver may be behind."""
 
     entries: Entries
 
 
 @message
 class GossipAck:
-    """The answer to gossip: the sender's states of the same keys, after it has merged them."""
+    """The response to `Gossip`: the sender's states of the same keys, after merging."""
 
     entries: Entries
 
 
 @message
 class Offer:
-    """The digests of what the sender has of the keys that the receiver may lack something of."""
+    """Digests of the sender's states of the keys for which the receiver may be behind."""
 
     digests: Digests
 
 
 @message
 class Differs:
-    """The answer to an offer: of which keys the receiver has the very same, and its other states.
+    """The response to an `Offer`: the digests that match, and the states of the keys that differ.
 
-    Of the keys that stand in neither it has nothing.
+    The sender has no state for keys that are in neither.
     """
 
     same: Digests

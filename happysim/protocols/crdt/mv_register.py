@@ -1,10 +1,12 @@
-"""A register that keeps every value that no other has overwritten, for its reader to choose from.
+"""A multi-value register, which keeps all concurrent writes for the reader to resolve.
 
 **Source**: Shapiro et al. 2011, section 3.2, the multi-value register; DeCandia et al., *Dynamo*,
 SOSP 2007, section 4.4 (the shopping cart).
+
 **Assumes**: one writer per replica id (see `replica.py`).
-**Deviates**: dots in place of a version vector for each value, as in `ORSet`: a write has seen what
-it overwrites, so one vector will do.
+
+**Deviates**: each value has a dot instead of a version vector, as in `ORSet`. One vector is enough,
+because a write has seen everything that it overwrites.
 """
 
 from __future__ import annotations

@@ -1,16 +1,18 @@
-"""A set in which a remove takes away what it saw, and an add that it did not see survives.
+"""An observed-remove set: a remove cancels only the adds that it has seen.
 
 **Source**: Bieniusa, Zawirski, Preguiça, Shapiro, Baquero, Balegas, Duarte, *An optimized
-conflict-free replicated set*, INRIA RR-8083, 2012 (the set without tombstones); its readers see the
+conflict-free replicated set*, INRIA RR-8083, 2012 (the set without tombstones). It behaves like the
 OR-Set of Shapiro et al. 2011, section 3.3.
-**Assumes**: one writer per replica id (see `replica.py`).
-**Deviates**: an add replaces every dot of its element seen here, the paper's only those of the
-same replica. A remove that saw the new dot had seen the old ones too, so readers cannot tell, and
-states stay smaller.
 
-Every add is an event with a name of its own, its *dot*: (replica id, count). The state keeps the
-dots of the elements that are in, and a version vector of all dots ever seen. A dot covered by the
-vector and not kept was removed: that is how a remove is part of the state without a tombstone.
+**Assumes**: one writer per replica id (see `replica.py`).
+
+**Deviates**: an add replaces all known dots of its element, whereas the paper replaces only those
+of the same replica. This makes states smaller. Readers see no difference, because a remove that has
+seen the new dot has also seen the old ones.
+
+Each add is identified by a *dot*, (replica id, count). The state has the dots of the present
+elements, and a version vector of all dots seen. A dot that the vector covers but the state lacks
+was removed, so removals need no tombstones.
 """
 
 from __future__ import annotations
@@ -97,10 +99,10 @@ class ORSet(Replica):
         return len(set(self._dots.values()))
 
     def __iter__(self) -> Iterator[Any]:
-        """The elements, by type name and then by value (floats and bytes by their hex digits).
+        """Iterate by type name and then by value (floats and bytes by their hex digits).
 
-        The order depends on nothing but the elements. Adding or removing meanwhile is safe and
-        does not change what is iterated.
+        The order depends only on the elements. Changing the set during iteration is safe, and does
+        not affect the iteration.
         """
         return (decode(tagged) for tagged in sorted(set(self._dots.values())))
 

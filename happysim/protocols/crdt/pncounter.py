@@ -1,9 +1,11 @@
-"""A counter that goes both ways: every increment and decrement is counted once.
+"""A positive-negative counter, which counts every increment and decrement once.
 
 **Source**: Shapiro et al. 2011, section 3.1, the state-based PN-Counter.
+
 **Assumes**: one writer per replica id (see `replica.py`).
-**Deviates**: maps in place of arrays, as in `gcounter.py`. There is no lower bound: a rule such as
-"never below zero" cannot be kept without coordination (same section, the non-negative counter).
+
+**Deviates**: maps replace arrays, as in `gcounter.py`. There is no lower bound, because "never
+below zero" needs coordination (same section, the non-negative counter).
 """
 
 from __future__ import annotations

@@ -1,23 +1,22 @@
-"""What the five types share: identity, states that travel, merging, freezing and JSON.
+"""The base class of the CRDTs: replica ids, states, merging, deltas, freezing and JSON.
 
 **Source**: Shapiro et al. 2011, section 2 (state-based objects); for deltas, Almeida, Shoker,
 Baquero, *Delta state replicated data types*, JPDC 2018. States form a join semilattice: an update
 only ever moves a state up, and merging takes the least upper bound. Replicas that have received the
 same updates, in any order and any number of times, are equal.
 
-**Assumes**: one writer per replica id, which never forgets what it wrote.
+**Assumes**: each replica id has one writer, which never forgets its writes.
 
-**Deviates**: what could only come from two writers under one id is refused, where the paper merges
-any two states.
+**Deviates**: a merge that could only result from two writers with one id raises an error, whereas
+the paper merges any two states.
 
-That a writer never forgets matters as much as that it is alone. Two writers under one id, or one
-that restarts empty under its old id, reuse the numbers that tell their updates apart, and updates
-are lost. This cannot be detected in general; `ORSet`, `MVRegister` and `LWWRegister` refuse the
-merges in which it shows. A node therefore
+Two writers with one id, or a writer that restarts empty under its old id, reuse the numbers that
+identify updates, so updates are lost. This cannot be detected in general, although `ORSet`,
+`MVRegister` and `LWWRegister` reject the merges that reveal it. A node therefore
 
-- makes every replica under its own name. One that it first hears of by gossip is made by
-  `from_state(self.name, state)`, never by copying the sender's: with the sender's id, both count
-  under one id, and of three increments two are left;
+- creates every replica under its own name. For one that it first learns of by gossip, it calls
+  `from_state(self.name, state)`. A copy of the sender's replica would count under the sender's id,
+  and lose increments;
 - keeps replicas in durable fields, or takes a new id after a crash.
 """
 
@@ -34,11 +33,10 @@ State: TypeAlias = tuple[Any, ...]
 
 
 class Replica(ABC):
-    """One replica of a state-based data type. Mutable, so not hashable; equal by id and state.
+    """A replica of a state-based CRDT. It is mutable, unhashable, and compared by id and state.
 
-    As a field of a node, a replica is frozen and thawed through two methods that any mutable value
-    may offer: `__freeze__` and the classmethod `__thaw__`. A subclass that adds fields of its own
-    extends both.
+    As a field of a node, it is saved and restored through `__freeze__` and the classmethod
+    `__thaw__`, which any mutable value may define. A subclass that adds fields must extend both.
     """
 
     KIND: ClassVar[str]  # first item of every state, so that a counter is not merged into a set
@@ -65,19 +63,19 @@ class Replica(ABC):
 
     @abstractmethod
     def _parts(self) -> State:
-        """The contents, as the immutable items named by `PARTS`, in one canonical order."""
+        """Return the contents as the immutable items named by `PARTS`, in canonical order."""
 
     @abstractmethod
     def _load(self, parts: State) -> None:
-        """Replace the contents by `parts`, which comes from outside; ValueError if malformed."""
+        """Replace the contents with `parts`, or raise `ValueError` if they are malformed."""
 
     @abstractmethod
     def _join(self, other: Self) -> None:
-        """Move up to the least upper bound of both; on an error, change nothing."""
+        """Merge `other` into this replica, which stays unchanged if this raises."""
 
     @abstractmethod
     def _leq(self, other: Self) -> bool:
-        """Whether `other` holds every update that this one does."""
+        """Return whether `other` has every update that this replica has."""
 
     def state(self) -> State:
         """Return the contents without the replica id, as an immutable value to send.
@@ -133,7 +131,7 @@ class Replica(ABC):
 
     def _peer(self, other: object, method: str) -> Self:
         if type(other) is type(self):
-            return other  # it is only read, and a replica is well-formed
+            return other  # No copy or validation is needed, because it is only read.
         state = other.state() if isinstance(other, Replica) else other
         if not isinstance(state, tuple) or state[:1] != (self.KIND,):
             raise TypeError(
@@ -176,17 +174,17 @@ class Replica(ABC):
         return self._join_delta(delta[1:])
 
     def _changed_by(self, change: Callable[[], object]) -> State:
-        """The delta of one change."""
+        """Call `change`, and return its delta."""
         before = self.state()
         change()
         return self.delta_since(before)
 
     def _delta(self, before: Self) -> State:
-        """The parts of a delta: by default those of the whole state."""
+        """Return the parts of the delta since `before`. The default is the whole state."""
         return self._parts()
 
     def _join_delta(self, parts: State) -> bool:
-        """Join a delta; by default its parts are those of a state."""
+        """Merge the `parts` of a delta, which by default are those of a state."""
         self._join(self.from_state(self._replica, (self.KIND, *parts)))
         return True
 
@@ -215,15 +213,15 @@ class Replica(ABC):
         return cls.from_state(data["replica"], to_tuples(data["state"]))
 
     def __freeze__(self) -> State:
-        """The replica as a value of str, int, bool and tuples: equal for equal replicas."""
+        """Return the replica as nested tuples of str, int and bool, equal for equal replicas."""
         return (self._replica, self.state())
 
     @classmethod
     def __thaw__(cls, frozen: State) -> Self:
-        """A fresh replica equal to the one that was frozen."""
+        """Return a new replica equal to the one that `frozen` was made from."""
         replica, state = frozen
         made = cls(replica)
-        made._load(state[1:])  # from a replica, so in canonical form
+        made._load(state[1:])  # It came from a replica, so it is canonical.
         return made
 
     def __eq__(self, other: object) -> bool:

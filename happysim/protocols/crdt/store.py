@@ -1,26 +1,25 @@
-"""A store of replicated values: every node writes alone, and gossip makes all of them agree.
+"""A key-value store of CRDTs: each node writes locally, and gossip makes them converge.
 
 **Source**: Shapiro et al. 2011, section 2 (state-based objects); Almeida, Shoker, Baquero, *Delta
 state replicated data types*, JPDC 2018, section 6 (anti-entropy that sends what the peer may lack,
 until the peer has acknowledged it); Demers et al., *Epidemic algorithms for replicated database
 maintenance*, PODC 1987.
 
-**Assumes**: messages may be lost, delayed, reordered and copied. Nodes may crash, and restart with
-what they have synced to disk; a disk is not lost. No two nodes have one `node_id`, and the members
-do not change. A client script has one request open at a time. An update that another node asks for
-has no number to know it by, so each copy of it that arrives counts; and what a client asks of two
-stores is two updates. So who asks again does so at the same store, and numbers: `ClientRequest`.
+**Assumes**: messages may be lost, delayed, reordered and duplicated. Nodes crash, and restart with
+what they have synced; disks are not lost. Each `node_id` is unique, and membership is fixed. A
+client script has one outstanding request at a time. A plain update from another node has no serial,
+so every copy of it counts, as does the same update at two stores. A client that retries must
+therefore use the same store and a numbered `ClientRequest`.
 
 **Deviates**:
-- A delta is the whole state of each key that the peer may lack, where the paper joins the changes
-  of one key. What arrives is then a state, never a gap, in whatever order.
-- Acknowledgements carry states, not numbers of deltas. States form a lattice, so a state says by
-  itself what its sender has. It is true for ever, so late ones and copies do no harm, and there is
-  no counter to lose in a crash. An acknowledgement is gossip, too: it brings what the other lacks.
+- A delta is the whole state of each key for which the peer may be behind, whereas the paper joins
+  the changes of one key. So messages can arrive in any order without leaving gaps.
+- Acknowledgements carry states instead of delta numbers. States only grow, so a state proves for
+  good which updates its sender has. Late and duplicated acknowledgements are harmless, and there is
+  no counter to lose in a crash. An acknowledgement also carries updates back.
 
-Nothing leaves a node before it is on disk, neither gossip nor an answer. A node that came back
-without increments that others have seen would count its next ones under the same numbers, and
-merging would take the new for the old.
+An update is synced before it is gossiped or acknowledged. If a node restarted without increments
+that others have seen, it would reuse their numbers, and merging would drop its new increments.
 """
 
 from __future__ import annotations
@@ -71,7 +70,7 @@ from happysim.protocols.requests import ClientRequest, answer
 from happysim.protocols.roll_call import CallsTheRoll, RollCall, check_roll_call
 from happysim.protocols.session_table import is_expired, with_session
 
-# Its messages are had from here, too.
+# The messages can also be imported from this module.
 __all__ = [
     "COUNTER",
     "REGISTER",
@@ -126,9 +125,9 @@ class CRDTStore(Node, CallsTheRoll):
     digests: bool = False
     network: InitVar[Network | None] = None
     entries: dict[Key, Replica] = durable(factory=dict)
-    # The newest request served of each client, so that a copy of an increment counts once.
+    # The serial of each client's last request, so that a duplicated increment counts once.
     served: dict[str, int] = durable(factory=dict)
-    # What each peer may lack, as far as this node knows: (peer, key).
+    # (peer, key) for each key for which that peer may be behind.
     lacking: set[tuple[str, Key]] = set()
 
     KINDS: ClassVar[Mapping[str, type[Replica]]] = MappingProxyType(
@@ -169,11 +168,11 @@ class CRDTStore(Node, CallsTheRoll):
         return host.peers if self.peers is None else self.peers
 
     def on_the_roll(self, host: Host) -> Iterable[str]:
-        """The rest of the cluster."""
+        """Return the names of the peers to ping."""
         return self._peers(host)
 
     def on_start(self, host: Host) -> None:
-        """After a restart nobody remembers what the peers have: tell them everything."""
+        """Gossip every key, because the peers' progress is forgotten in a restart."""
         self.call_roll(host)
         self._may_lack(host, self._peers(host), self.entries)
 
@@ -189,7 +188,7 @@ class CRDTStore(Node, CallsTheRoll):
 
     @on(Put, Set)
     def write(self, host: Host, sender: str, request: Put) -> None:
-        """Write a register. Of two concurrent writes one is lost, the same on every node."""
+        """Write a register. Of two concurrent writes, every node discards the same one."""
         self._update(host, host.operation, request)
 
     @on(Assign)
@@ -213,7 +212,7 @@ class CRDTStore(Node, CallsTheRoll):
 
     @on(map_operations.Get)
     def get_register(self, host: Host, sender: str, request: map_operations.Get) -> None:
-        """What `Put` has written."""
+        """Read the register that `Put` writes."""
         self.get(host, sender, Get(REGISTER, request.key))
 
     def _read(self, request: Get) -> Any:
@@ -224,7 +223,7 @@ class CRDTStore(Node, CallsTheRoll):
 
     @on(ClientRequest)
     def serve_numbered(self, host: Host, client: str, request: ClientRequest) -> None:
-        """A read, or an update that its client may ask for again, here: it counts once."""
+        """Serve a read or an update. An update counts once, even if it is retried here."""
         asked = sessions.numbered_operation(host, client, request)
         match request.command:
             case map_operations.Get(key):
@@ -235,7 +234,7 @@ class CRDTStore(Node, CallsTheRoll):
                 self._update(host, asked, update)
 
     def _change_of(self, update: Any) -> tuple[str, Callable[[Any], object]]:
-        """Which kind of entry an update is about, and what it does to one."""
+        """Return the kind of entry that `update` changes, and a function that applies it."""
         match update:
             case Increment():
                 return COUNTER, lambda it: it.increment(update.amount)
@@ -255,7 +254,7 @@ class CRDTStore(Node, CallsTheRoll):
         )
 
     def _update(self, host: Host, asked: Operation | None, update: Any) -> None:
-        """Change an entry, unless this is a copy of what was served, or asked for again."""
+        """Apply `update`, unless `asked` is a duplicate or a retry."""
         if asked is not None and is_expired(self.served, asked.client):
             answer(host, SessionExpired(), asked)
             return
@@ -290,7 +289,7 @@ class CRDTStore(Node, CallsTheRoll):
         return kind, update.key
 
     def _answer_again(self, host: Host, asked: Operation) -> None:
-        """Without a number it is a copy, and was answered."""
+        """Respond to a retry. An unnumbered duplicate has been answered already."""
         last = self.served[asked.client]
         if sessions.serial_of(asked) < last:
             sessions.refuse_old(host, asked, last)
@@ -298,14 +297,14 @@ class CRDTStore(Node, CallsTheRoll):
             answer(host, None, asked)
 
     def _is_served(self, asked: Operation) -> bool:
-        """Whether this is a late copy of a request that was answered before."""
+        """Return whether `asked` has been served already."""
         return sessions.serial_of(asked) <= self.served.get(asked.client, 0)
 
     # -- anti-entropy ----------------------------------------------------------------------------
 
     @on.timer("gossip")
     def gossip(self, host: Host) -> None:
-        """Tell each peer what it may lack, again and again until it has acknowledged it."""
+        """Send each peer the keys for which it may be behind, until it acknowledges them."""
         for peer in self._peers(host):
             keys = by_key(key for whose, key in self.lacking if whose == peer)
             if keys and self.digests:
@@ -316,7 +315,7 @@ class CRDTStore(Node, CallsTheRoll):
 
     @on(Offer)
     def compare(self, host: Host, sender: str, offer: Offer) -> None:
-        """Pull and push: say what is the same, and send what is not."""
+        """Reply with the digests of `offer` that match, and the states that differ."""
         mine = dict(self._digests(key for key, _ in offer.digests if key in self.entries))
         same = tuple(each for each in offer.digests if mine.get(each[0]) == each[1])
         for key, _ in same:
@@ -326,7 +325,7 @@ class CRDTStore(Node, CallsTheRoll):
 
     @on(Differs)
     def exchange(self, host: Host, sender: str, answer: Differs) -> None:
-        """Merge what came, and send what the other still lacks of it."""
+        """Merge the states in `answer`, and send back those for which `sender` is behind."""
         self._merge(host, sender, answer.entries)
         for key, theirs in answer.same:
             if dict(self._digests([key]))[key] == theirs:
@@ -345,7 +344,7 @@ class CRDTStore(Node, CallsTheRoll):
         self._merge(host, sender, ack.entries)
 
     def _merge(self, host: Host, sender: str, heard: Entries) -> None:
-        """Take over what `sender` has, and note what it and the others may lack."""
+        """Merge the states `heard` from `sender`, and update which peers may be behind."""
         others = [peer for peer in self._peers(host) if peer != sender]
         for key, state in heard:
             entry = self.entries.get(key)
@@ -357,19 +356,19 @@ class CRDTStore(Node, CallsTheRoll):
             if entry.state() != before:
                 self._store(key, entry)
                 self._may_lack(host, others, [key])
-            # What the sender lacked before, it still may: that is noted already.
+            # If the sender is still behind, `lacking` has that already.
             if entry.leq(state):
                 self._lacks_nothing(host, sender, key)
         host.sync()
 
     def _entry(self, kind: str, key: str) -> Replica:
-        """The replica of a key, a new one where there is none yet."""
+        """Return the replica of `key`, or a new one if there is none."""
         entry = self.entries.get((kind, key))
-        # Not by `or`: a set without elements is false, and knows what was removed from it.
+        # `or` would be wrong, because an empty set is falsy but still records its removals.
         return self.KINDS[kind](self.replica_id) if entry is None else entry
 
     def _first_heard(self, key: Key, state: State, sender: str) -> Replica:
-        """A replica of a key that was unknown here: it will write under this node's own id."""
+        """Return a replica of a new `key` that starts from `state` and has this node's id."""
         return self.KINDS[key[0]].from_state(self.replica_id, state)
 
     def _store(self, key: Key, entry: Replica) -> None:
@@ -384,7 +383,7 @@ class CRDTStore(Node, CallsTheRoll):
     def _may_lack(self, host: Host, peers: Iterable[str], keys: Collection[Key]) -> None:
         was_quiet = not self.lacking
         self.lacking.update((peer, key) for peer in peers for key in keys)
-        # Not while it runs: set anew by every update, it would never fire.
+        # Do not restart a running timer, or frequent updates would keep it from firing.
         if was_quiet and self.lacking:
             host.set_timer("gossip", self.gossip_seconds)
 

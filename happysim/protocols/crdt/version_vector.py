@@ -1,11 +1,11 @@
-"""How many events of each replica are known: a map from replica id to a count, joined by maximum.
+"""Version vectors: maps from replica id to event count, merged by maximum.
 
 **Source**: Parker et al., *Detection of mutual inconsistency in distributed systems*, IEEE
 Transactions on Software Engineering SE-9(3), 1983.
 
 **Assumes**: one writer per replica id (see `replica.py`).
 
-**Deviates**: a count of zero is never stored, so two vectors that mean the same are equal.
+**Deviates**: zero counts are never stored, so equivalent vectors are equal.
 
 The packed form is a tuple of (replica id, count) pairs in order of replica id.
 """
@@ -20,15 +20,15 @@ Packed: TypeAlias = tuple[tuple[str, int], ...]
 
 
 def pack(vector: VersionVector) -> Packed:
-    """The vector as an immutable value, equal for equal vectors."""
+    """Return `vector` as a sorted tuple of pairs."""
     return tuple(sorted(vector.items()))
 
 
 def unpack(packed: object, where: str) -> VersionVector:
-    """The vector that was packed; `where` names the part of the state for the error.
+    """Return the vector in `packed`. `where` names this part of the state in errors.
 
     Raises:
-        ValueError: `packed` is not a tuple of (replica id, count >= 1) pairs.
+        ValueError: If `packed` is not a tuple of (replica id, count >= 1) pairs.
     """
     if not isinstance(packed, tuple):
         raise ValueError(
@@ -38,12 +38,12 @@ def unpack(packed: object, where: str) -> VersionVector:
 
 
 def unpack_entry(entry: object, where: str) -> tuple[str, int]:
-    """One (replica id, count) pair; it is also how a dot, the name of one event, is written.
+    """Return `entry` as a (replica id, count) pair, which is also the form of a dot.
 
     Raises:
-        ValueError: `entry` is not such a pair.
+        ValueError: If `entry` is not such a pair.
     """
-    # Without `match`, which takes several times as long: states are full of these.
+    # This is a hot path, and `match` would be several times slower.
     if type(entry) is tuple and len(entry) == 2:
         replica, count = entry
         if type(replica) is str and type(count) is int and replica and count >= 1:
@@ -52,16 +52,16 @@ def unpack_entry(entry: object, where: str) -> tuple[str, int]:
 
 
 def join(mine: VersionVector, theirs: VersionVector) -> None:
-    """Raise every count in `mine` to at least what it is in `theirs`."""
+    """Raise every count in `mine` to at least its value in `theirs`."""
     for replica, count in theirs.items():
         mine[replica] = max(mine.get(replica, 0), count)
 
 
 def leq(mine: VersionVector, theirs: VersionVector) -> bool:
-    """Whether no count in `mine` is above the one in `theirs`."""
+    """Return whether no count in `mine` exceeds that in `theirs`."""
     return all(count <= theirs.get(replica, 0) for replica, count in mine.items())
 
 
 def above(mine: VersionVector, theirs: VersionVector) -> VersionVector:
-    """The counts in `mine` that are above those in `theirs`."""
+    """Return the counts in `mine` that exceed those in `theirs`."""
     return {who: count for who, count in mine.items() if count > theirs.get(who, 0)}

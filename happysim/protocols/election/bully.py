@@ -1,20 +1,19 @@
-"""The bully algorithm: the most senior member that is alive leads.
+"""The bully algorithm: the highest-ranked live member leads.
 
 **Source**: Garcia-Molina, *Elections in a distributed computing system*, 1982, section III,
 with the three messages by which it is usually described: a challenge, an answer, a victory.
 
-**Assumes**, to have one leader at a time: messages arrive within a bounded delay, and a member that
-is up answers within `answer_seconds`. And those that are up reach each other, both ways: whoever
-some of them cannot reach is dead, or out of reach of all. So the paper has it, where a member that
-does not answer is dead. A member that reaches only some of the others may lead those in a larger
-term than the leader of the rest has, who is not told; that lasts as long as it does. Votes
-(`randomized`) do not need this.
+**Assumes**, for one leader at a time: message delays are bounded, a live member responds within
+`answer_seconds`, and live members can all reach each other in both directions. As in the paper, a
+member that does not respond counts as dead. Under a partial partition, a member may lead those that
+it reaches in a higher term, and the other leader does not find out until the partition heals.
+Voting (`randomized`) does not need this assumption.
 
-**Safety**: where an answer comes too late, two members may lead at once; but never in the same
-term, since a member wins only terms of its own. The larger term fences the smaller.
+**Safety**: if a response is too late, two members may lead at once. They never lead the same term,
+because each term belongs to one member. The higher term fences the lower.
 
-**Deviates**: a member that recovers does not stand at once. It waits for a heartbeat; that of a
-junior leader makes it stand. Members that have crossed the election do not exchange states here.
+**Deviates**: a recovered member does not start an election immediately. It waits for a heartbeat,
+and starts one if the leader has a lower rank. Members exchange no state after an election.
 """
 
 from __future__ import annotations
@@ -78,7 +77,7 @@ class BullyStrategy:
         """Answer a `Challenge` and start an election; on an `Answer`, wait for the winner."""
         is_current = campaign.term == member.current_term
         if isinstance(campaign.step, Challenge):
-            # To a challenge of an older term too: it tells the challenger of the newer one.
+            # Answer a challenge from an older term too, so that its sender learns the new term.
             member.say(host, sender, Answer())
             if is_current:
                 self.stand(member, host)

@@ -1,22 +1,21 @@
-"""A member of a leader election: who leads, in which term, and what to do when that is silent.
+"""A member of a leader election: terms, heartbeats and failure detection.
 
 **Source**: Garcia-Molina, *Elections in a distributed computing system*, IEEE Transactions on
-Computers C-31(1), 1982, for the problem and its two parts, to notice that the coordinator is gone
-and to agree on the next. How the next one is found is the strategy's affair; see `bully`, `ring`
-and `randomized`, each with its source.
+Computers C-31(1), 1982, for the two parts of the problem: detecting that the coordinator has
+failed, and agreeing on the next one. The strategy does the second part; `bully`, `ring` and
+`randomized` give their own sources.
 
-**Assumes**: members crash, and restart with what they have synced to disk. Messages may be lost,
-delayed, reordered and copied. Every member is made with the same members and the same strategy.
+**Assumes**: members crash, and restart with what they have synced. Messages may be lost, delayed,
+reordered and duplicated. All members have the same membership and strategy.
 
-**Promises**, whatever the strategy, however late messages are: a member's term only grows, through
-crashes too; who follows a leader leaves it for one of a larger term only; a member that does not
-lead has a timer set, so that a dead leader is replaced. What `current_leader` names may be dead, or
-deposed, for as long as nobody has noticed. How many may lead at once, and whether in one term, each
-strategy says for itself.
+**Promises**, for any strategy and any delays: a member's term never decreases, even in a crash. A
+follower changes leader only for a higher term. A non-leader always has a timer set, so a dead
+leader is replaced. `current_leader` may be dead or deposed until a member notices. Each strategy
+states how many members may lead at once, and whether they can share a term.
 
-**Deviates**: each election is numbered by a *term*, which Garcia-Molina's group numbers are the
-relatives of. A victory carries the term of its own election, and whoever knows a larger one ignores
-it: a term is a fencing token for what its leader does.
+**Deviates**: each election has a *term*, similar to Garcia-Molina's group numbers. A victory
+carries the term of its election, and a member in a higher term ignores it. So the term is a fencing
+token for the leader's actions.
 """
 
 from __future__ import annotations
@@ -131,7 +130,7 @@ class LeaderElection(Node, CallsTheRoll):
         if network is not None:
             network.join(self)
 
-    # -- who there is ----------------------------------------------------------------------------
+    # -- membership ------------------------------------------------------------------------------
 
     def add_member(self, *members: str | Node) -> None:
         """Add members to the group. Call it before `World.of`, with the same names on every member.
@@ -143,35 +142,35 @@ class LeaderElection(Node, CallsTheRoll):
         self.members = tuple(sorted(named, key=seniority))
 
     def everyone(self, host: Host) -> tuple[str, ...]:
-        """All members, this one included, by seniority."""
+        """Return all members, including this one, sorted by rank."""
         if self.members is not None:
             return self.members
         return tuple(sorted((self.name, *host.peers), key=seniority))
 
     def others(self, host: Host) -> tuple[str, ...]:
-        """All members but this one, by seniority."""
+        """Return the other members, sorted by rank."""
         return tuple(name for name in self.everyone(host) if name != self.name)
 
     @property
     def is_leader(self) -> bool:
-        """True while this member leads, as far as it knows."""
+        """Whether this member believes that it is the leader."""
         return self.current_leader == self.name
 
     def on_the_roll(self, host: Host) -> Iterable[str]:
-        """The rest of the cluster."""
+        """Return the names of the peers to ping."""
         return self.others(host)
 
     def happysim_check_together(self, peers: Sequence[Node]) -> None:
-        """Two clusters have to say so."""
+        """Warn if the implicit cluster looks like several."""
         if self.members is None:
             warn_of_two_clusters(self, peers)
 
     def status(self) -> ServerStatus:
-        """Who leads, and who is alive, as far as this member knows."""
+        """Return the leader and the live members, as far as this member knows."""
         return ServerStatus(self.current_leader, self.found_alive())
 
     def happysim_too_slow(self, peers: tuple[str, ...], round_trip: Callable[[str], float]) -> str:
-        """A member that waits for less than an answer takes all others for dead."""
+        """Return a message if the strategy's timeout is shorter than any round trip."""
         seconds = getattr(self.strategy, "patience_seconds", None)
         others = (
             peers if self.members is None else (each for each in self.members if each != self.name)
@@ -184,17 +183,17 @@ class LeaderElection(Node, CallsTheRoll):
     # -- terms -----------------------------------------------------------------------------------
 
     def own_term(self, host: Host) -> int:
-        """The next term that is this member's own: in it, no other member may lead.
+        """Return the next term that belongs to this member, which no other member can win.
 
-        Terms are dealt out in turn by seniority: of three members the first has 1, 4, 7, ... So two
-        members that win at the same time, since each takes the other for dead, win two terms.
+        Terms are assigned round-robin by rank: the first of three members has 1, 4, 7, ... So if
+        two members each presume the other dead and both win, they win different terms.
         """
         everyone = self.everyone(host)
         ahead = (everyone.index(self.name) - self.current_term) % len(everyone)
         return self.current_term + 1 + ahead
 
     def enter(self, host: Host, term: int) -> None:
-        """A newer term: nobody is known to lead it yet, and whoever led before does not."""
+        """Move to `term` if it is newer. That forgets the leader, or steps down."""
         if term > self.current_term:
             self.current_term, self.voted_for = term, None
             self.persist(host)
@@ -203,27 +202,27 @@ class LeaderElection(Node, CallsTheRoll):
             self.await_leader(host)
 
     def persist(self, host: Host) -> None:
-        """Terms and votes are on disk before anyone hears of them."""
+        """Sync the term and the vote before any other member learns of them."""
         host.sync()
 
-    # -- what a strategy does --------------------------------------------------------------------
+    # -- methods for strategies ------------------------------------------------------------------
 
     def say(self, host: Host, to: str, step: Any) -> None:
-        """Send a step of the election of the current term to another member."""
+        """Send `step` to the member `to`, in a `Campaign` of the current term."""
         host.send(to, Campaign(self.current_term, step))
 
     def wait(self, host: Host, seconds: float | tuple[float, float]) -> None:
-        """Let the strategy's `expire` be called, unless the election comes to an end before."""
+        """Call the strategy's `expire` after `seconds`, unless the election ends first."""
         host.cancel_timer("leader")
         host.set_timer("campaign", seconds)
 
     def await_leader(self, host: Host) -> None:
-        """Leave the election to others, but not for ever."""
+        """Leave the election to other members until the failure timeout."""
         host.cancel_timer("campaign")
         host.set_timer("leader", self.leader_seconds)
 
     def lead(self, host: Host) -> None:
-        """The election of the current term is won: tell everyone."""
+        """Become the leader of the current term, and announce it."""
         self.current_leader, self.campaign = self.name, None
         host.cancel_timer("leader")
         host.cancel_timer("campaign")
@@ -231,42 +230,42 @@ class LeaderElection(Node, CallsTheRoll):
         self.set_heartbeat_timer(host)
 
     def announce(self, host: Host) -> None:
-        """A victory carries the term of its own election."""
+        """Broadcast a `Victory` with the current term."""
         host.broadcast(Victory(self.current_term), to=self.others(host))
 
-    # -- what happens ----------------------------------------------------------------------------
+    # -- handlers --------------------------------------------------------------------------------
 
     def on_start(self, host: Host) -> None:
-        """There may be a leader that this member has not heard of yet; after a crash, too."""
+        """Wait for a heartbeat, because there may already be a leader."""
         self.call_roll(host)
         self.await_leader(host)
 
     @on.timer("leader")
     def miss_leader(self, host: Host) -> None:
-        """Failure detection: a leader that is silent for so long is taken for dead."""
+        """Presume that the silent leader is dead, and start an election."""
         self.current_leader = None
         self.stay_awake(host)
         self.strategy.stand(self, host)
 
     @on.timer("campaign")
     def expire(self, host: Host) -> None:
-        """What the strategy waited for has not come."""
+        """Pass the timeout set by `wait` to the strategy."""
         self.stay_awake(host)
         self.strategy.expire(self, host)
 
     def stay_awake(self, host: Host) -> None:
-        """A strategy may do nothing now, and leave it to others: they may be dead."""
+        """Set the failure timer, in case the strategy sets none and the others are dead."""
         self.await_leader(host)
 
     @on(Campaign)
     def heed(self, host: Host, sender: str, campaign: Campaign) -> None:
-        """A step of some election; one of a newer term ends whatever this member was at."""
+        """Enter the term of `campaign` if it is newer, and pass it to the strategy."""
         self.enter(host, campaign.term)
         self.strategy.heed(self, host, sender, campaign)
 
     @on(Victory, Heartbeat)
     def hear_leader(self, host: Host, sender: str, news: Victory | Heartbeat) -> None:
-        """Someone leads: follow, unless it is a leader of the past."""
+        """Follow `sender` if the strategy accepts it, or start an election. Ignore old terms."""
         if self.is_stale(news.term):
             return
         self.enter(host, news.term)
@@ -276,21 +275,21 @@ class LeaderElection(Node, CallsTheRoll):
             self.strategy.stand(self, host)
 
     def is_stale(self, term: int) -> bool:
-        """Fencing: a smaller term never replaces a larger one."""
+        """Return whether `term` is older than the current term."""
         return term < self.current_term
 
     def follow(self, host: Host, leader: str) -> None:
-        """This member's term has a leader. It is watched from now on."""
+        """Follow `leader` in the current term, and restart the failure timer."""
         self.current_leader, self.campaign = leader, None
         self.await_leader(host)
 
     @on.timer("heartbeat")
     def beat(self, host: Host) -> None:
-        """A leader shows that it is alive."""
+        """Broadcast a heartbeat."""
         host.broadcast(Heartbeat(self.current_term), to=self.others(host))
         self.set_heartbeat_timer(host)
 
     def set_heartbeat_timer(self, host: Host) -> None:
-        """Heartbeats keep the others from standing."""
+        """Schedule the next heartbeat, which keeps the others from starting an election."""
         if self.heartbeat_seconds is not None:
             host.set_timer("heartbeat", self.heartbeat_seconds)

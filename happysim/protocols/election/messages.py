@@ -1,4 +1,4 @@
-"""What members of a leader election tell each other.
+"""The messages of leader election.
 
 **Source**, **Assumes**, **Deviates**: see `member.py`.
 """

@@ -1,17 +1,16 @@
-"""Election by votes: who stands first, after a random time, is elected by a majority.
+"""Randomized voting: a member starts an election after a random timeout, and needs a majority.
 
 **Source**: Ongaro and Ousterhout, *In search of an understandable consensus algorithm*, 2014,
 section 5.2, without the log.
 
-**Assumes**: nothing of delays, for safety. To elect someone, a majority of members is up and reach
-each other, whatever the rest does, and a round of messages is short beside the spread of
-`vote_seconds` and `leader_seconds`.
+**Assumes**: nothing about delays, for safety. Progress needs a live, connected majority, and round
+trips that are short compared with the ranges of `vote_seconds` and `leader_seconds`.
 
-**Safety**: one leader a term, under loss, delay, reordering, copies and crashes: a member votes
-once in a term, the vote is on disk before it leaves, and two majorities share a member. A deposed
-leader may not know it yet; the larger term fences the smaller.
+**Safety**: each term has at most one leader, despite loss, delay, reordering, duplication and
+crashes. A member votes once per term and syncs its vote before sending it, and any two majorities
+intersect. A deposed leader may not know it yet, but the higher term fences the lower.
 
-**Deviates**: with no log, any candidate will do. A vote that is not granted is not answered.
+**Deviates**: there is no log, so any candidate is eligible. A denied vote gets no response.
 """
 
 from __future__ import annotations

@@ -1,24 +1,24 @@
-"""Election on a ring: a token goes round and comes back to the most senior member that is alive.
+"""Ring election: a token travels around the ring and returns to the highest-ranked live member.
 
 **Source**: Le Lann, *Distributed systems: towards a formal approach*, IFIP Congress 1977; Chang and
 Roberts, *An improved algorithm for decentralized extrema-finding in circular configurations of
 processes*, Communications of the ACM 22(5), 1979.
 
-**Assumes**, to have one leader at a time: messages arrive within a bounded delay, and a member that
-is up acknowledges a token within `receipt_seconds`. A token goes round within `leader_seconds`, or
-its members stand again before it is back. And those that are up reach each other, both ways, or
-two of them may lead a part each for as long as they do not (see `bully`).
+**Assumes**, for one leader at a time: message delays are bounded, and a live member acknowledges a
+token within `receipt_seconds`. A token travels around the ring within `leader_seconds`, or members
+start new elections before it returns. Live members can all reach each other in both directions, or
+two of them may each lead a part until the partition heals (see `bully`).
 
-**Safety**: where delays are longer, two members may lead at once; but never in the same term, since
-a member wins only terms of its own. The larger term fences the smaller.
+**Safety**: if delays are longer, two members may lead at once. They never lead the same term,
+because each term belongs to one member. The higher term fences the lower.
 
 **Deviates**:
-- The paper's processes do not fail. Here a token is acknowledged; a member that does not do so is
-  skipped, and a token is dropped where its candidate is, or where it has been before.
-- A token carries a term. A member that puts itself in the place of a junior candidate gives the
-  token a new term of its own; a token of an older term is dropped, for a newer one is on its way.
-- The victory goes to everyone, not round the ring.
-- A senior member that comes back does not take over: the leader of before stays.
+- The paper's processes do not fail. Here each token is acknowledged, and a silent member is
+  skipped. A token is dropped if its candidate is silent, or if it reaches a member a second time.
+- A token carries a term. A member that replaces a lower-ranked candidate starts a new term of its
+  own. A token from an older term is dropped, because a newer one is on its way.
+- The victory is broadcast instead of being passed around the ring.
+- A higher-ranked member that recovers does not take over from the current leader.
 """
 
 from __future__ import annotations
@@ -83,7 +83,7 @@ class RingStrategy:
         everyone = member.everyone(host)
         to = everyone[(everyone.index(after) + 1) % len(everyone)]
         if to == member.name and candidate == member.name:
-            member.lead(host)  # nobody else is alive
+            member.lead(host)  # no other member is alive
         elif after != candidate or candidate == member.name:  # else the candidate itself is dead
             member.campaign = Passed(candidate, to)
             member.say(host, to, Token(candidate))
@@ -107,7 +107,7 @@ class RingStrategy:
         elif seniority(candidate) < seniority(member.name):
             self.stand(member, host)
         elif member.campaign is None and member.current_leader is None:
-            # Else it has been here: a copy, or its candidate did not take it and is dead.
+            # Otherwise the token has been here before: it is a duplicate, or its candidate is dead.
             self.pass_on(member, host, candidate, after=member.name)
 
     def note_receipt(self, member: LeaderElection, host: Host, sender: str) -> None:

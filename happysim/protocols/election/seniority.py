@@ -1,4 +1,4 @@
-"""The order of members: some strategies prefer the most senior one.
+"""The ranking of members, for strategies that prefer the highest-ranked one.
 
 **Source**, **Assumes**, **Deviates**: see `bully.py`.
 """

@@ -1,4 +1,4 @@
-"""The commands of a lock that a cluster keeps by consensus: what its log holds.
+"""The commands in the log of a replicated lock.
 
 **Source**, **Assumes**, **Deviates**: see `table.py`.
 """

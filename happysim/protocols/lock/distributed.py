@@ -1,4 +1,4 @@
-"""DistributedLock: what a client holds of a lock that a cluster keeps by consensus.
+"""The client's handle on a lock that a cluster replicates by consensus.
 
 **Source**, **Assumes**, **Deviates**: see `table.py`.
 """
@@ -76,7 +76,7 @@ class DistributedLock:
         object.__setattr__(self, "servers", tuple(each.name for each in servers))
         table = LockTable(self.servers, lease_seconds)
         for each in servers:
-            # Nodes that were given no machine replicate a journal.
+            # `Journal()` is the default, so it means that the user gave no machine.
             if each.machine not in (Journal(), table):
                 raise ProtocolError(
                     f"DistributedLock {name!r}: {each.name} already replicates {each.machine!r}; "
@@ -138,7 +138,7 @@ class DistributedLock:
             if isinstance(grant, LockGrant):
                 return grant
             again += 1
-        # The hold is that of the first attempt; each call since, this one included, is one further.
+        # The hold has the number of the first attempt, which is one call further back each time.
         for back, to in enumerate(self.servers, again):
             if not isinstance((yield self.withdraw(attempt_seconds, to=to, back=back)), TimedOut):
                 break
@@ -155,7 +155,7 @@ class DistributedLock:
 
 
 def check_server(name: str, node: object) -> None:
-    """Raise `ProtocolError` for what cannot keep a lock."""
+    """Raise `ProtocolError` if `node` cannot replicate the lock `name`."""
     if not isinstance(node, RaftNode | MultiPaxosNode):
         raise ProtocolError(
             f"DistributedLock {name!r}: {node!r} is not a Raft or Multi-Paxos node; use for "

@@ -1,4 +1,4 @@
-"""What a lock kept by consensus answers, and what a client script can do with it.
+"""The responses of a replicated lock, and a client script's handle on a grant.
 
 **Source**, **Assumes**, **Deviates**: see `table.py`.
 """

@@ -1,4 +1,4 @@
-"""What the clients, servers and stores of locks tell each other.
+"""The messages of `LockServer` and `FencedStore`.
 
 **Source**, **Assumes**, **Deviates**: see `server.py`.
 """
@@ -9,7 +9,7 @@ from typing import Any
 
 from happysim.model.message import message
 
-# -- clients and the one server -------------------------------------------------------------------
+# -- clients and the lock server ------------------------------------------------------------------
 
 
 @message

@@ -1,24 +1,24 @@
-"""One server of named locks, each with one holder at a time and a token that only grows.
+"""A single lock server, with leases and increasing fencing tokens.
 
 **Source**: Burrows, *The Chubby lock service for loosely-coupled distributed systems*, OSDI 2006,
-section 2.4 (the sequencer: a number that grows with every change of holder, which whoever is asked
-to act under the lock can check); Kleppmann, *How to do distributed locking*, 2016, where that
-number is called a fencing token; Gray and Cheriton, *Leases*, SOSP 1989.
+section 2.4 (the sequencer: a number that increases with each new holder, and that the protected
+resource can check); Kleppmann, *How to do distributed locking*, 2016, which calls it a fencing
+token; Gray and Cheriton, *Leases*, SOSP 1989.
 
-**Assumes**: messages may be lost, delayed, reordered and copied. Nodes may crash and restart with
-what they have synced to disk. A client never uses the number of a hold twice, not even after a
-restart. No clock is trusted: how long a client takes a lock to be its own is its guess, for it
-cannot tell which copy of its request was answered. Its token is what the store goes by.
+**Assumes**: messages may be lost, delayed, reordered and duplicated. Nodes crash, and restart with
+what they have synced. A client never reuses a hold number, even after a restart. Safety does not
+depend on clocks. A client can only estimate when its lease ends, because it does not know which
+copy of its request was answered, so the store relies on the token.
 
 **Deviates**:
-- One server. Chubby's is replicated by consensus (here: `DistributedLock`); this lock is not to be
-  had while the server is down.
-- Leases are not on disk, and a restarted server grants at once, though a lease of before may still
-  run in its holder's eyes. Gray and Cheriton wait one lease there. Tokens make it safe: they are on
-  disk, so the new holder's is larger, and the store refuses the old one from then on.
-- One timer ages all leases, in two rounds. A lease lasts at least `lease_seconds` and at most
-  twice that, and the server reads no clock.
-- No lock-delay (section 2.4): it protects stores that cannot check a token.
+- There is one server, so the lock is unavailable while it is down. Chubby is replicated by
+  consensus, as is `DistributedLock`.
+- Leases are not on disk, and a restarted server grants immediately, although an earlier holder may
+  believe that its lease still runs. Gray and Cheriton wait for one lease period. Durable tokens
+  make this safe: the new holder's token is higher, so the store rejects the old one from then on.
+- One timer ages all leases, over two rounds. A lease lasts between one and two times
+  `lease_seconds`, and the server reads no clock.
+- There is no lock-delay (section 2.4), which protects stores that cannot check tokens.
 """
 
 from __future__ import annotations
@@ -75,12 +75,12 @@ class LockServer(Node, TellsStatus):
     """
 
     lease_seconds: float = 10.0
-    token: int = durable(default=0)  # newest token granted, for any lock
-    leases: dict[str, Lease] = {}  # by lock; a lock that is free has none
-    waiters: list[Waiter] = []  # longest waiting first
+    token: int = durable(default=0)  # the latest token granted, for any lock
+    leases: dict[str, Lease] = {}  # by lock; a free lock has none
+    waiters: list[Waiter] = []  # in order of arrival
 
     def status(self) -> ServerStatus:
-        """It is the only server."""
+        """Return this server as both the leader and the only live server."""
         return ServerStatus(self.name, (self.name,))
 
     @on(Acquire)
@@ -88,7 +88,7 @@ class LockServer(Node, TellsStatus):
         asking = Waiter(request.lock, sender, request.hold, host.operation)
         lease = self.leases.get(request.lock)
         if lease is not None and lease.holder == sender:
-            # A set and not a count: a copy of an acquire must not need a release of its own.
+            # Holds are a set and not a count, so that a duplicated acquire needs no release.
             lease.holds.add(request.hold)
             lease.aged.discard(request.hold)
             _answer(host, asking, LockGrant(request.lock, lease.token, request.hold))
@@ -116,10 +116,10 @@ class LockServer(Node, TellsStatus):
 
     @on.timer("lease")
     def age(self, host: Host) -> None:
-        """One round: holds not asked for or renewed since the one before are over.
+        """End a round, and expire the holds that were not acquired or renewed during it.
 
-        Each has a lease of its own: else a client that goes on to ask would keep those that it let
-        go, and that a late copy of its request brought back.
+        Each hold has its own lease. Otherwise a client that keeps acquiring would also renew a
+        released hold that a late duplicate of its request had restored.
         """
         for lease in self.leases.values():
             lease.holds -= lease.aged
@@ -131,18 +131,18 @@ class LockServer(Node, TellsStatus):
             self._start_round(host)
 
     def _lease(self, client: str, lock: str, token: int) -> Lease | None:
-        """The lease a request is about; None for one of a grant that is over."""
+        """Return the lease on `lock` if `client` still holds it under `token`, or else None."""
         lease = self.leases.get(lock)
         return lease if lease and (lease.holder, lease.token) == (client, token) else None
 
     def _let_go(self, lease: Lease, hold: int) -> bool:
-        """Take one hold out of a lease; whether that was the last."""
+        """Remove `hold` from `lease`, and return whether it was the last."""
         lease.holds.discard(hold)
         lease.aged.discard(hold)
         return not lease.holds
 
     def _end(self, host: Host, lock: str) -> None:
-        """A lease is over: whoever has waited longest is next."""
+        """End the lease on `lock`, and grant the lock to the first waiter."""
         del self.leases[lock]
         self._grant_next(host, lock)
         if not self.leases:
@@ -152,7 +152,7 @@ class LockServer(Node, TellsStatus):
         queue = [waiter for waiter in self.waiters if waiter.lock == lock]
         if not queue:
             return
-        # All that this client waits for: else a second hold of its would wait for the first.
+        # Grant all of this client's requests, or its second hold would wait for its first.
         granted = [waiter for waiter in queue if waiter.client == queue[0].client]
         self.waiters = [waiter for waiter in self.waiters if waiter not in granted]
         token = self._next_token(host)
@@ -164,13 +164,13 @@ class LockServer(Node, TellsStatus):
             _answer(host, waiter, LockGrant(lock, token, waiter.hold))
 
     def _next_token(self, host: Host) -> int:
-        """A token larger than all before it, on disk before anyone hears of it."""
+        """Return the next fencing token, after syncing it."""
         self.token += 1
         host.sync()
         return self.token
 
     def _start_round(self, host: Host) -> None:
-        # Never while a round runs: set anew by every grant, it would not come to an end.
+        # Call this only if no round is running, or frequent grants would keep it from ending.
         host.set_timer("lease", self.lease_seconds)
 
 

@@ -1,4 +1,4 @@
-"""A store that fences off holders of before: it refuses whoever overslept its lease.
+"""A store that checks fencing tokens, and so rejects writers whose lease has been superseded.
 
 **Source**: Burrows, *The Chubby lock service for loosely-coupled distributed systems*, OSDI 2006,
 section 2.4 (the sequencer); Kleppmann, *How to do distributed locking*, 2016 (the fencing token).
@@ -6,9 +6,8 @@ section 2.4 (the sequencer); Kleppmann, *How to do distributed locking*, 2016 (t
 **Assumes**: the store syncs what it has written before it answers. Tokens come from one lock, or
 from one counter.
 
-**Deviates**: a token is the number in a sequencer, without the name and the mode of its lock. It is
-checked against the newest that the store has seen, which is the second of the two ways in section
-2.4.
+**Deviates**: a token is only the number of a sequencer, without the lock's name and mode. The store
+compares it with the highest that it has seen, which is the second method in section 2.4.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ class FencedStore(Node):
         value: The stored value.
     """
 
-    token: int = durable(0)  # newest seen
+    token: int = durable(0)  # the highest seen
     value: Any = durable(None)
 
     @on(FencedWrite)

@@ -1,20 +1,20 @@
-"""The table of a lock that a cluster keeps by consensus: who holds what, who waits, until when.
+"""The state machine of a replicated lock: holders, waiters and leases.
 
 **Source**: Burrows, *The Chubby lock service for loosely-coupled distributed systems*, OSDI 2006,
 sections 2.4 and 2.8 (locks, sequencers, and sessions with leases, in a replicated state machine);
 Gray and Cheriton, *Leases*, SOSP 1989; Kleppmann, *How to do distributed locking*, 2016.
 
-**Assumes**: commands are applied in one order by all servers, and each operation once. A client has
-one operation open at a time. So what it asks says that it waits for nothing that it asked before.
+**Assumes**: all servers apply the same commands in the same order, each once. A client has one
+outstanding operation at a time, so a new request means that it has abandoned the previous one.
 
 **Deviates**:
-- Time passes by the log: the leader proposes `Expire` at the end of each round, and a lease ends
-  with the second one that finds it not renewed. It lasts for at least `round_seconds`, by the
-  leader's clock, and for at most twice that, while there is a leader. A change of leaders makes it
-  longer, not shorter: a new one waits for a whole round. No server's clock decides anything alone.
-- One counter gives tokens to all locks, so they grow for each of them. Chubby counts per lock.
-- A session is a client's name, and has no lease of its own; each hold has.
-- No lock-delay: it protects stores that cannot check a token.
+- Time advances through the log. The leader proposes `Expire` at the end of each round, and a lease
+  ends at the second `Expire` without a renewal. While there is a leader, a lease lasts between one
+  and two times `round_seconds` by its clock. A change of leader can only lengthen a lease, because
+  the new leader waits a full round. No server acts on its own clock alone.
+- One counter supplies the tokens of all locks, whereas Chubby counts per lock.
+- A session is just a client's name. Leases belong to holds, not to sessions.
+- There is no lock-delay, which protects stores that cannot check tokens.
 """
 
 from __future__ import annotations
@@ -128,7 +128,7 @@ class LockTable:
             case Expire(rounds):
                 return self.expire(state) if self.is_next(state, rounds) else (state, ())
             case AcquireLock() | TryLock() | WithdrawLock():
-                return state, ()  # Nobody there to be answered.
+                return state, ()  # There is no client to respond to.
         raise self.unknown(command)
 
     def serve(self, state: Locks, command: Any, operation: Operation) -> tuple[Locks, Answers]:
@@ -174,7 +174,7 @@ class LockTable:
         )
         return state if kept == state.waiting else replace(state, waiting=kept)
 
-    # -- asking ----------------------------------------------------------------------------------
+    # -- acquiring -------------------------------------------------------------------------------
 
     def acquire(self, state: Locks, asking: Waiting) -> tuple[Locks, Answers]:
         """Grant the lock if it is free or already the client's; otherwise queue the client."""
@@ -207,10 +207,10 @@ class LockTable:
         return state.token + 1
 
     def granted(self, held: Held, asking: Waiting) -> tuple[Operation, Grant]:
-        """Return the response that tells `asking` about its grant."""
+        """Return the response that grants `held` to `asking`."""
         return asking.operation, Grant(held.lock, held.token, asking.hold, self.servers)
 
-    # -- letting go ------------------------------------------------------------------------------
+    # -- releasing -------------------------------------------------------------------------------
 
     def current(self, state: Locks, lock: str, token: int) -> Held | None:
         """Return the entry for `lock` if it is still held under `token`, or else None."""
@@ -275,7 +275,7 @@ class LockTable:
         return rounds == state.rounds
 
     def expire(self, state: Locks) -> tuple[Locks, Answers]:
-        """End a round, and expire the holds that were not renewed in time (Gray and Cheriton).
+        """End a round, and expire the holds that were not renewed in it (Gray and Cheriton).
 
         Each hold has its own lease. Otherwise a client that keeps acquiring would also renew holds
         that it does not know about or whose release was lost, and would keep the lock forever.
@@ -292,5 +292,5 @@ class LockTable:
 
 
 def but(holds: tuple[int, ...], *gone: int) -> tuple[int, ...]:
-    """The holds without some of them."""
+    """Return `holds` without those in `gone`."""
     return tuple(each for each in holds if each not in gone)

@@ -1,15 +1,15 @@
-"""A hash tree over keys: two that differ find where by comparing few digests.
+"""A Merkle tree over keys, which lets two replicas find their differences with few digests.
 
 **Source**: Merkle, *A digital signature based on a conventional encryption function*, CRYPTO 1987;
 DeCandia et al., *Dynamo*, SOSP 2007, section 4.7 (anti-entropy by hash trees).
 
-**Assumes**: contents that differ have digests that differ.
+**Assumes**: digests do not collide.
 
-**Deviates**: one tree has all keys, where Dynamo has one for each range of them.
+**Deviates**: one tree covers all keys, whereas Dynamo has one per key range.
 
-Keys are spread over 2 ** depth leaves by their own digest. A node of the tree is named by its path,
-a text of 0 and 1; the root is the empty one. The digest of a leaf is that of all that is in it, the
-digest of another node that of its children's.
+Keys are hashed into 2 ** depth leaves. A tree node is named by its path, a string of 0s and 1s that
+is empty for the root. A leaf's digest covers its entries, and an inner node's digest covers those
+of its children.
 """
 
 from __future__ import annotations
@@ -23,13 +23,13 @@ _DIGITS = 16
 
 
 def leaf_of(key: str, depth: int) -> str:
-    """The path of the leaf that a key belongs to."""
+    """Return the path of the leaf for `key` in a tree of this `depth`."""
     number = int(digest(key)[:8], 16)
     return format(number, "032b")[:depth]
 
 
 def tree_of(contents: Mapping[str, str], depth: int) -> dict[str, str]:
-    """The digest at each path. `contents` is what is kept of each key, as text."""
+    """Return the digest at each path. `contents` maps each key to its serialized record."""
     leaves: dict[str, list[tuple[str, str]]] = {}
     for key in sorted(contents):
         leaves.setdefault(leaf_of(key, depth), []).append((key, contents[key]))

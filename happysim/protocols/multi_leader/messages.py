@@ -1,4 +1,4 @@
-"""What clients and leaders tell each other.
+"""The messages of multi-leader replication.
 
 **Source**, **Assumes**, **Deviates**: see `node.py`.
 """

@@ -1,4 +1,4 @@
-"""Several leaders: each takes writes alone, and in the end all have the same.
+"""A multi-leader replica: it accepts writes alone, and converges by anti-entropy.
 
 **Source**: DeCandia et al., *Dynamo: Amazon's highly available key-value store*, SOSP 2007,
 sections 4.4 (versions) and 4.7 (hash trees); Preguiça et al., PODC 2012 (dotted version vectors);
@@ -6,17 +6,17 @@ Demers et al., *Epidemic algorithms for replicated database maintenance*, PODC 1
 death certificates); Terry et al., *Session guarantees for weakly consistent replicated data*, PDIS
 1994.
 
-**Assumes**: messages may be lost, delayed, reordered and copied. Leaders crash, and restart with
-what they have synced to disk; a disk is not lost. The set of leaders does not change. A client
-script has one request open at a time.
+**Assumes**: messages may be lost, delayed, reordered and duplicated. Leaders crash, and restart
+with what they have synced; disks are not lost. Membership is fixed. A client script has one
+outstanding request at a time.
 
 **Deviates**:
-- Every leader keeps every key, and answers alone: no preference lists, and no quorums.
-- Tombstones are kept for ever. Dropped too early, a late copy of what they deleted would come back.
-- The tree is computed when it is asked for.
+- Every leader stores every key and responds alone. There are no preference lists or quorums.
+- Tombstones are never collected, because a late message could resurrect the key.
+- The Merkle tree is computed on demand.
 
-A write reads what is there and replaces it in one step. What a leader has of a key only ever grows
-in the order of `records.joined`, and that is all that convergence rests on.
+A write reads and replaces a record in one step. Convergence relies only on the fact that each
+record grows monotonically in the order of `records.joined`.
 """
 
 from __future__ import annotations
@@ -88,11 +88,11 @@ class MultiLeaderNode(Node, CallsTheRoll):
     anti_entropy_seconds: float = 1.0
 
     records: dict[str, Record] = durable(factory=dict)
-    clock: int = durable(default=0)  # the largest timestamp seen
-    # The newest update served of each client, so that a copy of it counts once.
+    clock: int = durable(default=0)  # the highest timestamp seen
+    # The number of each client's last update, so that a duplicate counts once.
     served: dict[str, int] = durable(factory=dict)
-    lives: int = durable(default=0)  # one more with each start
-    unsure: set[str] = set()  # peers that may have something else
+    lives: int = durable(default=0)  # incremented on each start
+    unsure: set[str] = set()  # peers whose records may differ
 
     peers: tuple[str, ...] | None = optional()
     roll_call: RollCall | None = optional()
@@ -107,11 +107,11 @@ class MultiLeaderNode(Node, CallsTheRoll):
         return host.peers if self.peers is None else self.peers
 
     def on_the_roll(self, host: Host) -> Iterable[str]:
-        """The rest of the cluster."""
+        """Return the names of the peers to ping."""
         return self._peers(host)
 
     def on_start(self, host: Host) -> None:
-        """After a restart nobody remembers what the peers have."""
+        """Start up. After a restart, compare with all peers, whose progress was forgotten."""
         self.call_roll(host)
         self.lives += 1
         host.sync()
@@ -145,7 +145,7 @@ class MultiLeaderNode(Node, CallsTheRoll):
 
     @on(map_operations.Get, map_operations.Put, map_operations.Set, map_operations.Delete)
     def serve_without_context(self, host: Host, sender: str, request: Any) -> None:
-        """What any map is asked, by a client that does not say what it has read."""
+        """Serve a generic map operation, which carries no causal context."""
         match request:
             case map_operations.Get(key):
                 self.get(host, sender, Get(key))
@@ -155,7 +155,7 @@ class MultiLeaderNode(Node, CallsTheRoll):
                 self.delete(host, sender, Delete(key))
 
     def is_behind(self, record: Record, context: Context) -> bool:
-        """Terry et al., section 4: whether a client has seen more of a key than this leader."""
+        """Return whether `context` has writes that `record` lacks (Terry et al., section 4)."""
         return not has_seen(record.seen, context)
 
     def write(
@@ -166,7 +166,7 @@ class MultiLeaderNode(Node, CallsTheRoll):
         context: Context | None,
         is_deleted: bool = False,
     ) -> None:
-        """Serve a request to write: once, however often it comes."""
+        """Serve a write or a delete, and ignore duplicates of it."""
         asked = host.operation
         if asked:
             if is_expired(self.served, asked.client):
@@ -200,7 +200,7 @@ class MultiLeaderNode(Node, CallsTheRoll):
     def replace(
         self, host: Host, key: str, value: Any, context: Context | None, is_deleted: bool
     ) -> None:
-        """Replace what the context has seen, in the step that reads it, and tell the others."""
+        """Atomically replace the versions that `context` covers, and replicate the result."""
         record = self.records.get(key, NOTHING)
         read = record.seen if context is None else context
         self.tick(host, read)
@@ -211,35 +211,35 @@ class MultiLeaderNode(Node, CallsTheRoll):
         host.broadcast(Push(((key, self.records[key]),)), to=self._peers(host))
 
     def tick(self, host: Host, read: Context) -> None:
-        """A write is newer than all that its leader has heard of, and than what its writer read."""
+        """Advance the clock past every write seen here or in the writer's context `read`."""
         seen = max(self.clock, newest(read))
         self.clock = after(seen, host.now) if self.hybrid else seen + 1
 
     def answer(self, host: Host, record: Record) -> None:
-        """Show the writer what its write has become a part of."""
+        """Respond to the writer with the value and context of `record`."""
         host.respond(Done(self.resolver.read(record.versions), record.seen))
 
     def overwrite(self, record: Record, version: Version, context: Context) -> Record:
-        """What the writer has not seen stays."""
+        """Return `record` with `version` added, keeping the versions outside `context`."""
         return written(record, version, context)
 
     def store(self, key: str, record: Record) -> None:
-        """Keep a record, with those of its siblings that the resolver lets stay."""
+        """Store `record` under `key`, with the siblings that the resolver keeps."""
         kept = Record(record.seen, self.resolver.keep(record.versions))
         self.records = with_key(self.records, key, kept)
 
     def persist(self, host: Host) -> None:
-        """A leader that forgot its writes would give their dots to others."""
+        """Sync, because a leader that forgot its writes would reuse their dots."""
         host.sync()
 
-    # -- what comes from other leaders -----------------------------------------------------------
+    # -- replication -----------------------------------------------------------------------------
 
     @on(Push)
     def take_push(self, host: Host, sender: str, push: Push) -> None:
         self.merge(host, sender, push.records)
 
     def merge(self, host: Host, sender: str, heard: Records) -> None:
-        """Take over what `sender` has; the others may not have it."""
+        """Merge the records `heard` from `sender`, and note which peers may now differ."""
         for key, record in heard:
             before = self.records.get(key, NOTHING)
             self.store(key, joined(before, record))
@@ -253,39 +253,39 @@ class MultiLeaderNode(Node, CallsTheRoll):
     # -- anti-entropy (Dynamo, section 4.7) ------------------------------------------------------
 
     def doubt(self, host: Host, peers: Iterable[str]) -> None:
-        """These may have something else: compare with them, until they have not."""
+        """Mark `peers` as possibly different, so that anti-entropy compares with them."""
         was_sure = not self.unsure
         self.unsure.update(peers)
-        # Not while it runs: set anew by every write, it would never fire.
+        # Do not restart a running timer, or frequent writes would keep it from firing.
         if was_sure and self.unsure:
             host.set_timer("anti-entropy", seconds=self.anti_entropy_seconds)
 
     def trust(self, host: Host, peer: str) -> None:
-        """This one has the same, or more, and is then in doubt itself."""
+        """Stop comparing with `peer`. If it has more, it starts a comparison itself."""
         self.unsure.discard(peer)
         if not self.unsure:
             host.cancel_timer("anti-entropy")
 
     def tree(self) -> dict[str, str]:
-        """The digests of what is here, by path."""
+        """Return the digests of the Merkle tree, by path."""
         return tree_of(
             {key: self.content(record) for key, record in self.records.items()}, self.tree_depth
         )
 
     def content(self, record: Record) -> str:
-        """A record as text, equal for equal records on every machine."""
+        """Serialize `record`. Equal records give the same text on every machine."""
         return describe(freeze(record))
 
     @on.timer("anti-entropy")
     def compare(self, host: Host) -> None:
-        """Begin at the root."""
+        """Send the root digest to every peer that may differ."""
         root = self.tree()[ROOT]
         host.broadcast(Compare(((ROOT, root),)), to=sorted(self.unsure))
         host.set_timer("anti-entropy", seconds=self.anti_entropy_seconds)
 
     @on(Compare)
     def descend(self, host: Host, sender: str, request: Compare) -> None:
-        """Go down where the trees differ; at a leaf, show all that is in it."""
+        """Descend into the subtrees that differ. At a leaf, send its records."""
         tree = self.tree()
         differing = [path for path, theirs in request.digests if tree.get(path) != theirs]
         if request.digests == ((ROOT, tree[ROOT]),):
@@ -302,20 +302,20 @@ class MultiLeaderNode(Node, CallsTheRoll):
 
     @on(Leaf)
     def take_leaf(self, host: Host, sender: str, leaf: Leaf) -> None:
-        """Merge it, and show the other what it lacks."""
+        """Merge the records of `leaf`, and reply with the local ones if they differ."""
         self.merge(host, sender, leaf.records)
         mine = self.leaf(leaf.path)
         if mine != leaf.records and not leaf.is_answer:
             host.reply(Leaf(leaf.path, mine, is_answer=True))
 
     def leaf(self, path: str) -> Records:
-        """All that is here in one leaf."""
+        """Return the records in the leaf at `path`."""
         return tuple(
             entry for entry in self.records.items() if leaf_of(entry[0], self.tree_depth) == path
         )
 
     @on(Equal)
     def rest(self, host: Host, sender: str, answer: Equal) -> None:
-        """A root that is still this leader's says that the other has all that is here."""
+        """Stop comparing with `sender` if the root that matched is still current."""
         if answer.root == self.tree()[ROOT]:
             self.trust(host, sender)

@@ -1,17 +1,17 @@
-"""What a leader keeps of a key: the versions that no known write has overwritten, and all it saw.
+"""A leader's record of one key: its current versions and its causal context.
 
 **Source**: Preguiça, Baquero, Almeida, Fonte, Gonçalves, *Brief announcement: efficient causality
 tracking in distributed storage systems with dotted version vectors*, PODC 2012.
 
-**Assumes**: a leader gives no two writes one timestamp: its clock is on disk.
+**Assumes**: a leader never gives two writes the same timestamp, because its clock is durable.
 
-**Deviates**: the second part of a dot is the time of the leader's Lamport clock, where the paper
-counts. It grows as well, and so a context says by itself when the newest write was that it has
-seen: a write that comes after it is newer, also at a leader that has not heard of that one.
+**Deviates**: a dot holds a Lamport timestamp instead of the paper's counter. A context therefore
+also gives the time of its latest write, so a later write gets a higher timestamp even at a leader
+that has not seen that write.
 
-Every write has a name of its own, its *dot*: (leader, timestamp). A version vector of all dots ever
-seen stands beside the versions. A dot that it covers and that is no version was overwritten, so an
-old copy of it does not come back. Two writes of which neither had seen the other are siblings.
+Each write is identified by a *dot*, (leader, timestamp). A record has a version vector of all dots
+seen. A dot that the vector covers but no version has was overwritten, so a late copy cannot restore
+it. Concurrent writes are called siblings.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from dataclasses import dataclass
 from typing import Any, TypeAlias
 
 Dot: TypeAlias = tuple[str, int]
-# A version vector, as an immutable value: (leader, the newest of its writes seen), in order.
+# An immutable version vector: sorted pairs of (leader, timestamp of its latest write seen).
 Context: TypeAlias = tuple[Dot, ...]
 
 
@@ -51,23 +51,23 @@ NOTHING = Record()
 
 
 def covers(seen: Context, dot: Dot) -> bool:
-    """Whether a write has been seen. Contexts one behind the other are the context of all."""
+    """Return whether `seen` covers `dot`. `seen` may be a concatenation of contexts."""
     leader, timestamp = dot
     return any(leader == of and timestamp <= last for of, last in seen)
 
 
 def has_seen(seen: Context, other: Context) -> bool:
-    """Whether all writes of another context have been seen."""
+    """Return whether `seen` covers every write of the context `other`."""
     return all(covers(seen, dot) for dot in other)
 
 
 def newest(seen: Context) -> int:
-    """The timestamp of the newest write that has been seen; 0 where there is none."""
+    """Return the highest timestamp in `seen`, or 0 if it is empty."""
     return max((timestamp for _, timestamp in seen), default=0)
 
 
 def both(one: Context, other: Iterable[Dot]) -> Context:
-    """The context of what either has seen."""
+    """Return the union of the contexts `one` and `other`."""
     seen = dict(one)
     for leader, timestamp in other:
         seen[leader] = max(timestamp, seen.get(leader, 0))
@@ -75,7 +75,7 @@ def both(one: Context, other: Iterable[Dot]) -> Context:
 
 
 def joined(one: Record, other: Record) -> Record:
-    """The record that knows what both know; the same in whatever order records are joined."""
+    """Return the merge of the records `one` and `other`. The order of merges does not matter."""
     kept = {
         version.dot: version
         for mine, theirs in ((one, other), (other, one))
@@ -86,7 +86,7 @@ def joined(one: Record, other: Record) -> Record:
 
 
 def written(record: Record, version: Version, context: Context) -> Record:
-    """The record after a write that has seen `context`: what that does not cover stays."""
+    """Return `record` with `version` in place of the versions that `context` covers."""
     left = [each for each in record.versions if not covers(context, each.dot)]
     versions = sorted((*left, version), key=lambda each: each.dot)
     return Record(both(record.seen, (*context, version.dot)), tuple(versions))

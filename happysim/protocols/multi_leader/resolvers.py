@@ -1,15 +1,15 @@
-"""What becomes of siblings: writes of one key of which neither had seen the other.
+"""Conflict resolvers for siblings, which are concurrent writes of one key.
 
-**Source**: DeCandia et al., *Dynamo*, SOSP 2007, sections 4.4 (siblings, which whoever reads them
-merges) and 6 (the last writer wins, by timestamps).
+**Source**: DeCandia et al., *Dynamo*, SOSP 2007, sections 4.4 (siblings, which the reader merges)
+and 6 (last writer wins, by timestamp).
 
 **Assumes**: all leaders have the same resolver.
 
-**Deviates**: timestamps are those of the leaders' clocks, which are logical or hybrid. `Merged`
-merges where a key is read, and Dynamo leaves that to its clients.
+**Deviates**: timestamps come from the leaders' logical or hybrid clocks. `Merged` merges on the
+server at each read, whereas Dynamo leaves that to its clients.
 
-A resolver is a frozen dataclass with the two methods of `Resolver`. It is a field of every leader,
-the same on all, and depends on the versions alone: so leaders that know the same say the same.
+A resolver is a frozen dataclass with the two methods of `Resolver`. It depends only on the
+versions, so leaders with the same versions return the same value.
 """
 
 from __future__ import annotations
@@ -88,7 +88,7 @@ class Merged:
 
 
 def live_values(versions: tuple[Version, ...]) -> tuple[Any, ...]:
-    """The values of versions that are no tombstones, each once, in order of content."""
+    """Return the distinct values of `versions`, without tombstones, in canonical order."""
     found = {
         describe(freeze(version.value)): version.value
         for version in versions

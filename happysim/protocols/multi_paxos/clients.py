@@ -1,13 +1,13 @@
-"""Clients: the leader gives each command a slot, and a patient server waits for a leader.
+"""Client requests: the leader gives each command a slot, and other servers forward or reject it.
 
 **Source**: Lamport, *Paxos made simple*, 2001, section 3; Ongaro, *Consensus: bridging theory and
-practice*, 2014, sections 6.2 and 6.3 (requests passed on, commands applied once).
+practice*, 2014, sections 6.2 and 6.3 (forwarded requests, commands applied once).
 
 **Assumes**: see `server.py`.
 
-**Deviates**: a patient server keeps what it cannot propose, and passes it on to each leader that it
-hears of, until it has applied it. A client that awaits no answer has no number, so its command may
-take effect more than once.
+**Deviates**: a server with `patient=True` holds a request that it cannot propose, and forwards it
+to each new leader until it has applied it. A request that expects no response has no serial, so its
+command may take effect more than once.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ if TYPE_CHECKING:
 def take(
     node: MultiPaxosNode, host: Host, operation: Operation | None, request: ClientRequest
 ) -> None:
-    """The leader proposes a command that is new; another server passes it on, or refuses it."""
+    """As the leader, propose `request` if it is new. Otherwise forward or reject it."""
     serial = 0
     if operation is not None:
         serial = operation.number if request.serial is None else request.serial
         if not is_first(node, host, operation, serial):
             return
     if node.is_leader:
-        # A copy of what is in the log; what is chosen is applied, and so is no first any more.
+        # Look for a duplicate among the open slots. Chosen ones are covered by the sessions.
         still_open = node.log[node.chosen :]
         if operation is None or not any(e and e.operation == operation for e in still_open):
             entry = Entry(node.ballot, request.command, operation, serial)
@@ -47,7 +47,7 @@ def take(
 
 
 def is_first(node: MultiPaxosNode, host: Host, operation: Operation, serial: int) -> bool:
-    """False for a command that was applied; its answer is given again, if it is the last."""
+    """Return whether the command `serial` is new. If it is the last one, repeat its response."""
     is_new, answers = recall(node.sessions, operation, serial)
     for asked, result in answers:
         answer(host, result, asked)
@@ -55,7 +55,7 @@ def is_first(node: MultiPaxosNode, host: Host, operation: Operation, serial: int
 
 
 def hold(node: MultiPaxosNode, host: Host, asked: Forwarded) -> None:
-    """Pass a request on, if there is a leader, and to later ones until it is applied here."""
+    """Hold `asked` until it is applied, and forward it to the leader if there is one."""
     leader = None if node.leader == node.name else node.leader
     requests.keep(node.held, asked, leader)
     if leader is not None:
@@ -63,20 +63,20 @@ def hold(node: MultiPaxosNode, host: Host, asked: Forwarded) -> None:
 
 
 def pass_on(node: MultiPaxosNode, host: Host) -> None:
-    """There is a new leader: it is told what others did not bring to an end."""
+    """Submit the held requests to a new leader."""
     held, node.held = node.held, []
     for each in held:
         take(node, host, each.operation, each.request)
 
 
 def forget(node: MultiPaxosNode, applied: Operation) -> None:
-    """An operation is applied, and so its client awaits none of before."""
+    """Drop the held requests that the operation `applied` completes or supersedes."""
     if node.held:
         node.held = requests.still_open(node.held, applied)
 
 
 def overwrite(node: MultiPaxosNode, host: Host, entry: Entry) -> None:
-    """An entry gives way: its client is told, or a patient server tries again."""
+    """Send `Overwritten` to the client of the replaced `entry`, or retry it if patient."""
     if entry.operation is None:
         return
     if node.patient:

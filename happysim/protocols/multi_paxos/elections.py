@@ -1,4 +1,4 @@
-"""Phase 1, for all slots at once: how a server comes to lead a ballot.
+"""Leader election: phase 1 of Paxos, for all slots at once.
 
 **Source**: Lamport, *Paxos made simple*, 2001, section 3 (S3).
 
@@ -30,20 +30,20 @@ class Role(enum.StrEnum):
 
 
 def stand(node: MultiPaxosNode, host: Host) -> None:
-    """Phase 1a: ask for a ballot of one's own, and what was accepted."""
+    """Phase 1a: start a new ballot, and send `Prepare` for all slots not known to be chosen."""
     node.ballot = Ballot(node.ballot.round + 1, host.name)
     node.role, node.leader = Role.CANDIDATE, None
     node.promised_by, node.reported = set(), {}
     node.attempts += 1
     node.set_election_timer(host)
-    # This server's own word counts too, and so has to be on disk.
+    # This server's own promise counts towards the quorum, so it must be on disk.
     node.persist(host)
     node.send_all(host, Prepare(node.ballot, node.chosen + 1))
     node.take_promise(host, host.name, promise_from(node, node.chosen + 1))
 
 
 def promise(node: MultiPaxosNode, host: Host, sender: str, request: Prepare) -> None:
-    """Phase 1b: promise, and report what was accepted for the slots asked for."""
+    """Phase 1b: promise the ballot of `request`, and report the accepted entries."""
     if node.observe(host, request.ballot):
         node.send(host, sender, promise_from(node, request.first))
     else:
@@ -51,14 +51,14 @@ def promise(node: MultiPaxosNode, host: Host, sender: str, request: Prepare) -> 
 
 
 def promise_from(node: MultiPaxosNode, first: int) -> Promise:
-    """The promise of the present ballot, with all that was accepted from the slot on."""
+    """Return a promise of the current ballot, with the entries accepted from slot `first` on."""
     slots = range(first, len(node.log) + 1)
     held = [(slot, entry) for slot in slots if (entry := node.at(slot)) is not None]
     return Promise(node.ballot, tuple(held))
 
 
 def take_promise(node: MultiPaxosNode, host: Host, sender: str, promised: Promise) -> None:
-    """A quorum of promises of its present ballot makes a candidate the leader, once."""
+    """Count a promise for the current ballot, and become the leader once there is a quorum."""
     if node.role is not Role.CANDIDATE or promised.ballot != node.ballot:
         return
     node.promised_by.add(sender)
@@ -66,14 +66,14 @@ def take_promise(node: MultiPaxosNode, host: Host, sender: str, promised: Promis
         known = node.reported.get(slot)
         if known is None or entry.ballot > known.ballot:
             node.reported[slot] = entry
-    # By slot: in which order they were reported is no part of the state.
+    # Sort by slot, so that the order of arrival is not part of the state.
     node.reported = dict(sorted(node.reported.items()))
     if node.is_quorum(host, node.phase_1, node.promised_by):
         node.lead(host)
 
 
 def lead(node: MultiPaxosNode, host: Host) -> None:
-    """S3: propose again what was reported, under the new ballot, and no-ops in the gaps."""
+    """Become the leader: propose the reported entries again, and no-ops in the gaps (S3)."""
     reported, node.reported, node.promised_by = node.reported, {}, set()
     node.role, node.leader, node.attempts = Role.LEADER, host.name, 0
     host.cancel_timer("election")

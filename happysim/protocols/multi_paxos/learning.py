@@ -1,4 +1,4 @@
-"""Learning: what was chosen is applied, in order of slots, and whoever lacks some of it asks.
+"""The learner: it applies chosen commands in slot order, and asks for those that it lacks.
 
 **Source**: Lamport, *Paxos made simple*, 2001, section 3 (S3); van Renesse and Altinbuken, *Paxos
 made moderately complex*, 2015 (commands applied once).
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def advance(node: MultiPaxosNode, host: Host) -> None:
-    """Apply what is chosen, in order of slots; what is chosen behind a gap waits for it."""
+    """Commit the slots that a quorum has accepted, in order, up to the first gap."""
     before = node.chosen
     while node.is_quorum(host, node.phase_2, node.accepted_by.get(node.chosen + 1, ())):
         commit(node, host)
@@ -31,9 +31,9 @@ def advance(node: MultiPaxosNode, host: Host) -> None:
 
 
 def learn(node: MultiPaxosNode, host: Host, ballot: Ballot, chosen: int) -> None:
-    """Commit what the leader knows to be chosen, as far as this server has the same entries.
+    """Commit up to the slot `chosen`, while the entries here are from the leader's `ballot`.
 
-    They are if they are of its ballot. An older one may have given way to another.
+    An entry from an older ballot may have been replaced, so the rest is requested with `Missing`.
     """
     while node.chosen < chosen and node.is_of(node.chosen + 1, ballot):
         commit(node, host)
@@ -42,21 +42,21 @@ def learn(node: MultiPaxosNode, host: Host, ballot: Ballot, chosen: int) -> None
 
 
 def tell(node: MultiPaxosNode, host: Host, sender: str, question: Missing) -> None:
-    """Tell what was chosen behind what the sender knows of, up to the first gap here."""
+    """Send `sender` the chosen entries that it lacks, up to the first gap in this log."""
     entries = up_to_gap(node.log[question.chosen : node.chosen])
     if entries:
         node.send(host, sender, Chosen(question.chosen + 1, entries))
 
 
 def up_to_gap(log: list[Entry | None]) -> tuple[Entry, ...]:
-    """The entries before the first that is missing."""
+    """Return the entries of `log` before the first missing one."""
     return tuple(entry for entry in takewhile(bool, log) if entry is not None)
 
 
 def apply_again(node: MultiPaxosNode) -> None:
-    """After a crash: apply what is known to be chosen.
+    """Replay the chosen entries after a restart.
 
-    A record that a disk has lost makes a gap, and this server asks for what is behind it.
+    If the disk has lost a record, replay stops at the gap, and the server asks for the rest later.
     """
     node.chosen = len(up_to_gap(node.log[: node.chosen]))
     for slot in range(1, node.chosen + 1):
@@ -64,19 +64,19 @@ def apply_again(node: MultiPaxosNode) -> None:
 
 
 def catch_up(node: MultiPaxosNode, host: Host, news: Chosen) -> None:
-    """Take over what was chosen. An entry of a higher ballot is the same command already."""
+    """Commit the entries of `news`. A local entry of a higher ballot has the same command."""
     for slot, entry in enumerate(news.entries, news.first):
         if slot == node.chosen + 1:
             mine = node.at(slot)
             if mine is None or mine.ballot < entry.ballot:
                 node.keep(host, slot, entry)
             commit(node, host)
-    # In a leader's log that may have been the gap.
+    # On a leader, this may have filled a gap.
     advance(node, host)
 
 
 def commit(node: MultiPaxosNode, host: Host) -> None:
-    """The next slot is chosen: apply its command, and, as the leader, answer its client."""
+    """Commit the next slot: apply its command, and respond to its client if this is the leader."""
     node.chosen += 1
     node.accepted_by.pop(node.chosen, None)
     answers = apply(node, node.chosen)
@@ -86,9 +86,9 @@ def commit(node: MultiPaxosNode, host: Host) -> None:
 
 
 def apply(node: MultiPaxosNode, slot: int) -> Answers:
-    """Apply one slot's command to the machine, unless it was applied in an earlier slot.
+    """Apply the command in `slot`, unless it was applied in an earlier slot.
 
-    Returns whom that answers, and what.
+    Return the responses that are due, as (operation, result) pairs.
     """
     entry = node.at(slot)
     if entry is None or entry.operation is entry.command is None:

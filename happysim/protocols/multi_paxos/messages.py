@@ -1,4 +1,4 @@
-"""What the clients and servers of Multi-Paxos tell each other. Slots count from 1.
+"""The messages of Multi-Paxos. Slots count from 1.
 
 **Source**, **Assumes**, **Deviates**: see `server.py`.
 """

@@ -1,4 +1,4 @@
-"""Which servers are enough for a phase: quorums of phase 1 have to meet those of phase 2.
+"""The quorums of each phase. Every quorum of phase 1 must intersect every quorum of phase 2.
 
 **Source**: Howard, Malkhi and Spiegelman, *Flexible Paxos: quorum intersection revisited*, OPODIS
 2016.
@@ -13,19 +13,19 @@ from typing import TypeAlias
 from happysim.errors import ProtocolError
 from happysim.model.quorums import Quorums, disjoint, majority, sizes
 
-# A quorum system, or any so many servers; None is a majority.
+# A quorum system, a quorum size, or None for majorities.
 Phase: TypeAlias = Quorums | int | None
 
 
 def quorums_of(phase: Phase, servers: tuple[str, ...]) -> Quorums:
-    """What a phase's quorums are in a cluster of these servers."""
+    """Return the quorum system that `phase` stands for in a cluster of `servers`."""
     if isinstance(phase, Quorums):
         return phase
     return majority(*servers) if phase is None else sizes(servers, phase)
 
 
 def check_names(name: str, systems: tuple[Quorums, Quorums], servers: tuple[str, ...]) -> None:
-    """Raise `ProtocolError` where a quorum system names who is not in the cluster."""
+    """Raise `ProtocolError` if one of `systems` names a node that is not in `servers`."""
     for number, system in enumerate(systems, 1):
         strangers = [each for each in system.nodes if each not in servers]
         if strangers:
@@ -36,7 +36,7 @@ def check_names(name: str, systems: tuple[Quorums, Quorums], servers: tuple[str,
 
 
 def check_meeting(name: str, phase_1: Quorums, phase_2: Quorums) -> None:
-    """Raise `ProtocolError` with two quorums that do not meet."""
+    """Raise `ProtocolError` if a quorum of `phase_1` is disjoint from one of `phase_2`."""
     found = disjoint(phase_1, phase_2)
     if found is not None:
         one, other = ("{" + ", ".join(quorum) + "}" for quorum in found)

@@ -1,31 +1,31 @@
-"""A server of Multi-Paxos: one leader proposes for one slot after the other, and all apply them.
+"""A Multi-Paxos server: one leader proposes a command for each slot, and all servers apply them.
 
 **Source**: Lamport, *Paxos made simple*, 2001, section 3 (S3 below: phase 1 once for all slots,
-no-ops for gaps); van Renesse and Altinbuken, *Paxos made moderately complex*, 2015 (leaders that
-give way, commands applied once); Howard, Malkhi and Spiegelman, *Flexible Paxos*, 2016 (what a
-quorum of each phase has to be).
+no-ops for gaps); van Renesse and Altinbuken, *Paxos made moderately complex*, 2015 (preempted
+leaders, commands applied once); Howard, Malkhi and Spiegelman, *Flexible Paxos*, 2016 (the
+requirements on quorums).
 
-**Assumes**: messages may be lost, delayed, reordered and copied. Servers crash, and restart with
-what they have synced to disk. The set of servers does not change. A client has one command open at
-a time, and numbers its commands; the host's operations see to both.
+**Assumes**: messages may be lost, delayed, reordered and duplicated. Servers crash, and restart
+with what they have synced. Membership is fixed. A client numbers its commands and has one
+outstanding at a time; the host's operations ensure both.
 
 **Deviates**:
-- Every server is proposer, acceptor and learner. A server that hears of a higher ballot promises
-  it, whatever the message, and stops to lead or stand. So one number is its promise and its ballot.
-- Slots are applied in order, and a server counts as chosen what lies before all gaps. How far it
-  knows that is on disk: a restarted server, or a new leader, goes on from there.
-- The leader is the learner. Others learn how far the log is chosen with each Accept and Heartbeat;
-  what they did not accept under that very ballot, they ask for (`Missing`).
-- A leader that gets nothing chosen for a time gives way. (Who is heard and hears nobody would keep
-  all others from leading.)
-- Lost Accepts are sent again with each heartbeat, a lost Prepare is made up for by the next one.
-- Whichever leader learns that a command is chosen answers it. A client whose command gives way to
-  another in some log is told so (`Overwritten`).
-- Reads go through the log, as other commands do. No leases, no bound on open slots, no snapshots,
-  no change of the set of servers.
+- Every server is a proposer, an acceptor and a learner. It promises any higher ballot that it sees
+  in any message, and becomes a follower. So one field is both its promise and its own ballot.
+- Slots are applied in order, and only the prefix before the first gap counts as chosen. The length
+  of that prefix is durable, so a restarted server or a new leader continues from there.
+- Only the leader counts acceptances. The others learn the chosen prefix from each Accept and
+  Heartbeat, and ask for the entries that they did not accept in that ballot (`Missing`).
+- A leader that makes no progress steps down. Otherwise one that can send but not receive would
+  block elections.
+- Lost Accepts are resent with each heartbeat. After a lost Prepare, the next election retries.
+- Whichever leader learns that a command is chosen responds. A client whose command is replaced in
+  some log receives `Overwritten`.
+- Reads go through the log. There are no leases, snapshots or membership changes, and no limit on
+  open slots.
 
-The server itself is below, with a handler for each message. What most of them do is next door:
-`elections` (phase 1), `learning`, `clients`, and in `phases` what a quorum is.
+This module has a handler for each message. Most of them delegate to `elections` (phase 1),
+`learning` or `clients`. `phases` defines the quorums.
 """
 
 from __future__ import annotations
@@ -89,10 +89,10 @@ class MultiPaxosNode(MultiPaxosState):
             disjoint.
     """
 
-    # -- starting, and giving way --------------------------------------------------------------
+    # -- starting and stepping down ------------------------------------------------------------
 
     def on_start(self, host: Host) -> None:
-        """Servers start as followers. What is known to be chosen is applied again after a crash."""
+        """Start as a follower, and replay the chosen entries after a restart."""
         self.call_roll(host)
         self.check_quorums((host.name, *self.others(host)))
         self.state = self.machine.initial
@@ -100,19 +100,19 @@ class MultiPaxosNode(MultiPaxosState):
         self.set_election_timer(host)
 
     def set_election_timer(self, host: Host) -> None:
-        """Rivals must not overtake each other for ever: the pause is random, and grows."""
+        """Set the election timer, with randomized backoff against duelling proposers."""
         shortest, longest = self.election_seconds
         host.set_timer("election", (shortest, longest * 2 ** min(self.attempts, DOUBLINGS_MAX)))
 
     def observe(self, host: Host, ballot: Ballot) -> bool:
-        """Promise a higher ballot, and give way to it; False for one below what was promised."""
+        """Promise `ballot` and step down if it is higher. Return False if it is lower."""
         if ballot > self.ballot:
             self.ballot = ballot
             self.become_follower(host)
         return ballot >= self.ballot
 
     def become_follower(self, host: Host) -> None:
-        """Whatever this server was, it now waits for a leader, and not for ever."""
+        """Become a follower without a known leader, and restart the election timer."""
         self.role, self.leader = Role.FOLLOWER, None
         self.promised_by, self.reported, self.accepted_by = set(), {}, {}
         host.cancel_timer("heartbeat")
@@ -122,18 +122,18 @@ class MultiPaxosNode(MultiPaxosState):
 
     @on.timer("progress")
     def resign(self, host: Host) -> None:
-        """A leader that cannot get anything chosen must not keep others from it."""
+        """Step down after making no progress, so that another server can lead."""
         self.become_follower(host)
 
     def set_progress_timer(self, host: Host) -> None:
-        """Set anew with each choice, and only while something is open."""
+        """Restart the progress timer if proposals are open, or else cancel it."""
         if self.progress_seconds is not None and self.accepted_by:
             host.set_timer("progress", self.progress_seconds)
         else:
             host.cancel_timer("progress")
 
     def obey(self, host: Host, sender: str, ballot: Ballot) -> bool:
-        """Whether the sender leads the highest ballot heard of. Else it is told which that is."""
+        """Follow `sender` and return True, or send `Rejected` if `ballot` is too low."""
         if not self.observe(host, ballot):
             self.send(host, sender, Rejected(self.ballot))
             return False
@@ -146,50 +146,50 @@ class MultiPaxosNode(MultiPaxosState):
 
     @on(Rejected)
     def give_way(self, host: Host, sender: str, rejected: Rejected) -> None:
-        """A leader or candidate whose ballot has been overtaken gives way."""
+        """Step down if the ballot of `rejected` preempts this server's."""
         self.observe(host, rejected.ballot)
 
     # -- phase 1, for all slots (S3) -----------------------------------------------------------
 
     @on.timer("election")
     def stand(self, host: Host) -> None:
-        """Phase 1a: no leader is heard of. Ask for a ballot of one's own, and what was accepted."""
+        """Phase 1a: start an election, because the leader is silent."""
         elections.stand(self, host)
 
     @on(Prepare)
     def promise(self, host: Host, sender: str, request: Prepare) -> None:
-        """Phase 1b: promise, and report what was accepted for the slots asked for."""
+        """Phase 1b: promise the ballot of `request`, and report the accepted entries."""
         elections.promise(self, host, sender, request)
 
     @on(Promise)
     def take_promise(self, host: Host, sender: str, promise: Promise) -> None:
-        """A quorum of promises of its present ballot makes a candidate the leader, once."""
+        """Count `promise`, and become the leader once there is a quorum."""
         elections.take_promise(self, host, sender, promise)
 
     def lead(self, host: Host) -> None:
-        """S3: propose again what was reported, under the new ballot, and no-ops in the gaps."""
+        """Become the leader: propose the reported entries again, and no-ops in the gaps (S3)."""
         elections.lead(self, host)
 
     # -- clients -------------------------------------------------------------------------------
 
     @on(ClientRequest)
     def serve(self, host: Host, client: str, request: ClientRequest) -> None:
-        """S3: the leader gives a command the next slot. A command is applied once."""
+        """Handle a client's `request`. The leader proposes it for the next slot (S3)."""
         clients.take(self, host, operation_of(host, client, request), request)
 
     @on(Forwarded)
     def serve_forwarded(self, host: Host, sender: str, passed_on: Forwarded) -> None:
-        """What a client has asked of another server."""
+        """Handle a request that another server has forwarded."""
         clients.take(self, host, passed_on.operation, passed_on.request)
 
     def refuse(self, host: Host, operation: Operation) -> None:
-        """A server that does not lead says so, and who does."""
+        """Respond to `operation` with `NotLeader`, naming the leader if known."""
         answer(host, NotLeader(self.leader), operation)
 
     # -- phase 2, for one slot -----------------------------------------------------------------
 
     def propose(self, host: Host, slot: int, entry: Entry) -> None:
-        """Phase 2a: accept it oneself, and ask the others to."""
+        """Phase 2a: accept `entry` for `slot`, and ask the other servers to accept it."""
         self.keep(host, slot, entry)
         self.persist(host)
         is_first = not self.accepted_by
@@ -200,7 +200,7 @@ class MultiPaxosNode(MultiPaxosState):
         learning.advance(self, host)
 
     def keep(self, host: Host, slot: int, entry: Entry) -> None:
-        """Accept an entry for a slot. The client of one that gives way is told."""
+        """Store `entry` in `slot`, and notify the client of any entry that it replaces."""
         self.log += [None] * (slot - len(self.log))
         given_way = self.log[slot - 1]
         self.log[slot - 1] = entry
@@ -210,7 +210,7 @@ class MultiPaxosNode(MultiPaxosState):
 
     @on(Accept)
     def accept(self, host: Host, sender: str, request: Accept) -> None:
-        """Phase 2b: accept, unless a higher ballot was promised."""
+        """Phase 2b: accept `request`, unless a higher ballot was promised."""
         ballot = request.entry.ballot
         if not self.obey(host, sender, ballot):
             return
@@ -220,7 +220,7 @@ class MultiPaxosNode(MultiPaxosState):
 
     @on(Accepted)
     def take_accepted(self, host: Host, sender: str, accepted: Accepted) -> None:
-        """A quorum that accepted one slot's entry under one ballot has chosen it."""
+        """Count an acceptance. A slot is chosen once a quorum has accepted it in one ballot."""
         waiting = self.accepted_by.get(accepted.slot)
         if accepted.ballot == self.ballot and waiting is not None:
             waiting.add(sender)
@@ -230,7 +230,7 @@ class MultiPaxosNode(MultiPaxosState):
 
     @on.timer("heartbeat")
     def beat(self, host: Host) -> None:
-        """Keep others from standing, and make up for what was lost."""
+        """Send heartbeats, and resend the proposals that are not yet accepted."""
         self.send_all(host, Heartbeat(self.ballot, self.chosen))
         for slot, servers in self.accepted_by.items():
             for peer in self.others(host):
@@ -242,40 +242,40 @@ class MultiPaxosNode(MultiPaxosState):
 
     @on(Heartbeat)
     def follow(self, host: Host, sender: str, beat: Heartbeat) -> None:
-        """There is a leader, and it knows how far the log is chosen."""
+        """Follow `sender`, and commit the slots that it reports as chosen."""
         if self.obey(host, sender, beat.ballot):
             learning.learn(self, host, beat.ballot, beat.chosen)
 
     def is_of(self, slot: int, ballot: Ballot) -> bool:
-        """Whether the entry there is what the leader of that ballot proposed."""
+        """Return whether the entry in `slot` was proposed in `ballot`."""
         entry = self.at(slot)
         return entry is not None and entry.ballot == ballot
 
     @on(Missing)
     def tell(self, host: Host, sender: str, question: Missing) -> None:
-        """Whoever knows more about what was chosen tells it, leader or not."""
+        """Send `sender` the chosen entries that it lacks. Followers respond too."""
         learning.tell(self, host, sender, question)
 
     @on(Chosen)
     def catch_up(self, host: Host, sender: str, news: Chosen) -> None:
-        """Take over what was chosen, and give way to whoever proposed it under a higher ballot.
+        """Commit the chosen entries of `news`, and step down if one has a higher ballot.
 
-        A leader that stayed would tell its followers that a slot is chosen, in which they hold what
-        it proposed itself.
+        Otherwise a leader would report the slot as chosen, and its followers would commit its own,
+        different proposal for that slot.
         """
         self.observe(host, max(entry.ballot for entry in news.entries))
         learning.catch_up(self, host, news)
 
     def answer(self, host: Host, operation: Operation, result: Any) -> None:
-        """Tell a client the result of its command, which will not be lost."""
+        """Sync, and then respond to `operation` with `result`."""
         self.persist(host)
         answer(host, result, operation)
 
-    # -- time, for machines in which it passes -------------------------------------------------
+    # -- rounds, for state machines that observe time ------------------------------------------
 
     @on.timer("round")
     def end_round(self, host: Host) -> None:
-        """The leader proposes what the end of a round means; the log says when it is."""
+        """Propose the command that ends this round. It takes effect at its log position."""
         proposed = (entry.command for entry in self.log[self.chosen :] if entry is not None)
         command = rounds.command_at_end(self.machine, self.state, proposed)
         if command is not None:

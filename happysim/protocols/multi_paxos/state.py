@@ -1,4 +1,4 @@
-"""What a server of Multi-Paxos is made with, what it keeps, and who else there is.
+"""The settings and state of a Multi-Paxos server, and its view of the cluster.
 
 **Source**, **Assumes**, **Deviates**: see `server.py`.
 """
@@ -26,7 +26,7 @@ from happysim.protocols.multi_paxos.phases import Phase, quorums_of
 from happysim.protocols.requests import Forwarded
 from happysim.protocols.roll_call import RollCall
 
-# After so many elections in vain the pause before the next one does not grow any more.
+# The election timeout stops growing after this many failed elections.
 DOUBLINGS_MAX = 6
 
 
@@ -45,12 +45,13 @@ class MultiPaxosState(Node, LogServer):
     patient: bool = False
     network: InitVar[Network | None] = None
 
-    # Acceptor: the ballot promised (a leader's or candidate's own), and what was accepted, by slot.
+    # Acceptor: the promised ballot (a leader's or candidate's own), and the accepted entries by
+    # slot.
     ballot: Ballot = durable(default=NO_BALLOT)
     log: list[Entry | None] = durable(default=[])
 
-    # Learner: every slot up to `chosen` is chosen, and applied. `sessions`: per client, the number
-    # of its last command, and the result. `held`: what a patient server has not applied yet.
+    # Learner: every slot up to `chosen` is chosen and applied. `sessions` has the serial and result
+    # of each client's last command. `held` has the unapplied requests of a patient server.
     chosen: int = durable(default=0)
     state: Any = None
     sessions: dict[str, tuple[int, Any]] = {}
@@ -60,8 +61,8 @@ class MultiPaxosState(Node, LogServer):
     leader: str | None = None
     attempts: int = 0
 
-    # Of a candidate: who has promised, and the highest proposals reported. Of a leader: who has
-    # accepted, by slot that is not known to be chosen.
+    # Candidate: the servers that have promised, and the highest proposal reported for each slot.
+    # Leader: the servers that have accepted each open slot.
     promised_by: set[str] = set()
     reported: dict[int, Entry] = {}
     accepted_by: dict[int, set[str]] = {}
@@ -79,60 +80,60 @@ class MultiPaxosState(Node, LogServer):
 
     @property
     def is_leader(self) -> bool:
-        """True while this server leads its ballot."""
+        """Whether this server is the leader of its ballot."""
         return self.role is Role.LEADER
 
-    # -- who is there --------------------------------------------------------------------------
+    # -- the cluster ---------------------------------------------------------------------------
 
     def others(self, host: Host) -> tuple[str, ...]:
-        """The rest of the cluster."""
+        """Return the names of the other servers."""
         return host.peers if self.peers is None else self.peers
 
     def is_quorum(self, host: Host, phase: Phase, servers: Collection[str]) -> bool:
-        """Whether these servers are enough for that phase."""
+        """Return whether `servers` form a quorum of `phase`."""
         if isinstance(phase, Quorums):
             return phase.holds(servers)
         needed = (len(self.others(host)) + 1) // 2 + 1 if phase is None else phase
         return len(servers) >= needed
 
     def check_quorums(self, servers: tuple[str, ...]) -> None:
-        """Flexible Paxos: every quorum of phase 1 meets every quorum of phase 2, or we refuse."""
+        """Raise `ProtocolError` unless the quorums are valid for a cluster of `servers`."""
         systems = quorums_of(self.phase_1, servers), quorums_of(self.phase_2, servers)
         phases.check_names(self.name, systems, servers)
         self.check_meeting(*systems)
 
     def check_meeting(self, phase_1: Quorums, phase_2: Quorums) -> None:
-        """Raise `ProtocolError` with two quorums that do not meet."""
+        """Raise `ProtocolError` if a quorum of `phase_1` is disjoint from one of `phase_2`."""
         phases.check_meeting(self.name, phase_1, phase_2)
 
     def at(self, slot: int) -> Entry | None:
-        """What this server has accepted for a slot, if anything."""
+        """Return the entry accepted for `slot`, or None."""
         return self.log[slot - 1] if slot <= len(self.log) else None
 
     def persist(self, host: Host) -> None:
-        """Promise and proposals are on disk before anyone hears of them."""
+        """Sync the promise and the accepted entries before any other node learns of them."""
         host.sync()
 
     def send(self, host: Host, to: str, sent: Any) -> None:
-        """Send to another server."""
+        """Sync, and then send the message `sent` to the server `to`."""
         self.persist(host)
         host.send(to, sent)
 
     def send_all(self, host: Host, sent: Any) -> None:
-        """Send to every other server."""
+        """Sync, and then send the message `sent` to every other server."""
         for peer in self.others(host):
             self.send(host, peer, sent)
 
     def on_the_roll(self, host: Host) -> Iterable[str]:
-        """The rest of the cluster."""
+        """Return the names of the peers to ping."""
         return self.others(host)
 
     def happysim_check_together(self, peers: Sequence[Node]) -> None:
-        """Servers of one cluster keep one machine."""
+        """Raise `ScenarioError` if the servers of one cluster have different machines."""
         check_same_cluster(self, peers)
 
     def happysim_too_slow(self, peers: tuple[str, ...], round_trip: Callable[[str], float]) -> str:
-        """A leader gives way before anything is chosen, or a candidate before it is elected."""
+        """Return a message if a timeout is too short for any quorum to respond, or else ""."""
         others = peers if self.peers is None else self.peers
         for phase, setting, seconds in (
             (self.phase_2, "progress_seconds", self.progress_seconds),

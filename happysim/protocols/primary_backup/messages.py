@@ -1,4 +1,4 @@
-"""What clients, servers and the view service tell each other. Numbers and epochs count from 1.
+"""The messages of primary-backup replication. Entry numbers and epochs count from 1.
 
 **Source**, **Assumes**, **Deviates**: see `server.py`.
 """
@@ -16,8 +16,8 @@ from happysim.model.script import Operation
 from happysim.protocols.requests import Refusal
 from happysim.protocols.sessions import Session as Session  # noqa: PLC0414 - it is had from here
 
-# (epoch, number) of an entry; (0, 0) before the first. Entries of one place are one entry, and what
-# comes before it is the same everywhere.
+# The (epoch, number) of an entry, or (0, 0) before the first. Two logs with an entry at the same
+# place are identical up to and including it.
 Place: TypeAlias = tuple[int, int]
 
 

@@ -1,31 +1,31 @@
-"""A server of a primary and its backups: commands run in one order, and enough servers hold each.
+"""A primary-backup server: the primary orders commands, and replicates each before responding.
 
 **Source**: Alsberg and Day, *A principle for resilient sharing of distributed resources*, ICSE
 1976 (the primary orders updates, and answers when a backup has them); Lamport, Malkhi and Zhou,
 *Vertical Paxos and primary-backup replication*, PODC 2009 (a master moves from view to view; a new
 view starts from the last one that was activated, here *settled*).
 
-**Assumes**: messages may be lost, delayed, reordered and copied. Servers crash, and restart with
-what they have synced to disk. The view service is one node with a disk: while it is down the view
-stays what it is. Nobody's clock is trusted: the service may take a live server for dead. In mode
-`ASYNC` nothing keeps an answered command from being lost with its primary.
+**Assumes**: messages may be lost, delayed, reordered and duplicated. Servers crash, and restart
+with what they have synced. The view service is a single node with a disk, and the view cannot
+change while it is down. Safety does not depend on clocks, so the service may suspect a live server.
+With `Mode.ASYNC`, an acknowledged command can be lost with its primary.
 
 **Deviates**:
-- The service is one node where Vertical Paxos replicates its master.
-- Backups apply an entry when they take it on, and do not wait to hear that it is on all of them.
-  What a deposed primary took on and nobody else has is then in its state; it is given a snapshot
-  of its successor's, and no log is ever cut.
-- Every command goes through the log, reads too. So a deposed primary cannot answer a read either.
-- A client that gets no answer, or `NotPrimary`, asks another server. That is another command,
-  unless the client numbers them (`sessions.py`).
+- The service is a single node, whereas Vertical Paxos replicates its master.
+- Backups apply an entry as soon as they receive it. So a deposed primary's state may include
+  entries that no other server has. It is reset by a snapshot from its successor, and logs are never
+  truncated.
+- Reads go through the log, so a deposed primary cannot serve them.
+- After a timeout or `NotPrimary`, a client asks another server. That counts as a new command,
+  unless the client numbers its commands (`sessions.py`).
 
-Three rules carry the proof, and each has a broken variant in `properties/primary_backup/bugs`:
+Safety rests on three rules. Each has a buggy variant in `properties/primary_backup/bugs`:
 
-1. A server that has sealed epoch e, or heard of it, obeys no primary of an epoch before e.
-2. A primary answers a command when enough backups of its view (`Mode`) have it, in a log that has
-   joined its own, and only in a view that is settled.
-3. The next primary is the one with the newest log among servers of the last settled view, enough of
-   them to have at least one that holds each answered command.
+1. A server that has sealed or seen epoch e ignores the primaries of earlier epochs.
+2. A primary acknowledges a command only in a settled view, and only when enough backups (`Mode`)
+   have it in a log that is known to be a prefix of the primary's.
+3. The next primary has the newest log among enough servers of the last settled view to include a
+   holder of every acknowledged command.
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ class PrimaryBackupServer(PrimaryBackupState):
     """
 
     def on_start(self, host: Host) -> None:
-        """After a restart nobody remembers what the backups have confirmed."""
+        """As the primary, ask the backups for their progress, which a restart forgets."""
         if self.is_primary:
             self.begin(host)
 
@@ -89,16 +89,16 @@ class PrimaryBackupServer(PrimaryBackupState):
 
     @on(ClientRequest)
     def serve(self, host: Host, client: str, request: ClientRequest) -> None:
-        """A client script asks, and numbers nothing."""
+        """Handle a client script's request, which has no serial."""
         self.take(host, operation_of_script(host, client, request), request.command)
 
     @on(requests.ClientRequest)
     def serve_numbered(self, host: Host, client: str, request: requests.ClientRequest) -> None:
-        """A script or a node asks, perhaps once more for the same."""
+        """Handle a request from a script or a node, which may be a retry."""
         self.take(host, sessions.numbered_operation(host, client, request), request.command)
 
     def take(self, host: Host, asked: Operation, command: Any) -> None:
-        """Put a command into the log, once, and offer it to every backup."""
+        """As the primary, append and replicate `command`, unless `asked` is a duplicate."""
         session, serial = self.sessions.get(asked.client), sessions.serial_of(asked)
         if not self.is_primary:
             primary = None if self.view.primary == self.name else self.view.primary
@@ -120,11 +120,11 @@ class PrimaryBackupServer(PrimaryBackupState):
                 requests.answer(host, session.result, asked)
 
     def may_answer(self, session: Session) -> bool:
-        """Rule 2, for a request that is asked again."""
+        """Return whether a retry may get the result cached in `session` (rule 2)."""
         return session.number <= self.answered
 
     def answer(self, host: Host) -> None:
-        """Rule 2: answer what enough backups have. The view is settled first."""
+        """Settle the view, and acknowledge the commands that enough backups have (rule 2)."""
         self.keep_resending(host)
         if not self.is_settled and self.is_on_enough(self.start):
             host.send(self.service, Settled(self.epoch))
@@ -138,20 +138,20 @@ class PrimaryBackupServer(PrimaryBackupState):
                 requests.answer(host, session.result, sessions.awaited_by(client, session))
 
     def may_serve(self) -> bool:
-        """Rule 2: the next view starts from a settled one, and forgets what others answered."""
+        """Return whether the view is settled, so that the next one starts from it (rule 2)."""
         return self.is_settled
 
     def is_on_enough(self, number: int) -> bool:
-        """Whether enough backups have the log up to that number."""
+        """Return whether enough backups have the log up to entry `number`."""
         holders = sum(place[1] >= number for place in self.confirmed.values())
         return holders >= self.mode.backups_needed(len(self.view.backups))
 
     # -- the primary: backups that lag -----------------------------------------------------------
 
     def keep_resending(self, host: Host) -> None:
-        """Have the resend timer set exactly while something is unconfirmed.
+        """Run the resend timer exactly while something is unconfirmed.
 
-        Not while it runs: set anew by every command, it would never fire.
+        A running timer is not restarted, or frequent commands would keep it from firing.
         """
         lags = any(self.confirmed.get(each) != self.last for each in self.view.backups)
         if not lags and self.is_settled:
@@ -161,13 +161,13 @@ class PrimaryBackupServer(PrimaryBackupState):
             host.set_timer("resend", seconds=self.resend_seconds)
 
     def stop_resending(self, host: Host) -> None:
-        """Nothing is unconfirmed, or it is another's affair by now."""
+        """Cancel the resend timer."""
         self.is_resending = False
         host.cancel_timer("resend")
 
     @on.timer("resend")
     def resend(self, host: Host) -> None:
-        """Whatever was lost: offer each backup what it has not confirmed."""
+        """Resend to each backup the entries that it has not confirmed."""
         self.is_resending = False
         for backup in self.view.backups:
             if self.confirmed.get(backup) != self.last:
@@ -176,7 +176,7 @@ class PrimaryBackupServer(PrimaryBackupState):
         self.answer(host)
 
     def lose_patience(self, host: Host, backup: str) -> None:
-        """The service may reach the backup: who pings knows no links."""
+        """Report `backup` if it stays silent. The service's pings cannot detect a cut link."""
         now = clock_of(host) if self.is_watched else None
         if now is not None:
             since = self.silent.get(backup, now)
@@ -186,33 +186,33 @@ class PrimaryBackupServer(PrimaryBackupState):
 
     @on(TryLink)
     def try_link(self, host: Host, service: str, request: TryLink) -> None:
-        """Any node answers that."""
+        """Test a link for the service with a `HostPing`, which every node answers."""
         host.send(request.server, HostPing(self.epoch, self.name))
 
     @on(HostPong)
     def tell_of_link(self, host: Host, server: str, pong: HostPong) -> None:
-        """There is a way to the server, and back."""
+        """Tell the service that `server` is reachable in both directions."""
         host.send(self.service, Reached(server))
 
     def catch_up(self, host: Host, backup: str) -> None:
-        """Send a backup the rest of the log; ask one that was not heard of yet where it is."""
+        """Send `backup` the entries that it lacks, or ask for its progress if unknown."""
         self.send_after(host, backup, self.confirmed.get(backup, self.last))
 
     def send_after(self, host: Host, backup: str, place: Place) -> None:
-        """Send what is behind a place; all of the state, where the log does not hold that."""
+        """Send `backup` the entries after `place`, or a snapshot if that is not in the log."""
         if self.holds(place):
             host.send(backup, Replicate(self.epoch, place, self.after(place)))
         else:
             self.send_snapshot(host, backup)
 
     def send_snapshot(self, host: Host, backup: str) -> None:
-        """For a backup that is at no place of this log: behind it, or off it."""
+        """Send a snapshot to `backup`, whose log lags too far or has diverged."""
         sessions = tuple(self.sessions.items())
         host.send(backup, Snapshot(self.epoch, self.last, self.state, sessions))
 
     @on(Confirm)
     def take_confirm(self, host: Host, backup: str, confirm: Confirm) -> None:
-        """Note how far a backup is. One whose log is no part of this one is made to join it."""
+        """Record the progress of `backup`, or repair its log if that does not match."""
         self.observe(host, confirm.epoch)
         self.silent.pop(backup, None)
         if confirm.epoch != self.epoch or not self.is_primary:
@@ -231,22 +231,23 @@ class PrimaryBackupServer(PrimaryBackupState):
         self.answer(host)
 
     def give_up(self, host: Host, backup: str) -> None:
-        """The disk here has lost what the backup has from this server: that one is to lead.
+        """Report `backup`, which has entries that this primary's disk has lost.
 
-        It would never take the state from here; to offer it again at once would have no end.
+        That backup should become the primary. It would never accept a snapshot from this server, so
+        resending one would loop forever.
         """
         if self.is_watched:
             host.send(self.service, Unreachable(backup))
 
     def is_counted(self, confirm: Confirm) -> bool:
-        """Rule 3 takes a log for as new as the epoch that it has joined, whatever is in it."""
+        """Return whether the backup has joined this epoch, by which rule 3 ranks its log."""
         return confirm.is_joined
 
     # -- a backup --------------------------------------------------------------------------------
 
     @on(Replicate)
     def take_entries(self, host: Host, primary: str, request: Replicate) -> None:
-        """Apply the entries that follow what is here, in order, and say how far that is."""
+        """Apply the entries of `request` that extend this log, and confirm the progress."""
         if self.is_stale(host, primary, request.epoch):
             return
         entries = self.next_of(request)
@@ -257,9 +258,9 @@ class PrimaryBackupServer(PrimaryBackupState):
         self.confirm(host, primary, request.epoch)
 
     def next_of(self, request: Replicate) -> tuple[Entry, ...] | None:
-        """The entries that come right behind the last one here; None where there is a gap.
+        """Return the entries of `request` that follow `last`, or None if there is a gap.
 
-        Also None for a late copy, and where the last entry here is one of a deposed primary.
+        It is also None for a late duplicate, or if the last entry here came from a deposed primary.
         """
         places = (request.previous, *(entry.place for entry in request.entries))
         if self.last in places:
@@ -268,7 +269,7 @@ class PrimaryBackupServer(PrimaryBackupState):
 
     @on(Snapshot)
     def take_snapshot(self, host: Host, primary: str, snapshot: Snapshot) -> None:
-        """Take over the primary's state. A late one must not take back what was confirmed."""
+        """Install `snapshot`, unless it is late and would undo confirmed entries."""
         if self.is_stale(host, primary, snapshot.epoch):
             return
         if not self.is_late(snapshot):
@@ -280,29 +281,29 @@ class PrimaryBackupServer(PrimaryBackupState):
         self.confirm(host, primary, snapshot.epoch)
 
     def refuse_undone(self, host: Host, primary: str, kept: dict[str, Session]) -> None:
-        """Send clients elsewhere whose last command goes with the state here: nobody answers it."""
+        """Redirect clients whose last command is not in `kept`. No other server would respond."""
         for client, session in self.sessions.items():
             if client not in kept or kept[client].operation < session.operation:
                 awaited = sessions.awaited_by(client, session)
                 requests.answer(host, NotPrimary(primary), awaited)
 
     def is_late(self, snapshot: Snapshot) -> bool:
-        """Whether the log here is a part of the primary's already, and goes at least as far."""
+        """Return whether this log already matches the primary's at least up to `snapshot`."""
         return self.joined == self.epoch and self.last >= snapshot.last
 
     def confirm(self, host: Host, primary: str, epoch: int) -> None:
-        """Say how far this log goes, once it is on disk."""
+        """Sync, and then report the end of this log to `primary`."""
         self.persist(host)
         host.send(primary, Confirm(epoch, self.last, self.joined == self.epoch))
 
     def persist(self, host: Host) -> None:
-        """What was taken on is on disk before anybody counts on it."""
+        """Sync the log before any other node relies on it."""
         host.sync()
 
     # -- views -----------------------------------------------------------------------------------
 
     def is_stale(self, host: Host, primary: str, epoch: int) -> bool:
-        """Rule 1: who was deposed is told so, and not obeyed."""
+        """Send `Retired` and return True if `epoch` is old; otherwise adopt it (rule 1)."""
         if epoch < self.epoch:
             host.send(primary, Retired(self.epoch))
             return True
@@ -310,7 +311,7 @@ class PrimaryBackupServer(PrimaryBackupState):
         return False
 
     def observe(self, host: Host, epoch: int) -> None:
-        """Rule 1: there is a newer epoch, so an older view is over."""
+        """Move to `epoch` if it is newer, which ends any older view (rule 1)."""
         if epoch > self.epoch:
             self.epoch = epoch
             self.answered, self.confirmed, self.silent = 0, {}, {}
@@ -319,19 +320,19 @@ class PrimaryBackupServer(PrimaryBackupState):
 
     @on(Retired)
     def retire(self, host: Host, sender: str, news: Retired) -> None:
-        """Rule 1, for a primary."""
+        """Step down as the primary, because there is a newer epoch (rule 1)."""
         self.observe(host, news.epoch)
 
     @on(Seal)
     def seal(self, host: Host, service: str, request: Seal) -> None:
-        """Rule 1: promise, and say how new the log here is."""
+        """Promise to ignore older epochs, and report how recent this log is (rule 1)."""
         self.observe(host, request.epoch)
         host.sync()
         host.send(service, Sealed(self.epoch, self.joined, self.last, self.mode))
 
     @on(CurrentView)
     def take_view(self, host: Host, service: str, news: CurrentView) -> None:
-        """Take the part that the newest view gives to this server."""
+        """Adopt the service's view if it is newer, and respond to the service."""
         is_new = news.view.epoch > self.view.epoch and news.view.epoch >= self.epoch
         if is_new:
             self.observe(host, news.view.epoch)
@@ -347,7 +348,7 @@ class PrimaryBackupServer(PrimaryBackupState):
             self.answer(host)
 
     def begin(self, host: Host) -> None:
-        """Start to lead, or go on after a restart: ask each backup where it is."""
+        """Start or resume as the primary, and ask each backup for its progress."""
         self.joined, self.start, self.answered = self.epoch, self.number, 0
         host.sync()
         if (self.epoch, self.number) == (1, 0):

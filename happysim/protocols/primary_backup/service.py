@@ -1,4 +1,4 @@
-"""The view service: it names a primary for each epoch, and never two.
+"""The view service, which appoints at most one primary for each epoch.
 
 **Source**, **Assumes**, **Deviates**: see `server.py`. The service is the configuration master of
 Lamport, Malkhi and Zhou, PODC 2009, section 3.
@@ -43,13 +43,13 @@ class ViewService(Node, TellsStatus):
     check_seconds: float | None = 1.0
 
     epoch: int = durable(default=1)  # sealed, or being sealed
-    # The newest view, and the newest that has begun to answer clients.
+    # The latest view, and the latest that was allowed to serve clients.
     view: View = durable(default=None)  # type: ignore[assignment]
     settled: View = durable(default=None)  # type: ignore[assignment]
-    sealed: dict[str, Sealed] = {}  # who has sealed `epoch`, and what it said
-    heard: set[str] = set()  # who has answered since the last ping
-    apart: list[tuple[str, str]] = []  # which primary does not reach which server
-    to_replace: str | None = None  # a primary that seems to reach nobody
+    sealed: dict[str, Sealed] = {}  # the responses to `Seal` for `epoch`, by server
+    heard: set[str] = set()  # the servers that have responded since the last ping
+    apart: list[tuple[str, str]] = []  # unresolved (primary, unreachable server) pairs
+    to_replace: str | None = None  # a primary that cannot reach several backups
 
     def __post_init__(self) -> None:
         if not isinstance(self.servers, tuple):
@@ -58,16 +58,16 @@ class ViewService(Node, TellsStatus):
         self.view, self.settled = self.view or first, self.settled or first
 
     def on_start(self, host: Host) -> None:
-        """Nobody is suspected before a ping has gone unanswered."""
+        """Start the failure detector. No server is suspected until it has missed a ping."""
         self.heard = set(self.view.members)
         if self.check_seconds is not None:
             host.set_timer("check", seconds=self.check_seconds)
 
-    # -- who is alive ----------------------------------------------------------------------------
+    # -- failure detection -----------------------------------------------------------------------
 
     @on.timer("check")
     def check(self, host: Host) -> None:
-        """Ping; or move to a new view, if the last ping says so; or go on with doing that."""
+        """Continue a view change, start one if the live servers have changed, or ping."""
         if self.epoch > self.view.epoch:
             if self.is_enough():
                 self.decide(host)
@@ -85,17 +85,17 @@ class ViewService(Node, TellsStatus):
 
     @on(Here)
     def hear(self, host: Host, server: str, answer: Here) -> None:
-        """The server is up, or was a while ago: a late answer delays suspicion and no more."""
+        """Record that `server` was recently up. A late response only delays suspicion."""
         self.heard.add(server)
 
     def present(self) -> set[str]:
-        """Who can be in a view with the primary."""
+        """Return the live servers that have no cut link to the primary."""
         primary = self.view.primary
         return {each for each in self.heard if not are_apart(self.apart, primary, each)}
 
     @on(Unreachable)
     def hear_complaint(self, host: Host, sender: str, complaint: Unreachable) -> None:
-        """A backup that the primary does not reach keeps it from answering."""
+        """Record that the primary cannot reach a backup, which blocks its commands."""
         server = complaint.server
         if sender == self.view.primary and server in self.view.backups:
             if to_blame(self.apart, sender, server) == sender:
@@ -104,24 +104,24 @@ class ViewService(Node, TellsStatus):
 
     @on(Reached)
     def hear_of_link(self, host: Host, sender: str, news: Reached) -> None:
-        """The two can be in one view again."""
+        """Record that a link has healed, so that its two ends can share a view again."""
         self.apart = [each for each in self.apart if each != (sender, news.server)]
 
     def status(self) -> ServerStatus:
-        """Who is primary, and who is in the newest view."""
+        """Return the primary and the members of the latest view."""
         return ServerStatus(self.view.primary, self.view.members)
 
     def happysim_too_slow(self, peers: tuple[str, ...], round_trip: Callable[[str], float]) -> str:
-        """Who answers after the next ping is taken for dead."""
+        """Return a message if no server can respond before the next ping, or else ""."""
         if self.check_seconds is None:
             return ""
         times = map(round_trip, self.servers)
         return no_answer_in(self.name, "check_seconds", self.check_seconds, times)
 
-    # -- from view to view -----------------------------------------------------------------------
+    # -- view changes ----------------------------------------------------------------------------
 
     def begin_epoch(self, host: Host) -> None:
-        """Have the older epochs sealed."""
+        """Start a view change by asking all servers to seal a new epoch."""
         self.epoch += 1
         self.sealed = {}
         host.sync()
@@ -129,18 +129,18 @@ class ViewService(Node, TellsStatus):
 
     @on(Sealed)
     def take_seal(self, host: Host, server: str, answer: Sealed) -> None:
-        """Once all have answered there is nobody to wait for."""
+        """Record the seal of `server`, and choose the next view once all have responded."""
         if answer.epoch == self.epoch > self.view.epoch:
             self.sealed = dict(sorted({**self.sealed, server: answer}.items()))
             if len(self.sealed) == len(self.servers):
                 self.decide(host)
 
     def is_enough(self) -> bool:
-        """Rule 3: whether each answered command is held by one who has sealed.
+        """Return whether every acknowledged command is on a server that has sealed (rule 3).
 
-        It is on the primary of the settled view and on as many of its backups as the mode needs, so
-        the primary will do, or so many backups that no such set is left out. In mode `ASYNC` any
-        server of the view will do, and a command may be lost.
+        Each is on the primary of the settled view and on as many backups as the mode requires. So
+        the primary is enough, or so many backups that every such set is intersected. With
+        `Mode.ASYNC` any server of the view is enough, and commands may be lost.
         """
         if not self.sealed:
             return False
@@ -153,7 +153,7 @@ class ViewService(Node, TellsStatus):
         return self.settled.primary in self.sealed or answering > backups - needed
 
     def decide(self, host: Host) -> None:
-        """Rule 3: the server with the newest log leads, and all others that answered back it up."""
+        """Choose the next view, whose primary is the server with the newest log (rule 3)."""
         if not self.is_enough():
             return
         self.pass_over()
@@ -167,7 +167,7 @@ class ViewService(Node, TellsStatus):
         host.broadcast(self.news(), to=self.servers)
 
     def pass_over(self) -> None:
-        """Leave out a primary that reached no backup, where the others will do."""
+        """Exclude the primary `to_replace` from the next view, if the others are enough."""
         sealed, replaced = self.sealed, self.to_replace
         self.to_replace = None
         self.sealed = {each: said for each, said in sealed.items() if each != replaced}
@@ -175,16 +175,16 @@ class ViewService(Node, TellsStatus):
             self.sealed = sealed
 
     def next_primary(self, candidates: list[str]) -> str:
-        """Of those with the newest log, the first: the primary of before, if it is one of them."""
+        """Return the first of `candidates` with the newest log, which favours the old primary."""
         return max(candidates, key=lambda server: self.sealed[server].log)
 
     def news(self) -> CurrentView:
-        """What the servers are to know."""
+        """Return the message that announces the current view."""
         return CurrentView(self.view, self.view == self.settled)
 
     @on(Settled)
     def settle(self, host: Host, primary: str, news: Settled) -> None:
-        """From now on the next view has to start from this one."""
+        """Mark the current view as settled, so that the next view must start from it."""
         if news.epoch == self.view.epoch:
             self.settled = self.view
             host.sync()

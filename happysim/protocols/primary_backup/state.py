@@ -1,4 +1,4 @@
-"""What a primary or a backup is made with, what it keeps, and what can be read off that.
+"""The settings and state of a primary-backup server, and queries on that state.
 
 **Source**, **Assumes**, **Deviates**: see `server.py`.
 """
@@ -37,23 +37,24 @@ class PrimaryBackupState(Node, TellsStatus):
     log_max: int = 100
     resend_seconds: float = 0.5
 
-    # What a backup holds; `base` is the place before the first entry of `log`.
-    epoch: int = durable(default=0)  # the newest heard of
-    joined: int = durable(default=1)  # in this epoch the log became a part of its primary's
+    # The replicated state. `base` is the place before the first entry of `log`.
+    epoch: int = durable(default=0)  # the highest seen
+    joined: int = durable(default=1)  # the last epoch in which the log matched the primary's
     base: Place = durable(default=START)
     last: Place = durable(default=START)
     log: list[Entry] = durable(default=[])
     state: Any = durable(default=None)
     sessions: dict[str, Session] = durable(factory=dict)
 
-    # Of a primary. `start`: the number its log had when it began; `answered`: up to here it has.
+    # Primary: `start` is the length of its log when it took over, and `answered` is the number of
+    # the last acknowledged entry.
     is_settled: bool = durable(default=True)
     start: int = 0
     answered: int = 0
     confirmed: dict[str, Place] = {}
     is_resending: bool = False  # whether the resend timer is set
-    is_watched: bool = False  # the service pings; known where there are clocks
-    silent: dict[str, int] = {}  # since when which backup has not answered
+    is_watched: bool = False  # whether the service pings and there is a clock
+    silent: dict[str, int] = {}  # when each silent backup stopped responding
 
     def __post_init__(self) -> None:
         if self.log_max < 0:
@@ -65,20 +66,20 @@ class PrimaryBackupState(Node, TellsStatus):
 
     @property
     def is_primary(self) -> bool:
-        """Whether this server may order commands: it leads the newest epoch it has heard of."""
+        """Whether this server is the primary of the highest epoch that it has seen."""
         return self.view.primary == self.name and self.view.epoch == self.epoch
 
     @property
     def number(self) -> int:
-        """How many commands have been applied here."""
+        """The number of commands applied here."""
         return self.last[1]
 
     def status(self) -> ServerStatus:
-        """Who is primary, and who is in the view, as far as this server knows."""
+        """Return the primary and the members of the view, as far as this server knows."""
         return ServerStatus(self.view.primary, self.view.members)
 
     def apply(self, entry: Entry) -> None:
-        """Apply the next entry. Its result is kept for the client, which may ask again."""
+        """Apply `entry`, and cache its result in case the client retries."""
         self.state, result = apply_command(self.machine, self.state, entry.command)
         session = sessions.session_of(entry.operation, entry.place[1], result)
         self.sessions = with_session(self.sessions, entry.operation.client, session)
@@ -88,9 +89,9 @@ class PrimaryBackupState(Node, TellsStatus):
             self.base = self.log.pop(0).place
 
     def after(self, place: Place) -> tuple[Entry, ...]:
-        """The entries behind a place of this log."""
+        """Return the log entries after `place`."""
         return tuple(entry for entry in self.log if entry.place > place)
 
     def holds(self, place: Place) -> bool:
-        """Whether the log has an entry at that place, or begins right behind it."""
+        """Return whether the log has an entry at `place`, or starts right after it."""
         return place in (self.base, *(entry.place for entry in self.log))

@@ -1,4 +1,4 @@
-"""Committing and applying: what a majority holds is applied, in order, and its clients answered.
+"""Committing entries that a majority holds, applying them in order, and responding to clients.
 
 **Source**: Ongaro and Ousterhout, *In search of an understandable consensus algorithm (extended
 version)*, 2014, figure 2 and sections 5.3 and 5.4; Ongaro, *Consensus: bridging theory and
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def advance(node: RaftNode, host: Host) -> None:
-    """Figure 2, leaders, last rule: commit what a majority of servers holds."""
+    """Commit the entries that a majority of servers holds (figure 2, leaders, last rule)."""
     held = {**node.match_index, node.name: node.log.last_index}
     index = quorum_index(node.electorates(), held)
     if index > node.commit_index and node.may_commit(index):
@@ -32,7 +32,7 @@ def advance(node: RaftNode, host: Host) -> None:
 
 
 def commit(node: RaftNode, host: Host, index: int) -> None:
-    """Figure 2, all servers: what is committed is applied, in order."""
+    """Commit and apply the entries up to `index`, in order (figure 2, all servers)."""
     before = node.commit_index
     while node.commit_index < index:
         node.commit_index += 1
@@ -44,9 +44,9 @@ def commit(node: RaftNode, host: Host, index: int) -> None:
 
 
 def apply(node: RaftNode, host: Host, index: int) -> None:
-    """Apply one entry to the state machine, and answer its client.
+    """Apply the entry at `index` to the state machine, and respond to its client.
 
-    Section 6.3 of the dissertation: a command that its client has repeated is applied once.
+    A retried command is applied only once (dissertation, section 6.3).
     """
     entry = node.log.entry(index)
     operation = entry.operation
@@ -57,7 +57,7 @@ def apply(node: RaftNode, host: Host, index: int) -> None:
     node.pending.pop(operation, None)
     clients.forget(node, operation)
     if isinstance(entry.command, Configuration) and entry.command.is_joint:
-        return  # Its client is answered when the new voters are on their own.
+        return  # The client gets its response when the final configuration commits.
     is_new, answers = machine.recall(node.sessions, operation, entry.serial)
     if is_new:
         execute(node, host, index)
@@ -66,7 +66,7 @@ def apply(node: RaftNode, host: Host, index: int) -> None:
 
 
 def execute(node: RaftNode, host: Host, index: int) -> None:
-    """Apply a command for the first time, and answer whom that answers."""
+    """Execute the new command at `index`, and send the responses that become due."""
     entry = node.log.entry(index)
     if isinstance(entry.command, Configuration):
         if entry.operation is not None:

@@ -1,14 +1,14 @@
-"""Clients: a request is answered by the leader, and a command takes effect once.
+"""Client requests: routing to the leader, and exactly-once execution.
 
 **Source**: Ongaro, *Consensus: bridging theory and practice*, 2014, sections 6.2 and 6.3.
 
 **Assumes**: see `server.py`.
 
-**Deviates**: sessions are not opened: a client is known by its name, and of each the last command
-is kept (see `session_table.py` for expiry). An operation that is in the log already is not appended
-again. A patient server keeps what it cannot serve, and passes it on to each leader that it hears
-of, until it has applied it; the dissertation leaves it to the client to ask again. A client that
-awaits no answer has no number, so its command may take effect more than once.
+**Deviates**: clients do not register sessions. They are identified by name, and the last command of
+each is cached (see `session_table.py` for expiry). An operation that is already in the log is not
+appended again. A server with `patient=True` holds a request that it cannot serve, and forwards it
+to each new leader until it has applied it; the dissertation leaves retries to the client. A request
+that expects no response has no serial, so its command may take effect more than once.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ AnyRequest = ClientRequest | ReadRequest | ChangeMembership | TransferLeadership
 
 
 def hear(node: RaftNode, host: Host, client: str, request: AnyRequest) -> None:
-    """A client asks this server."""
+    """Handle a `request` that comes directly from `client`."""
     if isinstance(request, ClientRequest):
         take(node, host, operation_of(host, client, request), request, hops=0)
         return
@@ -53,7 +53,7 @@ def hear(node: RaftNode, host: Host, client: str, request: AnyRequest) -> None:
 def take(
     node: RaftNode, host: Host, operation: Operation | None, request: AnyRequest, hops: int
 ) -> None:
-    """Section 6.2: a leader serves a request; another server passes it on, once, or refuses it."""
+    """Serve `request` as the leader; otherwise hold, forward or reject it (section 6.2)."""
     entry = entry_for(node, operation, request)
     if entry is not None and not is_first(node, host, entry):
         return
@@ -74,7 +74,7 @@ def serve(
     request: AnyRequest,
     entry: Entry | None,
 ) -> None:
-    """What a leader does about each kind of request."""
+    """Serve `request` on the leader, according to its type."""
     match request:
         case ReadRequest(command) if operation is not None:
             reads.begin(node, host, operation, command)
@@ -87,7 +87,7 @@ def serve(
 
 
 def entry_for(node: RaftNode, operation: Operation | None, request: AnyRequest) -> Entry | None:
-    """The entry that a request asks for, if it does."""
+    """Return the log entry for `request`, or None if it needs none."""
     if isinstance(request, ReadRequest | TransferLeadership):
         return None
     if operation is None:
@@ -100,12 +100,12 @@ def entry_for(node: RaftNode, operation: Operation | None, request: AnyRequest) 
 
 
 def is_first(node: RaftNode, host: Host, entry: Entry) -> bool:
-    """Section 6.3: False for a command that is in the log, or was applied and is answered."""
+    """Return False if `entry` is pending or applied, repeating any cached response (6.3)."""
     operation = entry.operation
     if operation is None:
         return True
     if operation in node.pending:
-        return False  # A copy; whoever commits the entry will answer.
+        return False  # A duplicate. The leader that commits the entry will respond.
     is_new, answers = recall(node.sessions, operation, entry.serial)
     for asked, result in answers:
         answer(host, result, asked)
@@ -116,7 +116,7 @@ def is_first(node: RaftNode, host: Host, entry: Entry) -> bool:
 
 
 def keep(node: RaftNode, host: Host, asked: Forwarded) -> None:
-    """Pass a request on, if there is a leader, and to later ones until it is applied here."""
+    """Hold `asked` until it is applied, and forward it to the leader if there is one."""
     leader = None if node.leader == node.name else node.leader
     requests.keep(node.kept, asked, leader)
     if leader is not None:
@@ -124,20 +124,20 @@ def keep(node: RaftNode, host: Host, asked: Forwarded) -> None:
 
 
 def pass_on(node: RaftNode, host: Host) -> None:
-    """There is a new leader: it is told what others did not bring to an end."""
+    """Submit the held requests to a new leader."""
     kept, node.kept = node.kept, []
     for each in kept:
         take(node, host, each.operation, each.request, hops=1)
 
 
 def forget(node: RaftNode, applied: Operation) -> None:
-    """An operation is applied, and so its client awaits none of before."""
+    """Drop the held requests that the operation `applied` completes or supersedes."""
     if node.kept:
         node.kept = requests.still_open(node.kept, applied)
 
 
 def overwrite(node: RaftNode, host: Host, entry: Entry) -> None:
-    """An entry is removed from this log: its client is told, or a patient server tries again."""
+    """Send `Overwritten` to the client of the removed `entry`, or retry it if patient."""
     if entry.operation is None:
         return
     if node.patient and not isinstance(entry.command, Configuration):

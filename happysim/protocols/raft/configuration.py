@@ -1,12 +1,12 @@
-"""Configurations: which servers form the cluster, and which sets of them decide.
+"""Cluster configurations and their quorums.
 
-**Source**: Ongaro, *Consensus: bridging theory and practice*, 2014, sections 4.1 to 4.3. Sections
-named below are of the same.
+**Source**: Ongaro, *Consensus: bridging theory and practice*, 2014, sections 4.1 to 4.3. Section
+numbers in this module refer to it.
 
 **Assumes**, **Deviates**: see `membership.py`.
 
-What lives here: values, and which of them may follow which. What this file does not know: servers,
-logs and messages.
+This module defines the values and the legal changes between them. It does not depend on servers,
+logs or messages.
 """
 
 from __future__ import annotations
@@ -78,14 +78,14 @@ class Configuration:
 
 
 def is_quorum(electorates: Collection[frozenset[str]], servers: Collection[str]) -> bool:
-    """True where `servers` have a majority in each electorate; nobody has one in an empty one."""
+    """Return whether `servers` have a majority in each of `electorates`. An empty one has none."""
     return all(
         2 * sum(voter in servers for voter in voters) > len(voters) for voters in electorates
     )
 
 
 def quorum_index(electorates: Collection[frozenset[str]], held: Mapping[str, int]) -> int:
-    """The last index that a quorum holds, where `held` says how far each server's log goes."""
+    """Return the highest index that a quorum holds. `held` has each server's last index."""
     found = []
     for voters in electorates:
         ascending = sorted(held.get(voter, 0) for voter in voters)

@@ -1,13 +1,13 @@
-"""Elections: how a server comes to lead a term, and when it finds that it leads no more.
+"""Leader election, with pre-vote and the leader's quorum check.
 
 **Source**: Ongaro and Ousterhout, *In search of an understandable consensus algorithm (extended
 version)*, 2014, figure 2 and section 5.2; Ongaro, *Consensus: bridging theory and practice*, 2014,
-sections 4.2.3 and 6.2 (who hears a leader wants no other, and who is not heard steps down) and 9.6
-(pre-votes).
+sections 4.2.3 (followers of a live leader ignore candidates), 6.2 (a leader without a quorum steps
+down) and 9.6 (pre-vote).
 
 **Assumes**: see `server.py`.
 
-**Deviates**: a vote that is not granted is not answered, unless the sender's term is out of date.
+**Deviates**: a denied vote gets no response, unless the candidate's term is out of date.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ class Role(enum.StrEnum):
 
 
 def begin(node: RaftNode, host: Host) -> None:
-    """Figure 2, followers and candidates: on election timeout, start an election."""
+    """Start a pre-vote or an election, if this server may be a candidate (figure 2)."""
     node.hears_leader, node.leader = False, None
     if not membership.may_stand(node, host):
         node.set_election_timer(host)
@@ -55,7 +55,7 @@ def begin(node: RaftNode, host: Host) -> None:
 
 
 def ask_around(node: RaftNode, host: Host) -> None:
-    """Dissertation, section 9.6: would a majority vote for this server in the next term?"""
+    """Ask whether a majority would vote for this server in the next term (dissertation, 9.6)."""
     node.role = Role.PRE_CANDIDATE
     node.votes = {node.name}
     node.set_election_timer(host)
@@ -65,10 +65,10 @@ def ask_around(node: RaftNode, host: Host) -> None:
 
 
 def advise(node: RaftNode, host: Host, sender: str, request: PreVote) -> None:
-    """Dissertation, section 9.6: the answer that RequestVote would get; nothing changes here.
+    """Respond to `request` as to a RequestVote, without changing state (dissertation, 9.6).
 
-    A sender in an older term, or one that would stand in a term in which others stand already, is
-    told. It could not win the term it asks for, and would ask for it for ever.
+    If the requested term has already begun, the sender gets `NewerTerm`. Otherwise it would keep
+    asking for a term that it cannot win.
     """
     if request.term <= node.current_term:
         host.send(sender, NewerTerm(node.current_term))
@@ -77,7 +77,7 @@ def advise(node: RaftNode, host: Host, sender: str, request: PreVote) -> None:
 
 
 def stand(node: RaftNode, host: Host, at_once: bool = False) -> None:
-    """Figure 2, candidates: a new term, a vote for itself, and requests for all others'."""
+    """Start a new term, vote for this server, and request the other votes (figure 2)."""
     node.current_term += 1
     node.voted_for = node.name
     node.role, node.leader = Role.CANDIDATE, None
@@ -91,7 +91,7 @@ def stand(node: RaftNode, host: Host, at_once: bool = False) -> None:
 
 
 def consider(node: RaftNode, host: Host, sender: str, request: AnyVote) -> None:
-    """Figure 2, RequestVote: one vote a term, for a log that is at least as up to date."""
+    """Grant at most one vote per term, to a candidate whose log is up to date (figure 2)."""
     node.observe_term(host, request.term)
     if request.term < node.current_term:
         host.send(sender, NewerTerm(node.current_term))
@@ -103,27 +103,27 @@ def consider(node: RaftNode, host: Host, sender: str, request: AnyVote) -> None:
 
 
 def is_up_to_date(node: RaftNode, request: AnyVote | PreVote) -> bool:
-    """Section 5.4.1: the later last term wins; in equal terms, the longer log."""
+    """Return whether the candidate's log is at least as up to date as this one (section 5.4.1)."""
     mine = (node.log.last_term, node.log.last_index)
     return (request.last_term, request.last_index) >= mine
 
 
 def take_pre_vote(node: RaftNode, host: Host, sender: str, vote: PreVoteGranted) -> None:
-    """Dissertation, section 9.6: one more would vote for this server, in the term it asked for."""
+    """Count a pre-vote for the next term (dissertation, section 9.6)."""
     if node.role is Role.PRE_CANDIDATE and vote.term == node.current_term + 1:
         node.votes.add(sender)
         count(node, host)
 
 
 def take_vote(node: RaftNode, host: Host, sender: str, vote: Vote) -> None:
-    """Figure 2, candidates: one more votes for this server, in its term."""
+    """Count a vote for the current term (figure 2, candidates)."""
     if node.role is Role.CANDIDATE and vote.term == node.current_term:
         node.votes.add(sender)
         count(node, host)
 
 
 def count(node: RaftNode, host: Host) -> None:
-    """Figure 2, candidates: with the votes of a majority, go on to what they are for."""
+    """Start the election on a majority of pre-votes, or become the leader on one of votes."""
     if node.is_quorum(node.votes):
         if node.role is Role.PRE_CANDIDATE:
             stand(node, host)
@@ -132,7 +132,7 @@ def count(node: RaftNode, host: Host) -> None:
 
 
 def lead(node: RaftNode, host: Host) -> None:
-    """Figure 2, leaders: upon election, tell everyone. Section 8: commit a no-op first."""
+    """Become the leader, and announce it (figure 2) by appending a no-op (section 8)."""
     node.role, node.leader, node.votes = Role.LEADER, node.name, set()
     others = sorted(node.configuration.members - {node.name})
     node.next_index = dict.fromkeys(others, node.log.last_index + 1)
@@ -151,12 +151,12 @@ def lead(node: RaftNode, host: Host) -> None:
 
 
 def set_quorum_timer(node: RaftNode, host: Host) -> None:
-    """The longest that a follower waits before it stands."""
+    """Schedule the next quorum check, after the longest election timeout."""
     host.set_timer("quorum", seconds=node.election_seconds[1])
 
 
 def count_heard(node: RaftNode, host: Host) -> None:
-    """Dissertation, section 6.2: a leader that a majority does not answer steps down."""
+    """Step down unless a majority has responded since the last check (dissertation, 6.2)."""
     if node.is_quorum({*node.heard, node.name}):
         node.heard = set()
         set_quorum_timer(node, host)

@@ -1,14 +1,13 @@
-"""The log of a server, as a value: entries at indices that count from 1, behind a snapshot.
+"""A server's log: entries indexed from 1, whose prefix may be replaced by a snapshot.
 
 **Source**: Ongaro and Ousterhout, *In search of an understandable consensus algorithm (extended
 version)*, 2014, section 5.3; Ongaro, *Consensus: bridging theory and practice*, 2014, section 5.1
-(what a snapshot stands for).
+(log compaction).
 
 **Assumes**, **Deviates**: see `server.py`.
 
-What lives here: where an entry is, and which term it has. What this file does not know: servers,
-messages, and which entries are committed. No operation takes time in proportion to the log, but for
-those that remove a part of it.
+This module knows the indices and terms of entries, but not which are committed. Only operations
+that remove entries take time proportional to the length of the log.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A map of keys to values, as a machine for a log to drive."""
+"""A key-value state machine for a replicated log."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def _key(pair: tuple[str, Any]) -> str:
 def _put(
     state: tuple[tuple[str, Any], ...], at: int, found: bool, pair: tuple[str, Any]
 ) -> tuple[tuple[str, Any], ...]:
-    """The pairs with `pair` at the place `at`, instead of the one that was `found` there."""
+    """Return `state` with `pair` at position `at`, replacing the pair there if `found`."""
     kept = () if pair[1] is None else (pair,)
     pairs = list(state)
     pairs[at : at + found] = kept

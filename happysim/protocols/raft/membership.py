@@ -1,18 +1,18 @@
-"""Membership: servers are added and removed while the cluster works.
+"""Membership changes: adding and removing servers while the cluster runs.
 
-**Source**: Ongaro, *Consensus: bridging theory and practice*, 2014, sections 4.1 (one vote at a
-time), 4.2 and 4.3 (any voters after any others, by way of both); and its author's later correction
-(*bug in single-server membership changes*, raft-dev, 2015): a leader that has not committed an
-entry of its own term may not change the configuration yet.
+**Source**: Ongaro, *Consensus: bridging theory and practice*, 2014, sections 4.1 (single-server
+changes), 4.2 and 4.3 (joint consensus); and Ongaro's later correction (*bug in single-server
+membership changes*, raft-dev, 2015): a leader must commit an entry of its own term before it
+changes the configuration.
 
 **Assumes**: see `server.py`.
 
-**Deviates**: section 4.2.1 brings a new server up to date in rounds before it has a vote. Here it
-is added as a learner first, by a change of its own, and is refused a vote until it holds all that
-is committed, or keeps up with what is added to the log.
+**Deviates**: section 4.2.1 catches a new server up in rounds before it can vote. Here it is first
+added as a learner, in a separate change. It cannot become a voter until it has all committed
+entries, or keeps up with the growing log.
 
-A configuration is an entry of the log. A server uses the newest that is in its log, committed or
-not, and goes back to the one before when it is removed again.
+A configuration is a log entry. A server uses the latest one in its log, committed or not, and
+reverts to the previous one if that entry is removed.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 
 def first_configuration(node: RaftNode, host: Host) -> Configuration:
-    """Section 4.4: what each server of a new cluster starts with."""
+    """Return the initial configuration, which is empty for a joining server (section 4.4)."""
     if node.joins:
         return Configuration()
     others = host.peers if node.peers is None else node.peers
@@ -38,9 +38,9 @@ def first_configuration(node: RaftNode, host: Host) -> Configuration:
 
 
 def configuration_at(node: RaftNode, host: Host, index: int) -> tuple[int, Configuration]:
-    """Section 4.1: the newest configuration up to `index`, and its own index.
+    """Return the index and value of the latest configuration up to `index` (section 4.1).
 
-    The index is 0 where it is not in the log any more, or never was.
+    The index is 0 if that configuration is the initial one or comes from the snapshot.
     """
     for at in range(min(index, node.log.last_index), node.log.offset, -1):
         command = node.log.entry(at).command
@@ -52,14 +52,14 @@ def configuration_at(node: RaftNode, host: Host, index: int) -> tuple[int, Confi
 
 
 def committed(node: RaftNode, host: Host) -> Configuration:
-    """The newest configuration that this server knows to be committed."""
+    """Return the latest configuration that this server knows to be committed."""
     if node.configuration_index <= node.commit_index:
         return node.configuration
     return configuration_at(node, host, node.commit_index)[1]
 
 
 def adopt(node: RaftNode, index: int, configuration: Configuration) -> None:
-    """Section 4.1: a configuration is in use from now on; a leader looks after its new members."""
+    """Switch to `configuration` at `index`. A leader starts tracking new members (section 4.1)."""
     node.configuration, node.configuration_index = configuration, index
     if node.is_leader:
         members = configuration.members - {node.name}
@@ -71,9 +71,10 @@ def adopt(node: RaftNode, index: int, configuration: Configuration) -> None:
 
 
 def may_stand(node: RaftNode, host: Host) -> bool:
-    """Section 4.2.2: a server without a vote still stands until it knows that it has none.
+    """Return whether this server may start an election (section 4.2.2).
 
-    It may be the only one with the entry that takes its vote away.
+    A removed server may do so until it knows that its removal is committed, because it may be the
+    only one with that entry.
     """
     if node.configuration.has_vote(node.name):
         return True
@@ -83,10 +84,10 @@ def may_stand(node: RaftNode, host: Host) -> bool:
 
 
 def change(node: RaftNode, host: Host, operation: Operation, entry: Entry) -> None:
-    """Section 4.1: append the configuration that a client asks for, or say why not.
+    """Append the configuration of `entry`, or respond with `ChangeRefused` (section 4.1).
 
-    Also one that is in force, as far as this leader knows: another may have been elected, and have
-    changed it.
+    It is appended even if it seems to be in force already, because a newer leader may have changed
+    the configuration without this one knowing.
     """
     target: Configuration = entry.command
     reason = objection(node, host, target)
@@ -97,17 +98,17 @@ def change(node: RaftNode, host: Host, operation: Operation, entry: Entry) -> No
 
 
 def settle(node: RaftNode, host: Host) -> None:
-    """What a leader does once the configuration in use is committed.
+    """Finish a membership change on the leader, once the current configuration is committed.
 
-    Section 4.3: from a joint one it goes on to the new one, whose client then is answered.
-    Section 4.2.2: where it has no vote in it, it steps down.
+    After a joint configuration it appends the final one, whose commit responds to the client
+    (section 4.3). If the leader is no longer a voter, it steps down (section 4.2.2).
     """
     index = node.configuration_index
     if index > node.commit_index:
         return
     if node.configuration.is_joint:
         if node.has_committed_in_term():
-            # It is still in the log (see `snapshots.is_due`), and says who asked for the change.
+            # The entry is still in the log (see `snapshots.is_due`), and identifies the client.
             asked = node.log.entry(index)
             settled = replace(asked, term=node.current_term, command=node.configuration.settled)
             node.append(host, settled)
@@ -116,7 +117,7 @@ def settle(node: RaftNode, host: Host) -> None:
 
 
 def objection(node: RaftNode, host: Host, target: Configuration) -> str | None:
-    """Why this leader may not change to `target` now; None where it may."""
+    """Return why this leader may not change to `target` now, or None if it may."""
     if not node.has_committed_in_term():
         return f"{node.name} has committed nothing in term {node.current_term} yet; ask again"
     if node.configuration_index > node.commit_index:
@@ -136,11 +137,10 @@ def objection(node: RaftNode, host: Host, target: Configuration) -> str | None:
 
 
 def has_caught_up(node: RaftNode, server: str) -> bool:
-    """Section 4.2.1: a new voter that has yet to get the log would hold up the cluster.
+    """Return whether `server` can become a voter without stalling the cluster (section 4.2.1).
 
-    Under load there always is an entry that it does not hold yet. That is no matter where it has
-    answered of late (`heard` says so, with `check_quorum`), and one more message brings it the
-    rest.
+    Under load a server always lacks some entry. That is acceptable if it has responded recently
+    (according to `heard`, with `check_quorum`), and one more message would bring it up to date.
     """
     if node.configuration.has_vote(server):
         return True
@@ -152,5 +152,5 @@ def has_caught_up(node: RaftNode, server: str) -> bool:
 
 
 def target_of(request: ChangeMembership) -> Configuration:
-    """The configuration that a request asks for."""
+    """Return the configuration that `request` asks for."""
     return Configuration(frozenset(request.voters), frozenset(request.learners))

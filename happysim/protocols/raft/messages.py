@@ -1,4 +1,4 @@
-"""What the clients and servers of Raft tell each other. Indices count from 1, as in the paper.
+"""The messages of Raft. Indices count from 1, as in the paper.
 
 **Source**, **Assumes**, **Deviates**: see `server.py`.
 """
@@ -115,7 +115,7 @@ class RequestVoteAtOnce:
 
 @message
 class TimeoutNow:
-    """Tells the target of a leadership transfer to start an election immediately."""
+    """Makes the target of a leadership transfer start an election immediately."""
 
     term: int
 

@@ -1,4 +1,4 @@
-"""Reads that are not put in the log: a leader answers them when it knows that it still leads.
+"""Read index and lease reads: the leader confirms its leadership, and bypasses the log.
 
 **Source**: Ongaro, *Consensus: bridging theory and practice*, 2014, section 6.4 (the read index)
 and 6.4.1 (leases).
@@ -6,15 +6,15 @@ and 6.4.1 (leases).
 **Assumes**: see `server.py`; and with leases, that no clock's rate is off by more than the fraction
 `clock_drift`.
 
-**Deviates**: rounds have messages of their own, so that an AppendEntries need not carry a number.
-They count as heartbeats. Followers do not serve reads; they refuse them or pass them on.
+**Deviates**: confirmation rounds have their own messages, so AppendEntries needs no round number.
+They count as heartbeats. Followers do not serve reads, but reject or forward them.
 
-The leader must have committed an entry of its own term, so that its state has all that was
-committed before. Then it asks a quorum whether it is still the leader, in a round of its own:
-answers to what was sent before the read came say nothing of the time since.
+The leader must have committed an entry of its own term, so that its state includes all earlier
+commits. It then asks a quorum to confirm its leadership in a new round, because responses to
+messages sent before the read prove nothing about the time since.
 
-With leases it asks with each heartbeat, and for a while after a quorum has answered it answers
-reads at once: those that answered elect nobody before their election timers fire.
+With leases it starts a round with each heartbeat, and serves reads immediately for a while after a
+quorum has responded. Those servers elect no other leader until their election timers fire.
 """
 
 from __future__ import annotations
@@ -45,28 +45,28 @@ class PendingRead:
 
 
 def begin(node: RaftNode, host: Host, operation: Operation, command: Any) -> None:
-    """Steps 2 and 3: note the read, and ask who still follows. With a lease there is no need to."""
+    """Serve a read under the lease, or queue it and start a round (steps 2 and 3)."""
     if has_lease(node, host) and node.has_committed_in_term():
         host.respond(result_of(node, operation, command), to=operation)
         return
     if any(read.operation == operation for read in node.reads):
-        return  # A copy of the request.
+        return  # A duplicate of the request.
     next_round(node, host)
     node.reads.append(PendingRead(operation, command, node.round))
     serve(node, host)
 
 
 def next_round(node: RaftNode, host: Host) -> None:
-    """Step 3: ask who still follows; a lease counts from when it was asked."""
+    """Start a round that confirms the leadership (step 3). A lease counts from this moment."""
     node.round += 1
     if node.leases:
         node.asked_at[node.round] = host.now
-        prolong(node)  # In a cluster of one there is no answer to wait for.
+        prolong(node)  # A cluster of one has no response to wait for.
     probe(node, host)
 
 
 def beat(node: RaftNode, host: Host) -> None:
-    """With each heartbeat: prolong the lease, or ask again for reads that wait."""
+    """On a heartbeat, renew the lease, or repeat the probe for pending reads."""
     if node.leases:
         next_round(node, host)
     elif node.reads:
@@ -74,7 +74,7 @@ def beat(node: RaftNode, host: Host) -> None:
 
 
 def take(node: RaftNode, host: Host, sender: str, number: int) -> None:
-    """A voter has answered the round of that number."""
+    """Record that `sender` has confirmed round `number`, and serve the reads that are ready."""
     node.rounds[sender] = max(node.rounds.get(sender, 0), number)
     if node.leases:
         prolong(node)
@@ -82,9 +82,9 @@ def take(node: RaftNode, host: Host, sender: str, number: int) -> None:
 
 
 def prolong(node: RaftNode) -> None:
-    """Section 6.4.1: a lease lasts for the shortest election timeout, as any clock may see it.
+    """Extend the lease by the shortest election timeout, less clock drift (section 6.4.1).
 
-    It counts from the question, since those that answered may have waited since it came.
+    The lease counts from when the probe was sent, because followers reset their timers on receipt.
     """
     newest = confirmed(node)
     span = int(node.lease_seconds() * 10**9)
@@ -94,24 +94,24 @@ def prolong(node: RaftNode) -> None:
 
 
 def has_lease(node: RaftNode, host: Host) -> bool:
-    """True while nobody else can have been elected.
+    """Return whether the lease is valid, so that no other leader can have been elected.
 
-    Not so before a round is confirmed, whatever the clock shows: it may be far behind. Nor once a
-    server was told to take over in this term, even where that was given up: the order may be late,
-    and those that vote for it do not wait.
+    There is no lease until a round is confirmed, whatever the clock reads. There is also none after
+    `TimeoutNow` was sent in this term, even if the transfer was aborted, because that message may
+    arrive late and its election ignores the live leader.
     """
     return node.leases and node.lease_until is not None and host.now < node.lease_until
 
 
 def probe(node: RaftNode, host: Host) -> None:
-    """Step 3: one more round of heartbeats."""
+    """Send the current round's `Probe` to the other voters (step 3)."""
     host.broadcast(Probe(node.current_term, node.round), to=node.rivals())
 
 
 def serve(node: RaftNode, host: Host) -> None:
-    """Steps 1 and 4: answer each read whose round a quorum has confirmed, from the state as it is.
+    """Serve each read whose round a quorum has confirmed (steps 1 and 4).
 
-    The state has all that was committed when the read came: it is applied as it is committed.
+    Entries are applied as they commit, so the state includes everything committed before the read.
     """
     while node.reads and node.has_committed_in_term() and node.is_confirmed(node.reads[0].round):
         read = node.reads.pop(0)
@@ -119,7 +119,7 @@ def serve(node: RaftNode, host: Host) -> None:
 
 
 def confirmed(node: RaftNode) -> int:
-    """The newest round that a quorum has answered."""
+    """Return the latest round that a quorum has confirmed."""
     return quorum_index(node.electorates(), {**node.rounds, node.name: node.round})
 
 
@@ -128,7 +128,7 @@ def result_of(node: RaftNode, operation: Operation, command: Any) -> Any:
     if is_service(node.machine):
         after, result = apply_command(node.machine, node.state, Addressed(command, operation))
         if not isinstance(result, Rejected):
-            result = dict(result).get(operation)  # Who waits for an answer is in the state.
+            result = dict(result).get(operation)  # A deferred response changes the state.
     else:
         after, result = apply_command(node.machine, node.state, command)
     if after is not node.state and after != node.state:
@@ -140,7 +140,7 @@ def result_of(node: RaftNode, operation: Operation, command: Any) -> Any:
 
 
 def refuse_all(node: RaftNode, host: Host) -> None:
-    """Who leads no more cannot answer; reads have no effect, so they may be asked again."""
+    """Reject all pending reads on stepping down. They have no effect, so retrying is safe."""
     for read in node.reads:
         host.respond(NotLeader(None), to=read.operation)
     node.reads, node.rounds, node.round = [], {}, 0

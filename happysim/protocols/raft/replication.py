@@ -1,4 +1,4 @@
-"""Replication: what each follower gets next, what it makes of it, and what its answers say.
+"""Log replication: sending AppendEntries, merging them, and handling the responses.
 
 **Source**: Ongaro and Ousterhout, *In search of an understandable consensus algorithm (extended
 version)*, 2014, section 5.3; Ongaro, *Consensus: bridging theory and practice*, 2014, section
@@ -6,9 +6,9 @@ version)*, 2014, section 5.3; Ongaro, *Consensus: bridging theory and practice*,
 
 **Assumes**, **Deviates**: see `server.py`.
 
-While a leader trusts a follower, next_index is past what is on its way: what was sent is taken to
-arrive. When a request is refused, it probes: next_index is where the rest of the log begins, and
-moves when the follower answers.
+The leader replicates to each follower in one of two modes. When pipelining, it assumes that
+messages arrive, and advances next_index as it sends. After a rejection it probes, and moves
+next_index only when the follower responds.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 def send_entries(node: RaftNode, host: Host, peer: str) -> None:
-    """Figure 2, leaders: send a follower the entries from its next_index on; perhaps none."""
+    """Send `peer` the entries from its next_index on, if any (figure 2, leaders)."""
     log, previous = node.log, node.next_index[peer] - 1
     if previous < log.offset:
         snapshots.send(node, host, peer)
@@ -37,12 +37,12 @@ def send_entries(node: RaftNode, host: Host, peer: str) -> None:
 
 
 def trusts(node: RaftNode, peer: str) -> bool:
-    """True while what was sent to `peer` is taken to arrive."""
+    """Return whether the leader is pipelining to `peer`, rather than probing."""
     return node.pipeline and peer not in node.probing
 
 
 def note_success(node: RaftNode, host: Host, peer: str, index: int) -> None:
-    """Figure 2, leaders: success moves both indices up; what is still unsent follows."""
+    """Advance next_index and match_index of `peer`, and send any unsent entries (figure 2)."""
     following = node.next_index[peer]
     unsent = following if trusts(node, peer) else following + node.max_entries
     # Without pipelining, a duplicate must not cause another request, or the duplicates of that
@@ -54,7 +54,7 @@ def note_success(node: RaftNode, host: Host, peer: str, index: int) -> None:
     if index > node.match_index[peer]:
         node.match_index[peer] = index
         applying.advance(node, host)
-        # What was committed may have been that the peer leaves, or this server.
+        # The commit may have removed the peer or this server from the cluster.
         if node.transfer is not None:
             transfer.hand_over(node, host)
     if more and peer in node.next_index:
@@ -62,7 +62,7 @@ def note_success(node: RaftNode, host: Host, peer: str, index: int) -> None:
 
 
 def note_refusal(node: RaftNode, host: Host, peer: str, refusal: AppendEntriesRefusal) -> None:
-    """Figure 2, leaders: where the logs do not agree, next_index moves down; try again."""
+    """Lower next_index of `peer` after a log mismatch, and retry (figure 2, leaders)."""
     if is_news(node, peer, refusal.index):
         if node.pipeline:
             node.probing.add(peer)
@@ -71,26 +71,26 @@ def note_refusal(node: RaftNode, host: Host, peer: str, refusal: AppendEntriesRe
 
 
 def is_news(node: RaftNode, peer: str, index: int) -> bool:
-    """False for a refusal that is late or a copy: next_index has moved since."""
+    """Return False if the rejection at `index` is late or duplicated, so next_index has moved."""
     if trusts(node, peer):
         return index > node.match_index[peer]
     return node.next_index[peer] == index + 1
 
 
 def common_index(log: Log, refusal: AppendEntriesRefusal) -> int:
-    """End of section 5.3: the last index at which the two logs may agree, by what was said.
+    """Return the last index at which the logs may match, according to `refusal`.
 
-    Each refusal passes over a whole term.
+    Each rejection skips a whole term (end of section 5.3).
     """
     shared = log.last_of_term(refusal.conflict_term) if refusal.conflict_term else 0
     return min(shared or refusal.first_index - 1, refusal.index - 1)
 
 
-# -- a follower's part ----------------------------------------------------------------------------
+# -- the follower ---------------------------------------------------------------------------------
 
 
 def merge(node: RaftNode, host: Host, request: AppendEntries) -> None:
-    """Rules 3 and 4. A late request must not shorten a log that it does not contradict."""
+    """Append the entries of `request`, and truncate the log only on a conflict (rules 3, 4)."""
     changed = False
     for index, entry in enumerate(request.entries, request.prev_index + 1):
         if node.log.agrees(index, entry.term):
@@ -104,7 +104,7 @@ def merge(node: RaftNode, host: Host, request: AppendEntries) -> None:
 
 
 def truncate(node: RaftNode, host: Host, index: int) -> None:
-    """Rule 3: delete the entry at `index` and all that follow, and tell their clients."""
+    """Delete the entry at `index` and all that follow, and notify their clients (rule 3)."""
     for entry in node.log.truncate(index):
         if entry.operation is not None:
             node.pending.pop(entry.operation, None)
@@ -114,7 +114,7 @@ def truncate(node: RaftNode, host: Host, index: int) -> None:
 
 
 def refusal(log: Log, term: int, index: int) -> AppendEntriesRefusal:
-    """Rule 2: where in its log the term begins that contradicts the leader."""
+    """Return the rejection for a mismatch at `index`, with the conflicting term (rule 2)."""
     conflict_term, first_index = 0, log.last_index + 1
     if index < first_index:
         conflict_term, first_index = log.term_at(index), log.first_of_same_term(index)

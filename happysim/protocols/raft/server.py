@@ -1,31 +1,31 @@
-"""A server of Raft: elects a leader, replicates its log, and applies what is committed, in order.
+"""A Raft server: it elects a leader, replicates the log, and applies committed entries in order.
 
 **Source**: Ongaro and Ousterhout, *In search of an understandable consensus algorithm (extended
 version)*, 2014, figure 2 and sections 5 and 8; Ongaro, *Consensus: bridging theory and practice*,
-2014, sections 6.3 and 6.4 (clients). Sections named below are the paper's, unless said otherwise.
+2014, sections 6.3 and 6.4 (clients). Section numbers refer to the paper unless stated otherwise.
 
-**Assumes**: messages may be lost, delayed, reordered and copied. Servers crash, and restart with
-what they have synced to disk. A client numbers its commands and has one open at a time, which the
-host's operations see to.
+**Assumes**: messages may be lost, delayed, reordered and duplicated. Servers crash, and restart
+with what they have synced. A client numbers its commands and has one outstanding at a time; the
+host's operations ensure both.
 
 **Deviates**:
-- Messages instead of remote calls. A lost RequestVote is made up for by the next election, a lost
-  AppendEntries by the next heartbeat. A vote that is not granted is not answered.
-- A reply must say what it replies to. A refused AppendEntries names the place that it was refused
-  at, so that a late or copied refusal does not move next_index again. A request of an older term is
-  answered with `NewerTerm`: its sender may lead that term by then, and would take a refusal for one
-  of what it has sent since.
-- last_applied is not kept: an entry is applied in the step that commits it.
-- A copy of an operation that is in the log already is not appended again. A command that its client
-  repeats as another operation is, and is passed over when applied (dissertation, section 6.3).
-- Whichever leader commits a command answers it, even where another took it on. A client whose
-  command is removed from a log is told so (`Overwritten`); the paper's clients wait for a timeout.
-- A read is a command like others, or a `ReadRequest`, which is not put in the log.
+- Servers exchange messages instead of RPCs. The next election replaces a lost RequestVote, and the
+  next heartbeat a lost AppendEntries. A denied vote gets no response.
+- A response must identify its request. A rejected AppendEntries names the index of the mismatch, so
+  that a late or duplicated rejection does not move next_index again. A request from an older term
+  gets `NewerTerm` instead of a rejection, because its sender may lead the new term by then and
+  would attribute a rejection to a newer request.
+- There is no last_applied, because an entry is applied in the step that commits it.
+- A duplicate of an operation that is already in the log is not appended again. A retry as a new
+  operation is appended, and skipped when it is applied (dissertation, section 6.3).
+- Whichever leader commits a command responds, even if another appended it. A client whose command
+  is removed from a log receives `Overwritten`, whereas the paper's clients time out.
+- A read is either an ordinary command, or a `ReadRequest`, which bypasses the log.
 
-What a server keeps is in `state`. Below is a handler for each message, as in figure 2. What most
-do is next door, by what it is for, with its source and what that deviates from: `elections`,
-`replication`, `applying`, and of the dissertation `clients`, `snapshots`, `membership`, `transfer`
-and `reads`.
+The fields are in `state`. This module has a handler for each message, as in figure 2. Most of them
+delegate to `elections`, `replication` and `applying` for the paper, or to `clients`, `snapshots`,
+`membership`, `transfer` and `reads` for the dissertation. Each of those gives its own source and
+deviations.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ from happysim.protocols.raft.messages import (
 from happysim.protocols.raft.state import RaftState
 from happysim.protocols.requests import ClientRequest, Forwarded, NotLeader, answer
 
-# In Python 3.11 it takes longer to look up a member of an enum than to compare it.
+# Cached, because looking up an enum member is slow in Python 3.11.
 _FOLLOWER = Role.FOLLOWER
 
 
@@ -128,10 +128,10 @@ class RaftNode(RaftState):
     # -- section 5.1: terms ----------------------------------------------------------------------
 
     def on_start(self, host: Host) -> None:
-        """Section 5.2: servers start up as followers. So they do after a crash."""
+        """Start or restart as a follower (section 5.2)."""
         snapshots.restore(self, host)
         self.call_roll(host)
-        # It may have answered a leader just before it crashed, which counts on that.
+        # It may have responded to a leader just before it crashed, and a lease relies on that.
         self.hears_leader = self.lease_reads and self.current_term > 0
         self.set_election_timer(host)
 
@@ -141,7 +141,7 @@ class RaftNode(RaftState):
         membership.adopt(self, *newest)
 
     def observe_term(self, host: Host, term: int) -> None:
-        """Figure 2, all servers: a newer term makes this server a follower in it."""
+        """Move to `term` as a follower if it is newer (figure 2, all servers)."""
         if term > self.current_term:
             self.current_term = term
             self.voted_for = None
@@ -150,11 +150,11 @@ class RaftNode(RaftState):
 
     @on(NewerTerm)
     def take_term(self, host: Host, sender: str, news: NewerTerm) -> None:
-        """Section 5.1: a leader or candidate whose term is out of date steps down."""
+        """Step down if this server's term is out of date (section 5.1)."""
         self.observe_term(host, news.term)
 
     def become_follower(self, host: Host) -> None:
-        """Whatever this server was, it now waits for a leader, and not for ever."""
+        """Become a follower without a known leader, and restart the election timer."""
         self.role, self.leader = Role.FOLLOWER, None
         self.votes, self.probing, self.heard = set(), set(), set()
         self.next_index, self.match_index = {}, {}
@@ -167,73 +167,73 @@ class RaftNode(RaftState):
         self.set_election_timer(host)
 
     def set_election_timer(self, host: Host) -> None:
-        """Section 5.2: timeouts are random, so that split votes are rare."""
+        """Set a randomized election timeout, so that split votes are rare (section 5.2)."""
         host.set_timer("election", seconds=self.election_seconds)
 
     # -- section 5.2: leader election ------------------------------------------------------------
 
     @on.timer("election")
     def miss_leader(self, host: Host) -> None:
-        """Figure 2, followers and candidates: on election timeout, start an election."""
+        """Start an election on election timeout (figure 2, followers and candidates)."""
         elections.begin(self, host)
 
     def ask_around(self, host: Host) -> None:
-        """Dissertation, section 9.6: begin no term before a majority would vote in it."""
+        """Start a pre-vote for the next term (dissertation, section 9.6)."""
         elections.ask_around(self, host)
 
     @on(PreVote)
     def advise(self, host: Host, sender: str, request: PreVote) -> None:
-        """Dissertation, section 9.6: say whether the sender would get this server's vote."""
+        """Grant a pre-vote if `sender` would get the real vote (dissertation, section 9.6)."""
         elections.advise(self, host, sender, request)
 
     @on(PreVoteGranted)
     def take_pre_vote(self, host: Host, sender: str, vote: PreVoteGranted) -> None:
-        """Dissertation, section 9.6: if a majority would vote for this server, it stands."""
+        """Count a pre-vote, and start an election on a majority (dissertation, section 9.6)."""
         elections.take_pre_vote(self, host, sender, vote)
 
     def has_leader(self) -> bool:
-        """Dissertation, section 4.2.3: while a leader is heard, another is not asked for.
+        """Return whether to ignore candidates because a leader is live (dissertation, 4.2.3).
 
-        It may be that no other server hears it any more. So this is only for clusters in which such
-        a leader steps down by itself (`check_quorum`).
+        That leader may have lost its quorum. So this applies only with `check_quorum`, which makes
+        such a leader step down.
         """
         return self.check_quorum and (self.hears_leader or self.is_leader)
 
     @on(RequestVote)
     def vote(self, host: Host, sender: str, request: RequestVote) -> None:
-        """Dissertation, section 4.2.3: while a leader is heard, no other gets a vote.
+        """Handle a RequestVote, unless a leader is live (dissertation, section 4.2.3).
 
-        Not even in this server's own term: a late NewerTerm may have told it of one that the leader
-        it hears has yet to learn of. A lease of that leader counts on this.
+        That holds even for a request in this server's own term, because a late `NewerTerm` may have
+        moved it to a term that its leader has not seen. That leader's lease relies on this.
         """
         if request.term < self.current_term or not self.has_leader():
             elections.consider(self, host, sender, request)
 
     @on(RequestVoteAtOnce)
     def vote_at_once(self, host: Host, sender: str, request: RequestVoteAtOnce) -> None:
-        """Dissertation, section 4.2.3: the leader that is heard wants it so."""
+        """Handle a vote request for a transfer, despite a live leader (dissertation, 4.2.3)."""
         elections.consider(self, host, sender, request)
 
     @on(Vote)
     def take_vote(self, host: Host, sender: str, vote: Vote) -> None:
-        """Figure 2, candidates: votes of a majority of servers make a leader."""
+        """Count a vote, and become the leader on a majority (figure 2, candidates)."""
         elections.take_vote(self, host, sender, vote)
 
     @on.timer("quorum")
     def count_heard(self, host: Host) -> None:
-        """Dissertation, section 6.2: a leader that a majority does not answer steps down.
+        """Step down unless a majority has responded recently (dissertation, section 6.2).
 
-        Otherwise its followers might hear it, and it not them, for ever.
+        Otherwise a leader that can send but not receive would block elections forever.
         """
         elections.count_heard(self, host)
 
     def hear(self, sender: str) -> None:
-        """A follower has answered this leader in its term."""
+        """Record for the quorum check that `sender` has responded in this term."""
         if self.check_quorum:
             self.heard.add(sender)
 
     def set_heartbeat_timer(self, host: Host) -> None:
-        """Section 5.2: heartbeats keep followers from standing."""
+        """Schedule the next heartbeat, which prevents elections (section 5.2)."""
         if self.heartbeat_seconds is not None:
             host.set_timer("heartbeat", seconds=self.heartbeat_seconds)
 
@@ -241,21 +241,21 @@ class RaftNode(RaftState):
 
     @on(ClientRequest, ReadRequest, ChangeMembership, TransferLeadership)
     def serve(self, host: Host, client: str, request: clients.AnyRequest) -> None:
-        """Figure 2, leaders: append a client's command. Section 8: each command once."""
+        """Handle a client's `request`. The leader appends each command once (section 8)."""
         clients.hear(self, host, client, request)
 
     @on(Forwarded)
     def serve_forwarded(self, host: Host, sender: str, passed_on: Forwarded) -> None:
-        """Dissertation, section 6.2: what a client has asked of another server."""
+        """Handle a request that another server has forwarded (dissertation, section 6.2)."""
         clients.take(self, host, passed_on.operation, passed_on.request, hops=1)
 
     def refuse(self, host: Host, operation: Operation) -> None:
-        """Section 8: a server that does not lead rejects a request, and names who does."""
+        """Respond to `operation` with `NotLeader`, naming the leader if known (section 8)."""
         leader = self.leader if self.transfer is None else self.transfer.to
         answer(host, NotLeader(leader), operation)
 
     def append(self, host: Host, entry: Entry) -> None:
-        """Add an entry to this leader's log, and see to it that the others add it too."""
+        """Append `entry` to the leader's log, and replicate it."""
         self.record(host, entry)
         self.persist(host)
         self.replicate(host)
@@ -263,7 +263,7 @@ class RaftNode(RaftState):
         applying.advance(self, host)
 
     def record(self, host: Host, entry: Entry) -> None:
-        """Add an entry to the log. Dissertation, section 4.1: a configuration is used from then."""
+        """Add `entry` to the log. A configuration takes effect at once (dissertation, 4.1)."""
         self.log.append(entry)
         if entry.operation is not None:
             self.pending[entry.operation] = self.log.last_index
@@ -272,26 +272,26 @@ class RaftNode(RaftState):
 
     @on.timer("heartbeat")
     def beat(self, host: Host) -> None:
-        """Figure 2, leaders: repeat in idle periods. It makes up for lost messages, too."""
+        """Send heartbeats, which also retransmit lost entries (figure 2, leaders)."""
         self.replicate(host)
         if self.reads or self.leases:
             reads.beat(self, host)
         if self.kept:
-            clients.pass_on(self, host)  # Kept during a transfer that was given up.
+            clients.pass_on(self, host)  # These were held during an aborted transfer.
         self.set_heartbeat_timer(host)
 
     def replicate(self, host: Host) -> None:
-        """Send every follower what it lacks."""
+        """Send every follower the entries that it lacks."""
         for peer in self.next_index:
             self.send_entries(host, peer)
 
     def send_entries(self, host: Host, peer: str) -> None:
-        """Figure 2, leaders: send a follower the entries from its next_index on; perhaps none."""
+        """Send `peer` the entries from its next_index on, if any (figure 2, leaders)."""
         replication.send_entries(self, host, peer)
 
     @on(AppendEntries)
     def take_entries(self, host: Host, sender: str, request: AppendEntries) -> None:
-        """Figure 2, AppendEntries, rules 1 to 5."""
+        """Handle AppendEntries (figure 2, rules 1 to 5)."""
         if not self.obeys(host, sender, request.term):
             return
         if not self.log.agrees(request.prev_index, request.prev_term):
@@ -303,7 +303,7 @@ class RaftNode(RaftState):
         host.send(sender, AppendEntriesReply(self.current_term, self.matched_index(request)))
 
     def obeys(self, host: Host, sender: str, term: int) -> bool:
-        """Section 5.1: True where the sender leads this server's term; else it is told of it."""
+        """Follow `sender` and return True, or send `NewerTerm` if `term` is old (section 5.1)."""
         self.observe_term(host, term)
         if term < self.current_term:
             host.send(sender, NewerTerm(self.current_term))
@@ -312,7 +312,7 @@ class RaftNode(RaftState):
         return True
 
     def follow(self, host: Host, leader: str) -> None:
-        """Section 5.2: who sends AppendEntries leads this term; a candidate gives up."""
+        """Follow `leader` in the current term. A candidate steps down (section 5.2)."""
         if self.role is not _FOLLOWER:
             self.become_follower(host)
         is_new, self.leader = self.leader != leader, leader
@@ -322,28 +322,28 @@ class RaftNode(RaftState):
             clients.pass_on(self, host)
 
     def matched_index(self, request: AppendEntries) -> int:
-        """How far the log is known to be the leader's. What lies beyond may be another's."""
+        """Return how far `request` proves that the logs match. Later entries may be stale."""
         return request.prev_index + len(request.entries)
 
     @on(AppendEntriesReply)
     def take_reply(self, host: Host, sender: str, reply: AppendEntriesReply) -> None:
-        """Figure 2, leaders. A reply of an older term speaks of a log that may be gone since."""
+        """Handle a successful reply. Ignore older terms, whose log may have been replaced."""
         self.observe_term(host, reply.term)
         if self.is_answer(sender, reply.term):
             self.hear(sender)
             self.note_progress(host, sender, reply.index)
 
     def is_answer(self, sender: str, term: int) -> bool:
-        """True for what a member of the cluster says to this leader in its term."""
+        """Return whether this server leads `term`, and `sender` is a member of the cluster."""
         return self.is_leader and term == self.current_term and sender in self.next_index
 
     def note_progress(self, host: Host, peer: str, index: int) -> None:
-        """Figure 2, leaders: success moves both indices up; what is still unsent follows."""
+        """Record that `peer` matches up to `index`, and send any unsent entries (figure 2)."""
         replication.note_success(self, host, peer, index)
 
     @on(AppendEntriesRefusal)
     def take_refusal(self, host: Host, sender: str, refusal: AppendEntriesRefusal) -> None:
-        """Figure 2, leaders: where the logs do not agree, next_index moves down; try again."""
+        """Lower next_index of `sender` after a log mismatch, and retry (figure 2, leaders)."""
         self.observe_term(host, refusal.term)
         if self.is_answer(sender, refusal.term):
             self.hear(sender)
@@ -353,7 +353,7 @@ class RaftNode(RaftState):
 
     @on(InstallSnapshot)
     def take_snapshot(self, host: Host, sender: str, request: InstallSnapshot) -> None:
-        """Figure 5.3. Whether it was new or not, this log now equals the leader's up to there."""
+        """Install the snapshot if it is new, and acknowledge it either way (figure 5.3)."""
         if not self.obeys(host, sender, request.term):
             return
         if self.is_new(request.snapshot):
@@ -361,51 +361,51 @@ class RaftNode(RaftState):
         host.send(sender, AppendEntriesReply(self.current_term, request.snapshot.index))
 
     def is_new(self, snapshot: Snapshot) -> bool:
-        """False for one that is late: this server has applied more already."""
+        """Return whether `snapshot` goes beyond the entries that this server has applied."""
         return snapshot.index > self.commit_index
 
     def keeps_suffix(self, snapshot: Snapshot) -> bool:
-        """Figure 5.3, rule 6: the log goes on where the snapshot ends, perhaps beyond it."""
+        """Return whether the log has the last entry of `snapshot` (figure 5.3, rule 6)."""
         return self.log.agrees(snapshot.index, snapshot.term)
 
     def make_snapshot(self, host: Host) -> Snapshot:
-        """All that was applied so far."""
+        """Return a snapshot of everything applied so far."""
         return snapshots.make(self, host)
 
     # -- dissertation, section 4: cluster membership ---------------------------------------------
 
     def next_step(self, target: Configuration) -> Configuration:
-        """Section 4.3: many votes change by way of old and new voters jointly."""
+        """Return `target`, or a joint configuration if several voters change (section 4.3)."""
         return self.configuration.step_to(target)
 
     def has_caught_up(self, server: str) -> bool:
-        """Section 4.2.1: True for a server whose vote will not hold up the cluster."""
+        """Return whether `server` can become a voter without stalling commits (section 4.2.1)."""
         return membership.has_caught_up(self, server)
 
     def has_committed_in_term(self) -> bool:
-        """What others have left in the logs is committed, or never will be."""
+        """Return whether an entry of this term is committed, which settles all earlier ones."""
         return self.log.term_at(self.commit_index) == self.current_term
 
     # -- sections 5.3 and 5.4: committing and applying -------------------------------------------
 
     def may_commit(self, index: int) -> bool:
-        """Section 5.4.2: only entries of its own term does a leader commit by counting replicas."""
+        """Return whether `index` is of this term, so that counting replicas commits it (5.4.2)."""
         return self.log.term_at(index) == self.current_term
 
     def commit(self, host: Host, index: int) -> None:
-        """Figure 2, all servers: what is committed is applied, in order."""
+        """Commit and apply the entries up to `index`, in order (figure 2, all servers)."""
         applying.commit(self, host, index)
 
     def answer(self, host: Host, index: int, operation: Operation, result: Any) -> None:
-        """Figure 2, leaders: respond once the entry is applied. The entry knows whom to answer."""
+        """As the leader, send `result` for the applied entry at `index` (figure 2)."""
         if self.is_leader:
             answer(host, result, operation)
 
-    # -- time, for machines in which it passes ---------------------------------------------------
+    # -- rounds, for state machines that observe time --------------------------------------------
 
     @on.timer("round")
     def end_round(self, host: Host) -> None:
-        """The leader proposes what the end of a round means; the log says when it is."""
+        """Propose the command that ends this round. It takes effect at its log position."""
         proposed = (each.command for each in self.log.behind(self.commit_index))
         command = rounds.command_at_end(self.machine, self.state, proposed)
         if command is not None:
@@ -416,36 +416,36 @@ class RaftNode(RaftState):
 
     @on(TimeoutNow)
     def take_over(self, host: Host, sender: str, order: TimeoutNow) -> None:
-        """Stand without waiting and without asking around: the leader of this term wants it."""
+        """Start an election immediately and without a pre-vote, at the leader's request."""
         waits = self.role in (Role.FOLLOWER, Role.PRE_CANDIDATE)
         if waits and order.term == self.current_term and membership.may_stand(self, host):
             elections.stand(self, host, at_once=True)
 
     @on.timer("transfer")
     def keep_leading(self, host: Host) -> None:
-        """Nobody has taken over in time. Should it still happen, it is an election like another."""
+        """Abort a transfer that has timed out. If it still happens, it is a normal election."""
         transfer.give_up(self, host, "it did not catch up in time")
 
     # -- dissertation, section 6.4: reads --------------------------------------------------------
 
     @on(Probe)
     def confirm(self, host: Host, sender: str, probe: Probe) -> None:
-        """Step 3: a heartbeat. Who is in a newer term says so, and the sender leads no more."""
+        """Confirm the leadership of `sender`, or depose it with a newer term (step 3)."""
         if self.obeys(host, sender, probe.term):
             host.send(sender, ProbeReply(self.current_term, probe.round))
 
     @on(ProbeReply)
     def take_confirmation(self, host: Host, sender: str, reply: ProbeReply) -> None:
-        """Step 3: once a quorum has answered a round, what came before it may be answered."""
+        """Count a confirmation, and serve the reads whose round has a quorum (step 3)."""
         self.observe_term(host, reply.term)
         if self.is_answer(sender, reply.term):
             self.hear(sender)
             reads.take(self, host, sender, reply.round)
 
     def is_confirmed(self, number: int) -> bool:
-        """True once a quorum has answered the round of that number, or a later one."""
+        """Return whether a quorum has confirmed round `number` or a later one."""
         return number <= reads.confirmed(self)
 
     def lease_seconds(self) -> float:
-        """Section 6.4.1: the shortest election timeout, whatever the clocks make of it."""
+        """Return the shortest election timeout, reduced for clock drift (section 6.4.1)."""
         return self.election_seconds[0] * (1 - self.clock_drift) / (1 + self.clock_drift)

@@ -1,12 +1,12 @@
-"""Snapshots: what a server keeps instead of the beginning of its log.
+"""Log compaction: snapshots that replace a prefix of the log.
 
 **Source**: Ongaro, *Consensus: bridging theory and practice*, 2014, section 5, figure 5.3.
 
 **Assumes**: see `server.py`.
 
-**Deviates**: a snapshot travels as one message, not in chunks. It is answered as an AppendEntries
-is. Some entries are kept behind it, for followers that are a little late. None is taken halfway
-through a joint change of membership, or where the members are not known yet.
+**Deviates**: a snapshot is sent as one message, not in chunks, and is acknowledged like an
+AppendEntries. Some entries that it covers stay in the log, for followers that lag slightly. No
+snapshot is taken during a joint configuration, or before the membership is known.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 def make(node: RaftNode, host: Host) -> Snapshot:
-    """Section 5.1: all that was applied, and what tells a repeated command from a new one."""
+    """Return a snapshot of the applied state, the sessions and the configuration (section 5.1)."""
     sessions = tuple((client, *last) for client, last in in_order(node.sessions).items())
     index = node.commit_index
     configuration = membership.committed(node, host)
@@ -32,14 +32,15 @@ def make(node: RaftNode, host: Host) -> Snapshot:
 
 
 def is_due(node: RaftNode, host: Host) -> bool:
-    """True once so many entries are applied that a snapshot is worth its while.
+    """Return whether enough entries have been applied to take a snapshot.
 
-    Not while the configuration is a joint one. Whoever leads next may have to finish that change,
-    and the log alone says who awaits the answer. It is not for long: a leader appends what follows
-    as soon as it knows that a joint configuration is committed.
+    None is due during a joint configuration, because the next leader may have to finish the change,
+    and only the log entry identifies the client. This is brief: a leader appends the final
+    configuration as soon as it knows that the joint one is committed.
 
-    Nor before a server that joins has learnt who the members are. The log does not say who they
-    were at first, so who is given that snapshot would take itself for none, and never stand.
+    None is due before a joining server has learnt the membership either. The initial configuration
+    is not in the log, so the receiver of such a snapshot would consider itself a non-member and
+    never start an election.
     """
     every = node.snapshot_entries
     if every is None or node.commit_index - node.snapshot.index < every:
@@ -49,23 +50,23 @@ def is_due(node: RaftNode, host: Host) -> bool:
 
 
 def compact(node: RaftNode, host: Host) -> None:
-    """Section 5.1: write a snapshot, then discard what it stands for."""
+    """Take a snapshot, and discard the entries that it covers (section 5.1)."""
     node.snapshot = node.make_snapshot(host)
     node.log.discard(node.commit_index - node.trailing_entries)
     node.persist(host)
 
 
 def send(node: RaftNode, host: Host, peer: str) -> None:
-    """Section 5.3: the entries that a follower needs next are gone, so it gets the snapshot.
+    """Send the snapshot to `peer`, whose next entries have been discarded (section 5.3).
 
-    Then come those behind it. If the snapshot is lost, they will be refused.
+    The later entries follow. If the snapshot is lost, the follower rejects them.
     """
     host.send(peer, InstallSnapshot(node.current_term, node.snapshot))
     node.next_index[peer] = node.snapshot.index + 1
 
 
 def install(node: RaftNode, host: Host, snapshot: Snapshot) -> None:
-    """Figure 5.3, rules 5 to 8. Rule 6: what follows the snapshot in the log may be needed yet."""
+    """Install `snapshot`, and keep later entries that match (figure 5.3, rules 5 to 8)."""
     if node.keeps_suffix(snapshot):
         node.log.discard(snapshot.index)
     else:
@@ -81,7 +82,7 @@ def install(node: RaftNode, host: Host, snapshot: Snapshot) -> None:
 
 
 def restore(node: RaftNode, host: Host) -> None:
-    """What is not durable follows from what is; only the snapshot is known to be committed."""
+    """Rebuild the volatile state from the durable state. Only the snapshot counts as committed."""
     snapshot = node.snapshot
     node.state = snapshot.state if snapshot.index else node.machine.initial
     node.sessions = {client: (number, result) for client, number, result in snapshot.sessions}

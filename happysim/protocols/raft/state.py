@@ -1,4 +1,4 @@
-"""What a server of Raft is made with, what it keeps, and what can be read off that.
+"""The settings and state of a Raft server, and queries on that state.
 
 **Source**, **Assumes**, **Deviates**: see `server.py`.
 """
@@ -32,7 +32,7 @@ from happysim.protocols.raft.transfer import Transfer
 from happysim.protocols.requests import Forwarded
 from happysim.protocols.roll_call import RollCall
 
-# In Python 3.11 it takes longer to look up a member of an enum than to compare it.
+# Cached, because looking up an enum member is slow in Python 3.11.
 _LEADER = Role.LEADER
 
 # The options that turn off the extensions of the paper's figure 2. See `RaftState.basic`.
@@ -78,11 +78,11 @@ class RaftState(Node, LogServer):
     log: Log = durable(factory=Log)
     snapshot: Snapshot = durable(default=Snapshot())
 
-    # Volatile state (figure 2). `sessions`: per client, its last command's number and result.
-    # `pending`: where in the log the operations are that are not yet committed. `hears_leader`:
-    # whether it has heard from a leader since its election timer last fired (with `check_quorum`).
-    # `configuration`: the newest in the log, which is at `configuration_index`, or the first.
-    # `kept`: what a patient server has been asked, and has not applied.
+    # Volatile state (figure 2). `sessions` has the serial and result of each client's last command.
+    # `pending` has the log index of each uncommitted operation. `hears_leader` is true if a leader
+    # was heard since the election timer last fired (with `check_quorum`). `configuration` is the
+    # latest in the log, at `configuration_index`, or else the initial one. `kept` has the unapplied
+    # requests of a patient server.
     role: Role = Role.FOLLOWER
     leader: str | None = None
     hears_leader: bool = False
@@ -94,11 +94,11 @@ class RaftState(Node, LogServer):
     pending: dict[Operation, int] = {}
     kept: list[Forwarded] = []
 
-    # Of a candidate; of a leader (figure 2). Empty otherwise. `probing`: the followers whose log
-    # is not known to agree at their next_index, since they refused what was sent. `heard`: those
-    # who have answered in this term since the last check of the quorum. `round`: the number of the
-    # last question whether this server still leads, and `rounds`, which one each has answered;
-    # `leases`: whether answers prolong a lease. Times are of this server's clock, in nanoseconds.
+    # The state of a candidate or a leader (figure 2), and otherwise empty. `probing` has the
+    # followers that rejected entries, whose logs are not known to match at next_index. `heard` has
+    # those that responded in this term since the last quorum check. `round` numbers the latest
+    # `Probe`, and `rounds` has the latest that each server confirmed. `leases` is true if
+    # confirmations extend a lease. Times are nanoseconds on this server's clock.
     votes: set[str] = set()
     next_index: dict[str, int] = {}
     match_index: dict[str, int] = {}
@@ -144,36 +144,36 @@ class RaftState(Node, LogServer):
 
     @property
     def is_leader(self) -> bool:
-        """True while this server leads its term."""
+        """Whether this server is the leader of its term."""
         return self.role is _LEADER
 
     def electorates(self) -> tuple[frozenset[str], ...]:
-        """The sets of servers of which a majority each makes a quorum."""
+        """Return the sets of voters. A quorum needs a majority of each."""
         return self.configuration.electorates
 
     def is_quorum(self, servers: Collection[str]) -> bool:
-        """True where `servers` may decide for the cluster."""
+        """Return whether `servers` form a quorum."""
         return is_quorum(self.electorates(), servers)
 
     def rivals(self) -> list[str]:
-        """Whose votes a candidate asks for, besides its own."""
+        """Return the names of the other voters."""
         voters = frozenset[str]().union(*self.electorates())
         return sorted(voters - {self.name})
 
     def persist(self, host: Host) -> None:
-        """Figure 2: persistent state is on stable storage before anything rests on it."""
+        """Sync the persistent state before anything relies on it (figure 2)."""
         host.sync()
 
     def on_the_roll(self, host: Host) -> Iterable[str]:
-        """The rest of the cluster."""
+        """Return the names of the peers to ping."""
         return sorted(self.configuration.members - {self.name})
 
     def happysim_check_together(self, peers: Sequence[Node]) -> None:
-        """Servers of one cluster keep one machine. Whom one will join is not known yet."""
+        """Check that a cluster has one machine. A joining server's cluster is not known yet."""
         if not self.joins:
             check_same_cluster(self, peers)
 
     def happysim_too_slow(self, peers: tuple[str, ...], round_trip: Callable[[str], float]) -> str:
-        """Where the votes that it lacks come too late, a candidate never leads."""
+        """Return a message if votes cannot arrive within the election timeout, or else ""."""
         needed = nearest_quorum(self.name, peers if self.peers is None else self.peers, round_trip)
         return no_answer_in(self.name, "election_seconds", self.election_seconds[1], needed)

@@ -1,15 +1,15 @@
-"""Leadership transfer: a leader hands over to a server of someone's choice.
+"""Leadership transfer: the leader hands over to a server that a client chooses.
 
 **Source**: Ongaro, *Consensus: bridging theory and practice*, 2014, section 3.10.
 
 **Assumes**: see `server.py`.
 
-**Deviates**: who asks for a transfer is answered once the other server was told to stand, and does
-not wait for the election.
+**Deviates**: the client gets its response once `TimeoutNow` has been sent, without waiting for the
+election.
 
-The leader takes no requests meanwhile, brings the other server up to date and tells it to stand at
-once. The others vote although they hear a leader (section 4.2.3). It is an ordinary election, and
-so as safe as any.
+The leader stops taking requests, brings the target up to date, and sends it `TimeoutNow`. The other
+servers vote despite the live leader (section 4.2.3). It is an ordinary election, and therefore as
+safe as any other.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Transfer:
-    """A transfer under way: to whom, for whom, and whether the server was told to stand."""
+    """A transfer in progress: its target, its client, and whether `TimeoutNow` was sent."""
 
     to: str
     operation: Operation
@@ -35,7 +35,7 @@ class Transfer:
 
 
 def begin(node: RaftNode, host: Host, operation: Operation, to: str) -> None:
-    """Steps 1 and 2: stop taking requests, and see to it that the log of `to` is complete."""
+    """Stop taking requests, and bring the log of the target `to` up to date (steps 1 and 2)."""
     if to == node.name:
         host.respond(True, to=operation)
     elif not node.configuration.has_vote(to):
@@ -48,7 +48,7 @@ def begin(node: RaftNode, host: Host, operation: Operation, to: str) -> None:
 
 
 def hand_over(node: RaftNode, host: Host) -> bool:
-    """Step 3: once its log is complete, the other server is told to stand. True where it was."""
+    """Send `TimeoutNow` if the target is up to date, and return whether it was sent (step 3)."""
     under_way = node.transfer
     if under_way is None or under_way.told:
         return False
@@ -65,7 +65,7 @@ def hand_over(node: RaftNode, host: Host) -> bool:
 
 
 def give_up(node: RaftNode, host: Host, reason: str) -> None:
-    """The last step: where nothing came of it, go on as before. Its client is told."""
+    """Abort the transfer, and send `reason` to its client if that is still waiting."""
     under_way = node.transfer
     node.transfer = None
     host.cancel_timer("transfer")

@@ -1,17 +1,17 @@
-"""What is said of a member, and which of two claims stands.
+"""Claims about a member's status, and the order in which they override each other.
 
 **Source**: Das, Gupta and Motivala, *SWIM: scalable weakly-consistent infection-style process group
 membership protocol*, DSN 2002, section 4.2.
 
-**Assumes**: a member's incarnation is raised by itself alone.
+**Assumes**: only a member itself increments its incarnation.
 
-**Deviates**: the paper has DEAD ("confirm") override every incarnation, so that a member declared
-dead can never come back under its name. Here it can, by a larger incarnation.
+**Deviates**: in the paper DEAD ("confirm") overrides every incarnation, so a member that was
+declared dead can never return under its name. Here a higher incarnation overrides DEAD.
 
-Claims of one member are in order: by incarnation, then ALIVE < SUSPECT < DEAD < LEFT. Of two the
-larger one stands, so it makes no difference in which order, or how often, claims are heard: they
-form a lattice whose join is `max`. A suspicion overrides ALIVE of its own incarnation, and only the
-member itself can answer it, by a larger one.
+Claims about one member are ordered by incarnation, and then ALIVE < SUSPECT < DEAD < LEFT. They
+form a lattice whose join is `max`, so the order and the number of deliveries do not matter. A
+suspicion overrides ALIVE in the same incarnation, and only the member itself can refute it, with a
+higher one.
 """
 
 from __future__ import annotations

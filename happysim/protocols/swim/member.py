@@ -1,30 +1,30 @@
-"""A member of a group that finds out who else is in it, and who is dead, by SWIM.
+"""A SWIM member: joining, leaving, and the probes of each protocol period.
 
 **Source**: Das, Gupta and Motivala, *SWIM: scalable weakly-consistent infection-style process group
-membership protocol*, DSN 2002. Sections named below are that paper's. Dadgar, Phillips and Currey,
+membership protocol*, DSN 2002, to which the section numbers refer. Dadgar, Phillips and Currey,
 *Lifeguard: local health awareness for more accurate failure detection*, DSN-W 2018, for local
-health and for telling a suspect of the suspicion.
+health and for notifying a suspect.
 
-**Assumes**: messages may be lost, delayed, reordered and copied. Members crash, and restart with
-what they have synced to disk. No detector can be right in an asynchronous system (Chandra and Toueg
-1996), so what is promised beyond safety is promised of time: where a round trip takes less than
-`probe_seconds`, nobody is suspected who is up; and who is down is known to be so by all after at
-most 2n - 1 periods to be probed, as many as a suspicion lasts, and a few more to spread.
+**Assumes**: messages may be lost, delayed, reordered and duplicated. Members crash, and restart
+with what they have synced. No failure detector is accurate in an asynchronous system (Chandra and
+Toueg 1996), so guarantees beyond safety depend on timing. If round trips take less than
+`probe_seconds`, no live member is suspected. All members learn of a crash after at most 2n - 1
+periods until it is probed, plus the suspicion timeout, plus a few periods of gossip.
 
-**Promises** in any case: a member's incarnation is raised by itself alone; nobody is declared dead
-who was not suspected before, and nobody is suspected by a member that did not ask others to probe,
-where there were others; a claim that is overridden does not come back.
+**Promises**, whatever the timing: only a member itself increments its incarnation. No member is
+declared dead without being suspected first, or suspected without an indirect probe if delegates are
+available. An overridden claim never returns.
 
 **Deviates**:
-- DEAD is overridden by a larger incarnation; see `claims`. Each period one dead member is pinged,
-  so that the two sides of a partition find each other again, and one that has left, so that it can
-  come back though it knows nobody. A restarted member knows who is here from others alone; where it
-  has `seeds`, it goes on asking one a period of those that it has heard nothing of, and of those
-  that it met in an earlier life.
-- A suspicion lasts a number of periods of the member that keeps it, and no time of its own.
-- A ping names its origin, and an ack finds its way back by that: a delegate remembers nothing.
-- A period whose direct wait is not over, as may be in a search, is made a longer one.
-- Lifeguard's nacks are left out, and its shorter suspicions where several members agree.
+- A higher incarnation overrides DEAD (see `claims`). Each period a member pings one dead member, so
+  that the sides of a partition find each other again, and one that has left, so that it can return
+  without knowing any member. A restarted member learns the group only from others. If it has
+  `seeds`, each period it contacts one seed or previously known member that it has not heard of
+  since the restart.
+- A suspicion lasts a number of the suspecting member's periods, not a fixed time.
+- A ping carries its origin, which routes the ack, so delegates keep no state.
+- In a search a period may end before its direct ping times out. The period is then extended.
+- Lifeguard's nacks and dynamic suspicion timeouts are not implemented.
 """
 
 from __future__ import annotations
@@ -71,10 +71,10 @@ class MembershipProtocol(MemberList):
         ProtocolError: If an option is out of range, or `seeds` is combined with `peers` or `nodes`.
     """
 
-    # -- to come and to go -----------------------------------------------------------------------
+    # -- joining and leaving ---------------------------------------------------------------------
 
     def on_start(self, host: Host) -> None:
-        """Each life begins with an incarnation of its own: what was said of the last is void."""
+        """Start with a new incarnation, which overrides all claims from before a restart."""
         self.incarnation += 1
         host.sync()
         peers = host.peers if self.peers is None else self.peers
@@ -85,30 +85,30 @@ class MembershipProtocol(MemberList):
         if self.incarnation > 0:
             self.spread(self.name)
         self.ask_to_join(host)
-        # At any moment of the first period, so that members do not keep time together.
+        # Start at a random point of the first period, so that members are not synchronized.
         host.set_timer("period", (0.0, self.period_seconds))
 
     def ask_to_join(self, host: Host) -> None:
-        """Who knows nobody asks all of its contacts; who does, one of whom it has heard nothing.
+        """Send `Join` to all contacts if no member is known, or else to one unknown contact.
 
-        Others of the group may know nobody else either, as after a restart while cut off.
+        The known members may be isolated too, for example after restarting during a partition.
         """
         contacts = self.contacts()
         if self.members_of(self.others()):
             unheard = [name for name in contacts if name not in self.claims]
-            # In turn, and not at random: in a search each draw is a branch.
+            # Round-robin instead of random, because each random draw branches a search.
             contacts = [unheard[self.sequence % len(unheard)]] if unheard else []
         for contact in contacts:
             host.send(contact, Join(self.incarnation))
 
     def contacts(self) -> list[str]:
-        """Through whom to join: the seeds, and whom the member has met."""
+        """Return the members to join through: the seeds and all previously known members."""
         named = dict.fromkeys((*(self.seeds or ()), *self.met))
         return [name for name in named if name != self.name]
 
     @on(Join)
     def let_in(self, host: Host, sender: str, request: Join) -> None:
-        """A new member hears of everyone, and everyone will hear of it."""
+        """Admit `sender`: gossip its arrival, and send it the member list."""
         if not self.has_left:
             self.learn_all(host, Update(sender, request.incarnation, Status.ALIVE))
             known = self.members_of(self.claims)
@@ -116,12 +116,12 @@ class MembershipProtocol(MemberList):
 
     @on(News)
     def take_news(self, host: Host, sender: str, news: News) -> None:
-        """What another knows, all at once."""
+        """Merge the updates of `news`."""
         self.take(host, sender, news.updates)
 
     @on(Leave)
     def leave(self, host: Host, sender: str, request: Leave) -> None:
-        """Tell everyone, and fall silent. A restart is how to come back."""
+        """Announce that this member leaves, and stop responding until a restart."""
         asked = host.operation
         is_new = asked is None or asked.number > self.served.get(asked.client, 0)
         if asked is not None and is_new:
@@ -141,7 +141,7 @@ class MembershipProtocol(MemberList):
 
     @on.timer("period")
     def begin_period(self, host: Host) -> None:
-        """Judge the probe of the period that ends, and probe the next member."""
+        """Evaluate the last period's probe, and probe the next member."""
         host.set_timer("period", self.period_seconds * (1 + self.health))
         if self.is_undecided():
             self.ask_delegates(host)
@@ -158,18 +158,18 @@ class MembershipProtocol(MemberList):
             host.set_timer("probe", self.probe_seconds * (1 + self.health))
 
     def is_undecided(self) -> bool:
-        """Whether the delegates were not asked yet: nobody is judged without them."""
+        """Return whether the probe still needs its indirect phase before any suspicion."""
         return self.probe is not None and not self.probe.is_indirect
 
     def next_target(self, host: Host) -> str | None:
-        """Section 4.3: round robin over a shuffled list, so that everyone's turn is bounded."""
+        """Return the next target, round-robin over a shuffled list to bound the wait (4.3)."""
         if not self.round:
             self.round = self.others()
             host.random.shuffle(self.round)
         return self.round.pop(0) if self.round else None
 
     def ping(self, host: Host, to: str) -> None:
-        """Ask a member for a sign of life, on one's own behalf."""
+        """Send a direct ping to the member `to`."""
         if to in self.watched:
             host.send(to, HostPing(self.sequence, self.name))
         else:
@@ -177,7 +177,7 @@ class MembershipProtocol(MemberList):
 
     @on.timer("probe")
     def ask_delegates(self, host: Host) -> None:
-        """No ack in time: the link may be at fault, so others are asked to probe by theirs."""
+        """Start the indirect probe after a direct ping times out, because the link may be cut."""
         host.cancel_timer("probe")
         if self.probe is None or self.probe.is_indirect:
             return
@@ -187,7 +187,7 @@ class MembershipProtocol(MemberList):
             self.ask_delegate(host, delegate, self.probe)
 
     def choose_delegates(self, host: Host, target: str) -> tuple[str, ...]:
-        """Members at random, as many as are wanted and there are; suspects where there are few."""
+        """Return random delegates to probe `target`, including suspects if there are too few."""
         alive = self.members_of(self.alive_members)
         pool = [name for name in alive if name not in (self.name, target)]
         if len(pool) < self.delegates:
@@ -201,12 +201,12 @@ class MembershipProtocol(MemberList):
         return tuple(sorted(chosen))
 
     def ask_delegate(self, host: Host, delegate: str, probe: Probe) -> None:
-        """The delegate pings the target, and not this member the delegate."""
+        """Ask `delegate` to ping the target of `probe`."""
         updates = self.updates_for(delegate)
         host.send(delegate, PingRequest(probe.sequence, probe.target, updates))
 
     def judge(self, host: Host) -> None:
-        """Section 4.2: who has not answered, on any way, is suspected, and not dead yet."""
+        """Suspect the target if neither the direct nor the indirect probe succeeded (4.2)."""
         if self.probe is not None:
             target, self.probe = self.probe.target, None
             self.feel(+1)
@@ -216,38 +216,38 @@ class MembershipProtocol(MemberList):
 
     @on(Ping)
     def answer(self, host: Host, sender: str, ping: Ping) -> None:
-        """Alive. The ack goes to who sent the ping, which is the origin or a delegate of its."""
+        """Acknowledge `ping` to `sender`, which is its origin or a delegate."""
         if self.take(host, sender, ping.updates):
             ack = Ack(ping.sequence, ping.origin, self.name, self.updates_for(sender))
             host.send(sender, ack)
 
     @on(PingRequest)
     def probe_for(self, host: Host, sender: str, request: PingRequest) -> None:
-        """A delegate pings the target itself."""
+        """As a delegate, ping the target of `request`."""
         if not self.take(host, sender, request.updates):
             return
         target = request.target
         if target in self.watched or target not in self.claims:
-            # Who is not known here may be no member: any node answers this.
+            # An unknown target may not be a member, but every node answers a `HostPing`.
             host.send(target, HostPing(request.sequence, sender))
         else:
             host.send(target, Ping(request.sequence, sender, self.updates_for(target)))
 
     @on(Ack)
     def take_ack(self, host: Host, sender: str, ack: Ack) -> None:
-        """A delegate passes it on; the origin has its answer."""
+        """Merge the updates of `ack`, and then handle or relay it."""
         if not self.take(host, sender, ack.updates):
             return
         self.accept(host, ack)
 
     @on(HostPong)
     def take_pong(self, host: Host, sender: str, pong: HostPong) -> None:
-        """Where no member is asked its host answers, which says as much as an ack."""
+        """Treat a monitored node's `pong` as an ack."""
         if not self.has_left:
             self.accept(host, Ack(pong.sequence, pong.origin, sender))
 
     def accept(self, host: Host, ack: Ack) -> None:
-        """Somebody is up: the delegate says so to the origin, whose probe has its answer."""
+        """Complete the probe that `ack` answers, or relay it to its origin as a delegate."""
         if ack.origin != self.name:
             self.pass_on(host, ack)
             return
@@ -259,33 +259,33 @@ class MembershipProtocol(MemberList):
             self.feel(-1)
 
     def clear(self, host: Host, ack: Ack) -> None:
-        """Who is watched cannot refute a suspicion itself; an answer of long ago does not."""
+        """Refute a suspicion on behalf of a monitored node, if its `ack` is recent."""
         claim = self.claims[ack.member]
         if claim.status is not Status.ALIVE and ack.sequence >= self.sequence - 1:
             self.learn(host, Update(ack.member, claim.incarnation + 1, Status.ALIVE))
 
     def pass_on(self, host: Host, ack: Ack) -> None:
-        """A delegate's part, second half."""
+        """As a delegate, relay `ack` to its origin."""
         updates = self.updates_for(ack.origin)
         host.send(ack.origin, Ack(ack.sequence, ack.origin, ack.member, updates))
 
     def is_answered(self, ack: Ack) -> bool:
-        """Whether this is the ack that the probe waits for, and not one of an earlier period."""
+        """Return whether `ack` answers the current probe rather than an earlier one."""
         probe = self.probe
         return probe is not None and (probe.sequence, probe.target) == (ack.sequence, ack.member)
 
     def knock(self, host: Host) -> None:
-        """The dead may not be, and who has left may be back, and know nobody who is here.
+        """Ping one dead member and one that has left, because either may be back.
 
-        One that hears what is said of it answers with a new incarnation.
+        A member that hears this claim about itself refutes it with a new incarnation.
         """
-        # Those that left have a ping of their own: however many they are, the dead are soon back.
+        # Ping the two groups separately, so that many departures do not delay finding the dead.
         for gone in (self.dead_members, self.named(Status.LEFT)):
             if gone:
-                # Not in turn by the number of the probe: who takes all for dead makes no probes.
+                # Not round-robin by `sequence`, which stands still if all other members seem dead.
                 to = gone[0] if len(gone) == 1 else host.random.choice(gone)
                 if to in self.watched:
                     host.send(to, HostPing(self.sequence, self.name))
                 else:
-                    # Other updates are not spent on who is likely not to hear them.
+                    # Do not spend other updates on a member that is unlikely to receive them.
                     host.send(to, Ping(self.sequence, self.name, (self.update(to),)))

@@ -1,4 +1,4 @@
-"""What a member knows of the others: how claims are learnt, grow old, and are passed on.
+"""A SWIM member's list of members: merging claims, timing out suspicions, and gossip.
 
 **Source**, **Assumes**, **Deviates**: see `member.py`.
 """
@@ -28,7 +28,7 @@ class Probe:
 
 
 class MemberList(Node, TellsStatus):
-    """The settings and the fields of a `MembershipProtocol`, and all of it that sends nothing."""
+    """The settings and fields of a `MembershipProtocol`, and its methods that send nothing."""
 
     happysim_fields_of = "MembershipProtocol"
 
@@ -43,20 +43,20 @@ class MemberList(Node, TellsStatus):
     nodes: InitVar[Iterable[str | Node] | None] = None
     network: InitVar[Network | None] = None
 
-    # The number of this life of the member, and of the refutations in it; -1 before the first.
+    # Incremented on each start and each refutation. It is -1 before the first start.
     incarnation: int = durable(default=-1)
-    # The newest request to leave of each client, so that a copy of it counts once.
+    # The number of each client's last `Leave`, so that a duplicate counts once.
     served: dict[str, int] = durable(factory=dict)
     has_left: bool = False
-    claims: dict[str, Claim] = {}  # of everyone heard of, this member included, by name
-    gossip: dict[str, int] = {}  # whose claims still go round, and how often they were sent
-    suspicions: dict[str, int] = {}  # of suspects: the periods left
-    round: list[str] = []  # who is still to be probed in this round (section 4.3)
+    claims: dict[str, Claim] = {}  # by name, for every known member including this one
+    gossip: dict[str, int] = {}  # how often each claim that is still gossiped was sent
+    suspicions: dict[str, int] = {}  # the periods left for each suspect
+    round: list[str] = []  # the members not yet probed in this round (section 4.3)
     probe: Probe | None = None
     sequence: int = 0  # of the last probe
-    health: int = 0  # Lifeguard: 0 is well
-    watched: tuple[str, ...] = ()  # nodes of `nodes` that are no members
-    # Everyone heard of in any life, where there are `seeds`: whom to ask after a restart.
+    health: int = 0  # Lifeguard's local health; 0 is healthy
+    watched: tuple[str, ...] = ()  # the monitored `nodes`, which are not members
+    # With `seeds`: every member ever known, as contacts for after a restart.
     met: tuple[str, ...] = durable(default=())
     peers: tuple[str, ...] | None = optional()
 
@@ -66,7 +66,7 @@ class MemberList(Node, TellsStatus):
             seeds = self.names_of(given)
             others = [each for each in given if not isinstance(each, str | MemberList)]
             self.watched = tuple(dict.fromkeys(each.name for each in others))
-            # Where all nodes are watched, members know each other from the start.
+            # If all `nodes` are monitored, the members know each other from the start.
             self.seeds = seeds if seeds or not others else None
         check_peers(self.name, self.peers)
         if self.peers is not None and self.seeds is not None:
@@ -88,10 +88,10 @@ class MemberList(Node, TellsStatus):
         if network is not None:
             network.join(self)
 
-    # -- who there is ----------------------------------------------------------------------------
+    # -- membership ------------------------------------------------------------------------------
 
     def names_of(self, nodes: Iterable[str | Node]) -> tuple[str, ...]:
-        """The names of the other members among these; of `nodes` nothing else is kept."""
+        """Return the names of the other members among `nodes`."""
         if isinstance(nodes, str) or self.seeds is not None:
             raise ProtocolError(
                 f"{self.name}: nodes={nodes!r}, seeds={self.seeds!r}: give only one of the two, "
@@ -102,67 +102,67 @@ class MemberList(Node, TellsStatus):
         return tuple(name for name in dict.fromkeys(names) if name != self.name)
 
     def named(self, *statuses: Status) -> tuple[str, ...]:
-        """Members of which that is claimed here, by name."""
+        """Return the sorted names of the members whose status is in `statuses`."""
         return tuple(name for name, claim in self.claims.items() if claim.status in statuses)
 
     @property
     def alive_members(self) -> tuple[str, ...]:
-        """Members taken to be alive, this one included."""
+        """The members believed to be alive, including this one."""
         return self.named(Status.ALIVE)
 
     @property
     def suspected_members(self) -> tuple[str, ...]:
-        """Members that failed a probe, and have not been heard of since."""
+        """The members that failed a probe and have not refuted the suspicion."""
         return self.named(Status.SUSPECT)
 
     @property
     def dead_members(self) -> tuple[str, ...]:
-        """Members that were suspected for too long."""
+        """The members whose suspicion timed out."""
         return self.named(Status.DEAD)
 
     def others(self) -> list[str]:
-        """The other members that are not gone, suspects among them; and who is watched."""
+        """Return the other members and monitored nodes that are alive or suspected."""
         here = self.named(Status.ALIVE, Status.SUSPECT)
         return [name for name in here if name != self.name]
 
     def members_of(self, names: Iterable[str]) -> list[str]:
-        """Without the nodes that are watched: they know nothing of this protocol."""
+        """Return `names` without the monitored nodes, which do not speak this protocol."""
         return [name for name in names if name not in self.watched]
 
     def bits(self) -> int:
-        """Of the number of members that are not gone: what spreads needs so many rounds or so."""
+        """Return 1 + floor(log2 n) for n present members, about the rounds that gossip takes."""
         return (1 + len(self.others())).bit_length()
 
     def status(self) -> ServerStatus:
-        """Nobody leads."""
+        """Return the live members, and no leader."""
         return ServerStatus(None, self.alive_members)
 
     def happysim_too_slow(self, peers: tuple[str, ...], round_trip: Callable[[str], float]) -> str:
-        """An answer that comes after its period is none."""
+        """Return a message if no ack can arrive within a protocol period, or else ""."""
         probed = (*(peers if self.peers is None else self.peers), *self.watched)
         return no_answer_in(
             self.name, "period_seconds", self.period_seconds, map(round_trip, probed)
         )
 
     def feel(self, change: int) -> None:
-        """Lifeguard: own probes that fail, and being suspected, may be one's own fault."""
+        """Add `change` to the local health score, because failures may be local (Lifeguard)."""
         self.health = min(max(self.health + change, 0), self.health_max)
 
     # -- section 4.2: suspicion and incarnations -------------------------------------------------
 
     def suspicion_periods(self) -> int:
-        """Long enough for the suspicion to reach the suspect, and its answer everyone."""
+        """Return enough periods for a suspicion to reach the suspect and its refutation all."""
         return self.suspicion_factor * self.bits()
 
     def age_suspicions(self, host: Host) -> None:
-        """A suspect that has not been heard of for so long is dead."""
+        """Count down the suspicions, and declare a member dead when its time is up."""
         for name in list(self.suspicions):
             self.suspicions[name] -= 1
             if self.suspicions[name] <= 0:
                 self.learn(host, Update(name, self.claims[name].incarnation, Status.DEAD))
 
     def learn(self, host: Host, update: Update) -> None:
-        """A claim that overrides what is known is taken, and passed on as if it were one's own."""
+        """Adopt and gossip `update` if it overrides the known claim."""
         name = update.member
         known = self.claims.get(name)
         if name == self.name:
@@ -181,31 +181,31 @@ class MemberList(Node, TellsStatus):
         if update.claim.is_gone:
             self.forget(host, name)
         elif known is None or known.is_gone:
-            # Section 4.3: a new member takes a place at random in the round under way.
+            # Section 4.3: a new member gets a random position in the current round.
             self.round.insert(host.random.randint(0, len(self.round)), name)
 
     def meet(self, name: str) -> None:
-        """Keep the name for the next life. Without `seeds` everyone is known from the start."""
+        """Store `name` for use after a restart. Without `seeds`, all members are known anyway."""
         if self.seeds is not None:
             self.met = tuple(sorted({*self.met, name}))
 
     def overrides(self, known: Claim | None, heard: Claim) -> bool:
-        """Section 4.2: whether what is heard is more than what is known."""
+        """Return whether the claim `heard` overrides the claim `known` (section 4.2)."""
         return standing(known, heard) != known
 
     def speak_for_who_left(self, update: Update) -> None:
-        """Who has left is silent, and so cannot answer one that suspects it, or buries it."""
+        """Gossip LEFT again if `update` suspects a departed member, which cannot refute it."""
         is_suspected = update.status in (Status.SUSPECT, Status.DEAD)
         if is_suspected and self.claims[update.member].status is Status.LEFT:
             self.spread(update.member)
 
     def watch_suspect(self, name: str) -> None:
-        """From now on its time runs."""
+        """Start the suspicion timeout of `name`."""
         left = {**self.suspicions, name: self.suspicion_periods()}
         self.suspicions = dict(sorted(left.items()))
 
     def forget(self, host: Host, name: str) -> None:
-        """Who is gone is not probed."""
+        """Stop probing `name`, which is dead or has left."""
         if name in self.round:
             self.round.remove(name)
         if self.probe is not None and self.probe.target == name:
@@ -213,7 +213,7 @@ class MemberList(Node, TellsStatus):
             host.cancel_timer("probe")
 
     def answer_claim(self, host: Host, update: Update) -> None:
-        """A suspicion of oneself, or worse, is refuted by an incarnation that overrides it."""
+        """Refute a claim that this member is not alive, with a higher incarnation."""
         if update.status is Status.ALIVE or self.has_left:
             return
         if update.incarnation >= self.incarnation:
@@ -221,27 +221,27 @@ class MemberList(Node, TellsStatus):
             host.sync()
             self.claims[self.name] = Claim(self.incarnation, Status.ALIVE)
             self.feel(+1)
-        # Also where it was refuted long ago: who still says so has not heard of it.
+        # Gossip even if this was refuted earlier, because the sender has missed the refutation.
         self.spread(self.name)
 
     def raise_incarnation(self, to: int) -> None:
-        """Nobody but the member itself does so."""
+        """Set this member's incarnation to `to`. No other member may change it."""
         self.incarnation = to
 
-    # -- section 4.1: updates ride on what is sent anyway ------------------------------------------
+    # -- section 4.1: piggybacked updates ----------------------------------------------------------
 
     def update(self, name: str) -> Update:
-        """What is known of a member, to tell."""
+        """Return the current claim about `name` as an update."""
         return Update(name, *self.claims[name])
 
     def spread(self, name: str) -> None:
-        """What is newly known of a member goes round, on as many messages as it takes."""
+        """Start gossiping the current claim about `name`."""
         if name in self.watched:
             return
         self.gossip = dict(sorted({**self.gossip, name: 0}.items()))
 
     def updates_for(self, to: str) -> tuple[Update, ...]:
-        """The updates that were sent least often so far. They count as sent now."""
+        """Return the least-sent updates for a message to `to`, and count them as sent."""
         chosen = sorted(self.gossip, key=lambda name: (self.gossip[name], name))[: self.updates_max]
         sends = self.gossip_factor * self.bits() if chosen else 0
         for name in chosen:
@@ -250,20 +250,20 @@ class MemberList(Node, TellsStatus):
                 del self.gossip[name]
         claim = self.claims.get(to)
         if claim is not None and claim.status is not Status.ALIVE and to not in chosen:
-            # Lifeguard's buddy system: what a member must know is what is said of itself.
+            # Lifeguard's buddy system: always send a member any claim against itself.
             chosen = [to, *chosen]
         return tuple(self.update(name) for name in chosen)
 
     def take(self, host: Host, sender: str, updates: tuple[Update, ...]) -> bool:
-        """Learn what a message carries; False where this member has left, and listens no more."""
+        """Merge the `updates` of a message. Return False instead if this member has left."""
         if self.has_left:
             return False
-        # Less than any claim that the sender itself can have made.
+        # The message proves the weakest claim about its sender: alive in incarnation 0.
         self.learn_all(host, Update(sender, 0, Status.ALIVE), *updates)
         return True
 
     def learn_all(self, host: Host, *updates: Update) -> None:
-        """Learn what has been told at once; whom the member has met by that is on disk then."""
+        """Merge `updates`, and sync if they include new members."""
         met = self.met
         for update in updates:
             self.learn(host, update)

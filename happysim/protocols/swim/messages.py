@@ -1,4 +1,4 @@
-"""What members of a SWIM group tell each other. Every message can carry updates.
+"""The messages of SWIM, on which updates are piggybacked.
 
 **Source**, **Assumes**, **Deviates**: see `member.py`.
 """
