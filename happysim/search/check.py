@@ -225,6 +225,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         each.renew()
     budget_mib = bounds.memory_mib or SHARE_OF_MEMORY * machine_mib()
     traced: dict[str, Arcs] = {}
+    starts: list[World] = []
 
     def search(given: Scenario, limits: Bounds, progress: Progress | None = None) -> Report:
         # Rounds, samples and audits make many objects between the searches, too.

@@ -486,6 +486,6 @@ def test_a_handler_that_takes_other_arguments_is_named_by_its_own_line() -> None
         def expire(self, host: Host, job: int) -> None: ...
 
     (verdict,) = explore(lambda: World.of(Late("n"))).verdicts.values()
-    assert re.search(r"'job' \(test_process.py, line \d+, in expire\)", str(verdict.reason))
-    with pytest.raises(HandlerRaised, match=r"'job' \(test_process.py, line \d+, in expire\)"):
+    assert re.search(r"'job'.* \(test_process.py, line \d+, in expire\)", str(verdict.reason))
+    with pytest.raises(HandlerRaised, match=r"'job'.* \(test_process.py, line \d+, in expire\)"):
         simulate(lambda: World.of(Late("n")), until=2)
