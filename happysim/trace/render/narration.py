@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from itertools import groupby, islice
+from itertools import dropwhile, groupby, islice
 from typing import NamedTuple
 
 from happysim.content.painted_text import Span
@@ -20,7 +20,7 @@ from happysim.model.program_step import (
     StepKind,
     Written,
 )
-from happysim.trace.render.folding import Observed, is_setup
+from happysim.trace.render.folding import Observed, Origin, is_setup
 from happysim.trace.render.site_text import Names, function_of
 from happysim.trace.render.slices import Selection, has_place
 
@@ -52,6 +52,8 @@ class Narrator:
         self._names = Names((each.actor for each in slices), dots)
         self._selection = Selection(steps)
         self._commands: dict[str, int] = {}
+        # Who has sent the request in the last row that had a sender.
+        self._request: Origin | None = None
         self._home: tuple[str, ...] = ()
 
     def narrate(self, group: Sequence[Observed]) -> Narrated:
@@ -72,7 +74,8 @@ class Narrator:
                 notes += [text for text, _ in below]
             else:
                 details += [(f"  {text}", style) for text, style in below]
-        return Narrated(event, tuple(notes), (*details, *self._lines(slices)), paths)
+        sender = first.origin.actor if first.origin and step.commands else None
+        return Narrated(event, tuple(notes), (*details, *self._lines(slices, sender)), paths)
 
     def _with_slice(self, event: str, first: Observed, part: Slice) -> str:
         cause = first.activity.cause
@@ -83,7 +86,7 @@ class Narrator:
             return _listed([event, *clauses])
         return f"{event}; it {_listed(clauses)}" if clauses else event
 
-    def _lines(self, slices: Sequence[Slice]) -> Iterator[Span]:
+    def _lines(self, slices: Sequence[Slice], sender: Actor | None) -> Iterator[Span]:
         """Yield a sentence for each slice, with its effects. Equal ones in a row share one."""
         groups = [[*same] for _, same in groupby(slices, lambda each: each[1:])]
         middle = range(_SLICES_MAX // 3, len(groups) - _SLICES_MAX * 2 // 3)
@@ -100,7 +103,7 @@ class Narrator:
             too = f"; so {'do' if alike[1:] else 'does'} {_listed(alike)}" if alike else ""
             below = [*self._below(first)]
             is_obvious = self._names.is_alone(first.actor) and first.actor.program in self._home
-            if clauses or not is_obvious:
+            if clauses or not (is_obvious or (first.actor is sender and not at)):
                 yield f"{name} {_listed(clauses or ['runs'])}{too}", ""
             yield from ((f"  {text}", style) for text, style in below)
 
@@ -161,6 +164,13 @@ class Narrator:
         actor, site = first.origin
         if not (site.library or (site.own and first.step.commands)):
             return []  # The sender's own step has said where it is.
+        last, self._request = self._request, first.origin if first.step.commands else None
+        if last and self._request and last.actor is actor and last.site.own == site.own:
+            # The call that sent the previous request goes on, so the outer functions are the same.
+            outer = {each.function for each in last.site.library}
+            inner = dropwhile(lambda each: each.function in outer, site.library[:-1])
+            if site.library and not site.is_command:
+                return [self._sending(Site(library=(*inner, site.library[-1])), actor)]
         return [f"by {self._names.actor(actor)} {self._sending(site, actor)}"]
 
     def _sending(self, site: Site, actor: Actor) -> str:

@@ -12,6 +12,8 @@ from happysim.trace.render.program_steps import local_of, programs_in
 from happysim.worlds.world import World
 
 _EDITS_MAX, _NAME_MAX = 8, 44
+# A new value of whose words a command has this share is not shown again.
+_SAID_MIN = 0.6
 _WORD = re.compile(r"\w+")
 
 
@@ -28,9 +30,8 @@ class ServerEdits:
     def notes(self, after: World, event: str, column: str) -> list[str]:
         """Return the changes up to `after`, but for new values that the text of `event` has."""
         found: list[str] = []
-        said = {*_WORD.findall(event)}
         for name in self.names:
-            news = [each for each in self._edits(after, name) if not _is_implied(each, said)]
+            news = [each for each in self._edits(after, name) if not _is_implied(each, event)]
             news.sort(key=lambda each: UNSET in (each.before, each.after))
             prefix = "" if name == column else f"{name}: "
             found += [prefix + each.text(*self._signs) for each in news[:_EDITS_MAX]]
@@ -56,7 +57,12 @@ class ServerEdits:
         return found
 
 
-def _is_implied(edit: Edit, said: set[str]) -> bool:
-    """Return whether `edit` only stores words of its command, as `SET a 1` does."""
-    is_new = edit.how in (How.ASSIGNED, How.ADDED) or edit.before == UNSET
-    return is_new and said.issuperset(_WORD.findall(edit.after))
+def _is_implied(edit: Edit, command: str) -> bool:
+    """Return whether `edit` stores what `command` spells out, as `SET a 1` and `HSET a b 1` do."""
+    words, said = _WORD.findall(edit.after), _WORD.findall(command)
+    if edit.how in (How.ASSIGNED, How.ADDED) or edit.before == UNSET:
+        # Binary data is escaped in another way there.
+        return sum(each in said for each in words) >= len(words) * _SAID_MIN
+    field = "".join(_WORD.findall(edit.path)[-1:])
+    value = edit.after.strip("'")
+    return bool(value) and f" {field} {value} " in command.replace(";", " ") + " "
