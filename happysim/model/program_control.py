@@ -16,8 +16,6 @@ from happysim.model.program_step import Observation, ProgramStep
 Branched = tuple[str, tuple[Any, ...] | Exception, Sequence[tuple[str, str, Any]], float | None]
 # By the names of a program and of its state: each expression that was read, with its value as text.
 ValuesRead = dict[tuple[str, str], dict[str, str]]
-# Stands for the state in `ValuesRead` of the queries to a server.
-QUERIED = "queried"
 
 
 class RunsDiffer(DeterminismError):

@@ -9,7 +9,6 @@ from typing import Any
 
 from happysim.content.freeze import Frozen, freeze
 from happysim.model.note import NoteKind, kind_of
-from happysim.model.program_control import QUERIED
 from happysim.programs import packets
 from happysim.programs.config import Start, whole_milliseconds
 from happysim.programs.engine import Event, ServerError
@@ -163,7 +162,7 @@ class ServerView:
         result = copy.deepcopy(surrounded(None, machine.query, self._state, arguments, options))
         if (log := LOG.get()) is not None:
             text = f"query({', '.join(map(repr, arguments))})"
-            log.note(Source(self.name, QUERIED, text), result)
+            log.note(Source(self.name, self._local.name, text), result)
         return result
 
     def happysim_data(self) -> dict[str, Frozen] | None:

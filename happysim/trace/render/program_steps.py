@@ -94,6 +94,11 @@ def programs_in(world: World) -> list[str]:
     return [name for each in programs for name in each.happysim_members or [each.name]]
 
 
+def servers_in(world: World) -> list[str]:
+    """Return the names of the real servers of `world`."""
+    return [each for each in programs_in(world) if hasattr(type(world[each]), "happysim_data")]
+
+
 def local_of(world: World, name: str) -> Any:
     """Return the local state of the program `name`."""
     program: Any = world[name]

@@ -8,7 +8,7 @@ from collections.abc import Hashable
 from happysim.content.describe import describe
 from happysim.content.edits import UNSET, Edit, How, edits
 from happysim.content.painted_text import clip
-from happysim.trace.render.program_steps import local_of, programs_in
+from happysim.trace.render.program_steps import local_of, servers_in
 from happysim.worlds.world import World
 
 _EDITS_MAX, _NAME_MAX = 8, 44
@@ -22,15 +22,13 @@ class ServerEdits:
 
     def __init__(self, first: World, becomes: str, dots: str) -> None:
         self._signs = becomes, dots
-        self.names = [
-            each for each in programs_in(first) if hasattr(type(first[each]), "happysim_data")
-        ]
+        self._names = servers_in(first)
         self._known: dict[str, tuple[str, dict[str, Hashable]]] = {}
 
     def notes(self, after: World, event: str, column: str) -> list[str]:
         """Return the changes up to `after`, but for new values that the text of `event` has."""
         found: list[str] = []
-        for name in self.names:
+        for name in self._names:
             news = [each for each in self._edits(after, name) if not _is_implied(each, event)]
             news.sort(key=lambda each: UNSET in (each.before, each.after))
             prefix = "" if name == column else f"{name}: "

@@ -6,12 +6,14 @@ from collections.abc import Container
 from contextlib import suppress
 
 from happysim.content.painted_text import clip
-from happysim.model.program_control import QUERIED, ValuesRead
+from happysim.model.program_control import ValuesRead
 from happysim.search.schedule import Run
 from happysim.spec.property import Property, PropertyError, Sort
-from happysim.trace.render.program_steps import local_of, programs_in
+from happysim.trace.render.program_steps import local_of, programs_in, servers_in
 
 _OF_ONE_STATE = (Sort.ALWAYS, Sort.REACHABLE, Sort.QUIESCENT, Sort.EVENTUALLY)
+# In a longer run, the results of the property's queries point to the steps that matter.
+_SHORT_RUN = 24
 _QUERY_MAX, _QUERIES_MAX = 300, 10
 
 
@@ -20,6 +22,8 @@ def changes_read(run: Run, shown: Container[int] | None) -> dict[int, list[tuple
     prop, programs = run.judged, run.worlds[0].tables.programs
     if prop is None or programs is None or len(names := programs_in(run.worlds[0])) <= 1:
         return {}
+    if len(run.schedule) <= _SHORT_RUN:
+        names = [each for each in names if each not in servers_in(run.worlds[0])]
     numbers = [each for each in range(1, len(run.worlds)) if shown is None or each in shown]
     with programs.reading() as read:
         for number in numbers:
@@ -29,7 +33,11 @@ def changes_read(run: Run, shown: Container[int] | None) -> dict[int, list[tuple
     for number in numbers:
         last |= _values(read, run, number - 1, names)
         now = _values(read, run, number, names)
-        found[number] = [(*key, text) for key, text in now.items() if last.get(key) != text]
+        found[number] = [
+            (*key, clip(text, _QUERY_MAX, "..."))
+            for key, text in now.items()
+            if last.get(key) != text
+        ]
     return found
 
 
@@ -44,9 +52,9 @@ def last_queries(run: Run) -> list[str]:
         prop.judge(run.world)
     return [
         clip(f"{name}.{source} = {text}", _QUERY_MAX, "...")
-        for (name, state), values in read.items()
+        for (name, _), values in read.items()
         for source, text in values.items()
-        if state == QUERIED
+        if name in servers_in(run.world)
     ][:_QUERIES_MAX]
 
 
