@@ -36,7 +36,8 @@ class Room(Node):
 
 
 def room():
-    return {str(each): World.of(Room("room", *each)) for each in product([False, True], repeat=2)}
+    starts = product([False, True], repeat=2)
+    return {f"{signal} {spare}": World.of(Room("room", signal, spare)) for signal, spare in starts}
 
 
 @eventually(room)

@@ -108,6 +108,7 @@ def test_liveness_verdicts_and_lassos_are_those_of_brute_force(kind: str) -> Non
         fair = [rule(f"go({value})") for value, rule in enumerate(rules)]
         every = reachable(table, [0], range(size))
         if kind == "eventually_always":
+            bad = {min(bad)} if seed % 2 else bad  # With many bad states it seldom holds.
             declare = eventually_always(world, fair=fair)
             is_broken = any(states & bad for states in fair_sets(table, rules, every))
         else:
