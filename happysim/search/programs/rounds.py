@@ -37,7 +37,7 @@ from happysim.step.process import NodeProcess
 # The states of the first two searches. Each later one has `_GROWTH` times as many as the last.
 _FIRST_WORLDS, _SECOND_WORLDS, _GROWTH = 16, 128, 4
 # The steps of all runs for each state of the search. A new state costs 2 to 10 steps.
-_STEPS_MIN, _STEPS_MAX, _STEPS_IF_ENDLESS = 0.5, 32, 8
+_STEPS_MIN, _STEPS_MAX, _STEPS_IF_ENDLESS = 0.5, 64, 8
 # The work of `MixedRuns` for each state, in a world with both programs and nodes.
 _MIXED_WORK = 8
 # A search that has used up `max_worlds` is followed by one complete run for so many of its states,
@@ -92,6 +92,7 @@ class ProgramRounds:
         assert self.tables.programs is not None
         self.programs = self.tables.programs
         self.began, self.misses = time.perf_counter(), self.tables.misses
+        self._last_depth = 0
         self.told = set[Property]()
         self.sampler: CompleteRuns | MixedRuns | None = None
         self.left_out: set[PickKind] = set()
@@ -114,6 +115,7 @@ class ProgramRounds:
                 break
             worlds = _SECOND_WORLDS if worlds == _FIRST_WORLDS else _GROWTH * worlds
             last, report = report, self._search(worlds)
+            self._last_depth = last.depth
             if report.stopped in _CUT_SHORT and report.worlds < last.worlds:
                 report = last.stopped_by(str(report.stopped))
         return self._joined(report)
@@ -248,7 +250,9 @@ class ProgramRounds:
         if not runs.had_choice:  # All runs are alike, as far as they went.
             return
         if runs.length:
-            steps = (runs.length / report.depth) ** 2 / 2
+            # At its present pace, the search needs so many more rounds to get to the end of a run.
+            rounds = (runs.length - report.depth) / max(1, report.depth - self._last_depth)
+            steps = 2 ** min(rounds - 1, _STEPS_MAX.bit_length())
         else:
             steps = _STEPS_MIN if self.narrows else _STEPS_IF_ENDLESS
         self._advance(int(worlds * min(_STEPS_MAX, max(_STEPS_MIN, steps))), report)
