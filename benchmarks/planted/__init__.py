@@ -1,0 +1,1 @@
+"""Programs with planted race conditions, for benchmarks/races.py."""

@@ -1,0 +1,42 @@
+"""Asyncio programs, each with one race condition unless it is `fixed`. Their sleeps may be late."""
+
+from __future__ import annotations
+
+import asyncio
+
+
+async def batches(fixed: bool) -> None:
+    """A batch is cleared after it was written, with whatever was added in the meantime."""
+    waiting: list[int] = []
+    written: set[int] = set()
+
+    async def add(number: int) -> None:
+        await asyncio.sleep(0.01 * number + 0.001)
+        waiting.append(number)
+        if len(waiting) == 4:
+            batch = [*waiting]
+            if fixed:
+                waiting.clear()
+            await asyncio.sleep(0.001)
+            written.update(batch)
+            if not fixed:
+                waiting.clear()
+
+    await asyncio.gather(*map(add, range(8)))
+    assert len(written.union(waiting)) == 8
+
+
+async def token(fixed: bool) -> None:
+    """A slow refresh overwrites a token that is three refreshes newer, and so is revoked."""
+    issued = held = 0
+
+    async def refresh(number: int) -> None:
+        nonlocal issued, held
+        await asyncio.sleep(0.01 * number + 0.001)
+        issued = mine = issued + 1
+        for _ in range(2):
+            await asyncio.sleep(0.001)
+        held = max(held, mine) if fixed else mine
+
+    await asyncio.gather(*map(refresh, range(8)))
+    assert held > issued - 3

@@ -1,0 +1,121 @@
+"""Threaded programs, each with one race condition unless it is `fixed`.
+
+`Seqlock` and `Transfers` follow bug patterns of SCTBench (Thomson, Donaldson and Betts, 2014): a
+reordered pair of writes among many threads, and a cycle of locks.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+Worker = Callable[[Any], None]
+
+
+class Threaded:
+    """The shared state of a program. Each of its `workers` is a thread, and is given the state."""
+
+    preemptions = 0
+
+    def __init__(self, fixed: bool) -> None:
+        self.fixed, self.is_right, self.lock = fixed, True, threading.Lock()
+
+    @classmethod
+    def workers(cls) -> list[Worker]:
+        raise NotImplementedError
+
+    @classmethod
+    def main(cls, fixed: bool) -> None:
+        state = cls(fixed)
+        threads = [threading.Thread(target=each, args=(state,)) for each in cls.workers()]
+        for each in threads:
+            each.start()
+        for each in threads:
+            each.join()
+        assert state.is_right
+
+
+class LazyClient(Threaded):
+    """Double-checked locking publishes a client before it is connected."""
+
+    preemptions = 1
+    client: dict[str, bool] | None = None
+
+    def use(self) -> None:
+        if self.client is None:
+            with self.lock:
+                if self.client is None:
+                    self.client = {"connected": self.fixed}
+                    self.client["connected"] = True
+        if not self.client["connected"]:
+            self.is_right = False
+
+    @classmethod
+    def workers(cls) -> list[Worker]:
+        return [cls.use] * 5
+
+
+class SharedHandle(Threaded):
+    """The last user closes a handle after it has unlocked, when another may have taken it."""
+
+    users, is_open = 0, False
+
+    def use(self) -> None:
+        with self.lock:
+            self.users, self.is_open = self.users + 1, True
+        with self.lock:
+            self.is_right &= self.is_open
+            self.users -= 1
+            is_last = not self.users
+            self.is_open &= not (is_last and self.fixed)
+        if is_last and not self.fixed:
+            with self.lock:
+                self.is_open = False
+
+    @classmethod
+    def workers(cls) -> list[Worker]:
+        return [cls.use] * 6
+
+
+class Seqlock(Threaded):
+    """A reader compares two versions, but does not check that no write was in progress."""
+
+    preemptions = 1
+    version = first = second = 0
+
+    def write(self) -> None:
+        with self.lock:
+            self.version += 1
+            self.first += 1
+            self.second += 1
+            self.version += 1
+
+    def read(self) -> None:
+        version = self.version
+        is_torn = self.first != self.second
+        if is_torn and version == self.version and not (self.fixed and version % 2):
+            self.is_right = False
+
+    @classmethod
+    def workers(cls) -> list[Worker]:
+        return [cls.write] * 5 + [cls.read]
+
+
+class Transfers(Threaded):
+    """Four of six transfers form a cycle of accounts, and each locks its source first."""
+
+    def __init__(self, fixed: bool) -> None:
+        super().__init__(fixed)
+        self.accounts = [threading.Lock() for _ in range(6)]
+
+    def transfer(self, pair: tuple[int, int]) -> None:
+        one, other = sorted(pair) if self.fixed else pair
+        with self.accounts[one], self.accounts[other]:
+            pass
+
+    @classmethod
+    def workers(cls) -> list[Worker]:
+        pairs = (0, 1), (4, 0), (1, 2), (5, 2), (2, 3), (3, 0)
+        return [partial(cls.transfer, pair=each) for each in pairs]
