@@ -15,6 +15,7 @@ _NATIVE_FIRST = {
         "liveness/test_fairness.py",
         "liveness/test_monitors.py",
         "programs/test_complete_runs.py",
+        "runs/test_lazy_walk.py",
         "test_covered.py",
         "strategies/test_portfolio.py",
         "shrinking/test_shrink.py",

@@ -117,6 +117,7 @@ async def rolls_three():
     return [random.randint(1, 50) for _ in range(3)]
 
 
+@pytest.mark.slow
 def test_medium_draws_do_not_multiply_and_any_of_their_values_replays():
     def scenario():
         return World.of(program("p", rolls_three))

@@ -158,6 +158,7 @@ def buys():
     assert response.json() == [1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pause", [None, 0, 0.01])
 def test_scripts_are_clients_of_an_app(pause) -> None:
     world = World.of(program("shop", Shop(pause)), Script("ann", buys), Script("bob", buys))

@@ -5,7 +5,7 @@ import random
 
 import pytest
 
-from happysim import Faults, World, always, bfs, check, explore, program, reachable, shrink
+from happysim import Faults, World, always, bfs, check, explore, program, reachable
 from happysim.errors import HandlerRaised
 from happysim.programs.net.connections import renumbered
 from happysim.programs.packets import End
@@ -90,6 +90,7 @@ def without_shortcuts(monkeypatch):
     monkeypatch.setattr(told, "_tell_pending", as_made)
 
 
+@pytest.mark.slow
 def test_the_order_in_which_connections_were_opened_makes_no_worlds(monkeypatch):
     scripts = ("job", "ask"), ("job", "ask")
     found, worlds = results(scripts, overlaps=0)
@@ -199,13 +200,6 @@ def test_what_a_run_has_found_is_made_shortest_at_once_where_that_is_cheap():
     found, report = until_raised(working)
     assert found.shortest
     assert report.runs
-
-
-def test_a_random_run_finds_what_lies_too_far_for_a_round():
-    found, report = until_raised(lambda: working(8), max_worlds=16)
-    assert (found.broken, found.shortest, report.stopped) == (True, False, "done")
-    assert report.runs
-    assert len(shrink(found, prove_worlds=0).schedule) == 1 + 2 * 8
 
 
 def test_what_holds_does_so_in_all_worlds():

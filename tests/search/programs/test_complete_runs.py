@@ -253,7 +253,8 @@ def series(**places):
 
 
 @pytest.mark.parametrize(
-    "place", ["workers", "threads", pytest.param("processes", marks=pytest.mark.slow)]
+    "place",
+    ["workers", *(pytest.param(each, marks=pytest.mark.slow) for each in ("threads", "processes"))],
 )
 def test_the_runs_do_not_depend_on_where_they_are_made(place, monkeypatch):
     def note_place(self, result):

@@ -54,6 +54,7 @@ def short_episodes(monkeypatch):
     monkeypatch.setattr(sampler, "_STEPS_BEFORE_WORKERS", 100)
 
 
+@pytest.mark.slow
 @needs_native
 def test_the_default_finds_figure_8_from_the_initial_state():
     prop = leader_completeness(kind=CountsOldEntries)
@@ -62,6 +63,7 @@ def test_the_default_finds_figure_8_from_the_initial_state():
     assert check(prop, by=replay(verdict.schedule)).broken
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name", ["abd.no_write_back", "chain.resends_only_unacked", "shards.late_discard"]
 )
@@ -161,7 +163,13 @@ def test_unknown_says_whether_new_states_were_still_turning_up():
 
 
 @pytest.mark.usefixtures("short_episodes")
-@pytest.mark.parametrize("limits", [{"max_worlds": 1500}, {"max_worlds": 800}, {"runs": 150}])
+@pytest.mark.parametrize(
+    "limits",
+    [
+        {"runs": 150},
+        *(pytest.param({"max_worlds": n}, marks=pytest.mark.slow) for n in (800, 1500)),
+    ],
+)
 def test_no_result_depends_on_the_workers(limits):
     properties, runs = (below(9), below(2000)), limits.get("runs")
     bounds = {"max_worlds": limits.get("max_worlds")}

@@ -64,6 +64,7 @@ def test_a_bug_of_depth_two_is_found_as_often_as_the_paper_says() -> None:
 
 
 @one_kernel
+@pytest.mark.slow
 def test_a_run_without_changes_keeps_to_its_priorities() -> None:
     # Depth 1: the message comes before the first step or after the last.
     assert hits(lambda seed: pct(seed, runs=1, depth=1, steps=STEPS + 1), sized(150, RUNS)) == 0

@@ -102,7 +102,10 @@ def test_a_shortest_schedule_replaces_that_of_a_run_where_the_search_goes_on() -
 
 
 @pytest.mark.parametrize("tick", [7, 10**9])
-@pytest.mark.parametrize("limits", [(2, 9), (5, 6), (2, 9, 2000)])
+@pytest.mark.parametrize(
+    "limits",
+    [(2, 9, 2000), *(pytest.param(each, marks=pytest.mark.slow) for each in ((2, 9), (5, 6)))],
+)
 @one_kernel
 def test_no_result_depends_on_the_kernel_or_on_when_it_tells_its_progress(
     monkeypatch: pytest.MonkeyPatch, tick: int, limits: tuple[int, ...]
