@@ -1,10 +1,10 @@
 """How soon is a planted race found? python benchmarks/races.py [--seconds S] [--fixed] [NAME]...
 
-For each program of benchmarks/planted, it prints the CPU seconds of one run of its fix on stock Python,
-and those until the first failure: for the default strategy (the median of three seeds), for `bfs()`,
-and for frontrun, if its launcher is on the PATH. frontrun gets the threaded programs only. Each
-measurement is one process with one worker, and leaves out imports. With `--fixed`, the programs
-have no bug, and any failure is an error.
+For each program of benchmarks/planted, it prints the CPU seconds of one run of its fix on stock
+Python, and those until the first failure: for the default strategy (the median of three seeds), for
+`bfs()`, and for frontrun, if its launcher is on the PATH. frontrun gets the threaded programs only.
+Each measurement is one process with one worker, and leaves out imports. With `--fixed`, the
+programs have no bug, and any failure is an error.
 """
 
 from __future__ import annotations
