@@ -40,6 +40,7 @@ _HOPS_MAX, _NESTING_MAX, _ELEMENTS_MAX, _OBJECTS_MAX = 3, 4, 200, 200
 _FIELDS_MAX = 4
 _TEXT_MAX = 60
 _PRINTED = (dt.datetime, dt.date, dt.timedelta, Decimal)
+_UUIDS = (("uuid", "UUID"), ("asyncpg.pgproto.pgproto", "UUID"))
 _STORED = (GetSetDescriptorType, MemberDescriptorType)
 _CONTAINERS = (dict, list, tuple, deque, set, frozenset)
 # The attributes that hold the state of Python's locks, events, semaphores and queues.
@@ -211,7 +212,7 @@ def _label(value: Any) -> Label:
     if issubclass(kind, enum.Enum):
         text = f"{kind.__name__}.{_dict(value).get('_name_')}"
         return Label(text, state=text)
-    if kind in _PRINTED:
+    if kind in _PRINTED or (kind.__module__, kind.__name__) in _UUIDS:
         text = str(value.replace(tzinfo=None) if kind is dt.datetime else value)
         return Label(text, state=text)
     if issubclass(kind, asyncio.Future):
@@ -265,8 +266,15 @@ def _slots(value: Any) -> Iterator[tuple[str, Any]]:
 
 @lru_cache(maxsize=1 << 10)
 def _members(kind: type) -> list[tuple[str, Any]]:
-    slotted = (vars(each) for each in kind.__mro__ if "__slots__" in vars(each))
-    return [e for space in slotted for e in space.items() if type(e[1]) is MemberDescriptorType]
+    """Return the slots in the layout of `kind`.
+
+    Its MRO may have classes with another layout, as that of asyncpg's `UUID` has. To read one of
+    their slots would crash Python.
+    """
+    inherited = [] if kind.__base__ is None else _members(kind.__base__)
+    own = vars(kind).items() if "__slots__" in vars(kind) else ()
+    members = (each for each in own if type(each[1]) is MemberDescriptorType)
+    return [*inherited, *(each for each in members if each[1].__objclass__ is kind)]
 
 
 def _unmangled(name: str) -> str:

@@ -26,6 +26,7 @@ from happysim import (
     show,
 )
 from happysim.programs.observing.observer import Observer
+from happysim.programs.observing.values import _attributes, text_of
 from happysim.trace.render.folding import repetitions
 from tests.support.postgres import URL, needs_postgres
 from tests.support.redis import connect, needs_redis
@@ -133,6 +134,12 @@ def test_a_proxy_is_not_asked_and_a_crowded_step_keeps_its_end():
     text = steps_in(verdict_of(program("app", main)))
     assert "switches between tasks are left out" in text
     assert "main raises ValueError" in text
+
+
+def test_a_compiled_class_that_only_claims_a_base_with_slots_is_not_read():
+    pgproto = pytest.importorskip("asyncpg.pgproto.pgproto")
+    assert _attributes(pgproto.UUID("0" * 32)) == {}
+    assert text_of(pgproto.UUID("0" * 32)) == "00000000-0000-0000-0000-000000000000"
 
 
 def test_a_cancellation_names_the_one_of_several_like_tasks():
