@@ -15,6 +15,7 @@ Source of the idea: FoundationDB's simulation (Zhou et al. 2021) and Jefferson 1
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, ClassVar
@@ -40,6 +41,7 @@ from happysim.sim.runtime.view import LiveWorld
 from happysim.sim.slow_links import check_timeouts
 from happysim.sim.step_checker import StepChecker
 from happysim.sim.summary import Summary
+from happysim.spec.call_sites import guarded_truth
 from happysim.spec.property import Property, Sort, check_property
 from happysim.step.local_step import NEW
 from happysim.worlds.program_forms import in_form
@@ -238,6 +240,13 @@ class Simulation(Controls):
     def is_over(self) -> bool:
         """Whether a property is violated or no event is left."""
         return self.broken is not None or not self.agenda.queue
+
+    def __bool__(self) -> bool:
+        """True, but an assertion raises `TypeError` if a property is violated."""
+        if self.broken is None:
+            return True
+        problem = f"{self.broken[0].name} is violated; test `run.broken is None`, not the run"
+        return guarded_truth(sys._getframe(1), problem)
 
     def run(self, seconds: float) -> Simulation:
         """Advance by `seconds` of virtual time, or to the first violation, and return `self`.

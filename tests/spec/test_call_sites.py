@@ -43,6 +43,12 @@ def test_asserting_it_raises(make):
         bool(value)
 
 
+def test_asserting_a_simulation_raises_if_it_found_a_violation():
+    assert simulate(lamp, _typed, until=2)
+    with pytest.raises(TypeError, match="is violated"):
+        assert simulate(lamp, _dark, until=2)
+
+
 def test_a_report_with_the_expected_verdicts_is_true():
     assert explore(lamp)
     assert explore(lamp, _typed, must_break(_dark))

@@ -37,7 +37,8 @@ def idle_handlers(report: Report, classes: Iterable[type[Node]], scope: str) -> 
         declared = kind.happysim_handlers
         for name, action in declared.actions.items():
             # `when=lambda self: False` switches an inherited action off.
-            is_off = is_users(action.when) and ignores_arguments(action.when)
+            is_inherited = sum(name in vars(base) for base in kind.__mro__) > 1
+            is_off = is_inherited and is_users(action.when) and ignores_arguments(action.when)
             if not is_off and (idle := _idle(report, kind, [name])):
                 yield _note(f"the action {idle.handlers[0]} was never enabled", scope, idle)
         if not report.complete:

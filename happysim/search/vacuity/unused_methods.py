@@ -126,6 +126,4 @@ def _is_named_in_file(name: str, method: FunctionType) -> bool:
     if getattr(definition_of(method.__code__, file), "decorator_list", ()):
         return True
     nodes = ast.walk(syntax.tree) if syntax else ()
-    return any(
-        name == getattr(node, part, "") for node in nodes for part in ("attr", "id", "value")
-    )
+    return any(name in (getattr(node, "attr", ""), getattr(node, "id", "")) for node in nodes)

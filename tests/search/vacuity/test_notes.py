@@ -230,7 +230,12 @@ def test_a_subclass_may_switch_an_action_off():
         @action(when=lambda self: False)
         def reset(self, host): ...
 
+    class Stub(Counter):
+        @action(when=lambda self: False)
+        def later(self, host): ...
+
     assert briefs(_small.over(counter, kind=Steady)) == []
+    assert briefs(_small.over(counter, kind=Stub)) == ["the action Stub.later was never enabled"]
 
 
 @message
