@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ast
 import asyncio
+import builtins
 import enum
 import functools
 import gc
@@ -105,7 +106,8 @@ class Reachable:
         self._ownership = ownership
         self.places: list[Place] = []
         self.hiding: list[Any] = []
-        self.names: dict[int, str] = {id(sys.modules): "sys.modules"}
+        # Code that keeps `globals()` leads to the builtins, without which nothing can be restored.
+        self.names = {id(sys.modules): "sys.modules", id(vars(builtins)): "builtins"}
         self.words: dict[str, types.CodeType] = {}
         # Also those of modules that were added after `words` were fixed.
         self.all_words: set[str] = set()

@@ -80,6 +80,22 @@ def test_a_setup_fills_a_copy_of_the_sqlite_file(project, setup) -> None:
     assert not (project.root / "shop.db").exists()
 
 
+LOADED = """
+NAMESPACES, CALLS = [globals()], []
+
+def load():
+    assert NAMESPACES
+    exec("import shop; shop.CALLS.append(1); shop.asyncio.run(shop.migrate())", {})
+"""
+
+
+def test_a_migration_that_loads_code_leaves_the_apps_objects_alone(project) -> None:
+    source = HEAD.replace("    [(left,)]", "    assert not CALLS\n    [(left,)]")
+    project.write("shop.py", source + SQLITE + LOADED)
+    said = project.run("try", "shop:app", "--setup", "shop:load")
+    assert (said.code, RACE in said.out) == (1, True), said
+
+
 def test_a_real_file_keeps_its_content_and_what_was_committed_survives_a_crash(project) -> None:
     project.write("shop.py", (HEAD + SQLITE).replace("await asyncio.sleep(0.01)", ""))
     with closing(sqlite3.connect(project.root / "shop.db")) as db:

@@ -84,8 +84,8 @@ class Budget:
 
     def _weight(self, trial: Trial) -> int:
         """Return how many runs `trial` gets for each one of an unlikely trial."""
-        if trial.kind is Kind.CRASH:  # It needs a disk.
-            return _WEIGHTS[trial.kind] * (self.checker.folder is not None)
+        if trial.kind is Kind.CRASH:  # Nothing would survive it without a disk or a server.
+            return _WEIGHTS[trial.kind] * self.checker.is_durable
         return _WEIGHTS.get(trial.kind, 1) if trial.is_likely else 1
 
     def _sample(self, trials: Sequence[Trial], runs: int) -> None:

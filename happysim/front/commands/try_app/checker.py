@@ -177,9 +177,10 @@ class Checker:
         again = self._run(clients, (*in_turn(scene), *rounds), draw, records=True)
         outcomes = [each.result or (each.raised and each.raised.where) for each in (first, again)]
         if outcomes[0] != outcomes[1]:
+            one, other = (each.raised or each.result for each in (first, again))
             raise ProgramError(
-                f"the app is not deterministic: of two equal runs, one ended with {outcomes[0]} "
-                f"and the other with {outcomes[1]}; it may keep state that happysim cannot reset"
+                f"the app is not deterministic: of two equal runs, one ended with {one} and the "
+                f"other with {other}; it may keep state that happysim cannot reset"
             )
         reason = again.raised.reason if again.raised else why
         return Failed(story((*self.before, *scene), again.steps, reason, len(rounds[0])))

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, redirect_stdout, suppress
 from dataclasses import replace
+from functools import partial
 from io import StringIO
 from pathlib import Path
 from typing import Any
@@ -60,11 +61,17 @@ def prepared(options: Any, only: Trial | None = None) -> Iterator[tuple[Checker,
             has_setup=setup is not None,
         )
         if setup is not None and not options.postgres:
+            setup = partial(_call, setup, app) if callable(setup) else setup
             with redirect_stdout(StringIO()):
                 checker = _with_files(checker, setup, routes)
             if callable(setup):
                 checker.servers = tuple(server_after_outside(each, setup) for each in kinds)
         yield checker, routes
+
+
+def _call(setup: Callable[[], Any], app: Any) -> Any:
+    """Run `setup` with `app` isolated too. A migration may reach its pool in code that it loads."""
+    return setup()
 
 
 def _app(options: Any) -> Any:
