@@ -95,8 +95,9 @@ _MOVES = {
     ("front.mutation", "front.commands.mutate"): (
         "command mutants trial wanted>selection apart>forking"
     ),
+    ("front", "front.plugin.orders"): "program_tests",
     ("front", "front.plugin"): (
-        "property_items trace_items program_tests async_fixtures shared_searches "
+        "property_items trace_items async_fixtures shared_searches "
         "pytest_settings>settings xdist_scheduler"
     ),
     ("spec", "spec"): "orders>linearizability",
