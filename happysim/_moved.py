@@ -95,10 +95,9 @@ _MOVES = {
     ("front.mutation", "front.commands.mutate"): (
         "command mutants trial wanted>selection apart>forking"
     ),
-    ("front", "front.plugin.orders"): "program_tests",
+    ("front", "front.plugin.orders"): "program_tests async_fixtures",
     ("front", "front.plugin"): (
-        "property_items trace_items async_fixtures shared_searches "
-        "pytest_settings>settings xdist_scheduler"
+        "property_items trace_items shared_searches pytest_settings>settings xdist_scheduler"
     ),
     ("spec", "spec"): "orders>linearizability",
     ("histories", "spec.linearizability"): "locks queues",
