@@ -24,7 +24,7 @@ from happysim.model.script import TimedOut, call, sleep
 from happysim.protocols.requests import Answered, ClientRequest, OldSerial, Refusal
 
 # A client follows redirects for this many attempts per server.
-_TRUSTING_ROUNDS = 3
+_REDIRECT_ROUNDS = 3
 # How often a client that has never been answered doubles its timeout.
 _DOUBLINGS_MAX = 4
 
@@ -56,7 +56,7 @@ class ClusterClient:
         self.timeout, self.pause = timeout, pause
         self.leader = self.servers[0]
         self.serial = 0
-        self._in_vain = 0  # failed attempts for the current command
+        self._failed_attempts = 0  # failed attempts for the current command
         self._doublings_left = _DOUBLINGS_MAX
 
     def ask(self, command: Any) -> Generator[Any, Any, Any]:
@@ -70,7 +70,7 @@ class ClusterClient:
             ProtocolError: Under `spawn`, the servers have evicted this client's session.
         """
         request = self.numbered(command)
-        self._in_vain = 0
+        self._failed_attempts = 0
         while True:
             answer = yield call(self.leader, request, timeout=self.timeout)
             self._fit_timeout(answer)
@@ -88,14 +88,14 @@ class ClusterClient:
     def next_after(self, answer: Any) -> str:
         """Record a failed attempt with this `answer`, and return the server to try next."""
         self.servers = with_named(self.servers, answer)
-        self._in_vain += 1
-        return next_server(self.servers, self.leader, answer, self._in_vain)
+        self._failed_attempts += 1
+        return next_server(self.servers, self.leader, answer, self._failed_attempts)
 
     def _fit_timeout(self, answer: Any) -> None:
-        rounds, rest = divmod(self._in_vain, len(self.servers))
+        rounds, rest = divmod(self._failed_attempts, len(self.servers))
         if not isinstance(answer, TimedOut):
             self._doublings_left = 0
-        elif self._doublings_left and rounds >= _TRUSTING_ROUNDS and not rest:
+        elif self._doublings_left and rounds >= _REDIRECT_ROUNDS and not rest:
             self._doublings_left -= 1
             self.timeout *= 2
 
@@ -174,7 +174,7 @@ class ClientNode(Node):
     @on.timer("no answer")
     def ask_next(self, host: Host) -> None:
         """Try another server, because the last one may be down or partitioned."""
-        self._turn_elsewhere(None)
+        self._switch_server(None)
         self.ask_first(host)
 
     @on(Answered)
@@ -198,14 +198,14 @@ class ClientNode(Node):
 
     def take_refusal(self, host: Host, refusal: Refusal) -> None:
         """Retry after a pause, at the server that `refusal` names or else the next one."""
-        self._turn_elsewhere(refusal)
+        self._switch_server(refusal)
         if isinstance(refusal, OldSerial):
             # The disk has lost serials that were used, and this command has not been applied.
             self.serial = refusal.last + 1
             host.sync()
         host.set_timer("ask again", self.pause_seconds)
 
-    def _turn_elsewhere(self, refusal: Refusal | None) -> None:
+    def _switch_server(self, refusal: Refusal | None) -> None:
         self.servers = with_named(self.servers, refusal)
         if self.asked_in_vain is not None and is_trusting(self.servers, self.asked_in_vain):
             self.asked_in_vain += 1
@@ -240,7 +240,7 @@ def with_named(servers: tuple[str, ...], answer: Any) -> tuple[str, ...]:
 
 def is_trusting(servers: tuple[str, ...], in_vain: int) -> bool:
     """Return whether a client still follows redirects after `in_vain` failed attempts."""
-    return in_vain <= _TRUSTING_ROUNDS * len(servers)
+    return in_vain <= _REDIRECT_ROUNDS * len(servers)
 
 
 def next_server(servers: tuple[str, ...], asked: str, answer: Any, in_vain: int = 0) -> str:

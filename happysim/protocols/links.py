@@ -52,7 +52,7 @@ def clock_of(host: Host) -> int | None:
         return None
 
 
-def to_blame(apart: list[tuple[str, str]], sender: str, server: str) -> str:
+def server_to_remove(apart: list[tuple[str, str]], sender: str, server: str) -> str:
     """Return the server to remove: `sender` if it also cannot reach another, or else `server`.
 
     `apart` has the (reporter, unreachable server) pairs so far.
@@ -61,6 +61,6 @@ def to_blame(apart: list[tuple[str, str]], sender: str, server: str) -> str:
     return sender if others else server
 
 
-def are_apart(apart: list[tuple[str, str]], one: str, other: str) -> bool:
+def is_link_cut(apart: list[tuple[str, str]], one: str, other: str) -> bool:
     """Return whether `one` or `other` has reported the other as unreachable."""
     return (one, other) in apart or (other, one) in apart

@@ -19,7 +19,7 @@ from happysim.model.host import Host
 from happysim.protocols.machine import Machine, is_service
 
 
-def begin(host: Host, machine: Machine) -> None:
+def start_round(host: Host, machine: Machine) -> None:
     """Start a round, if `machine` has rounds."""
     if is_service(machine):
         host.set_timer("round", seconds=machine.round_seconds)

@@ -77,12 +77,12 @@ def session_of(operation: Operation, number: int, result: Any) -> Session:
     return NumberedSession(serial_of(operation), number, result, operation)
 
 
-def asked_again(session: Session, operation: Operation) -> Session:
+def with_retry(session: Session, operation: Operation) -> Session:
     """Return `session` with the retry `operation` as the one to respond to."""
     return replace(session, asked=operation) if isinstance(session, NumberedSession) else session
 
 
-def refuse_old(host: Host, operation: Operation, last: int) -> None:
+def reject_old_serial(host: Host, operation: Operation, last: int) -> None:
     """Send `OldSerial` if the client is a node, which may have lost count. Otherwise do nothing."""
     if isinstance(operation, NodeOperation):
         answer(host, OldSerial(last), operation)

@@ -9,7 +9,7 @@ import pytest
 from happysim import ChainMaster, ChainServer, PrimaryBackupServer, Simulation, ViewService, World
 from happysim.model.script import Operation
 from happysim.protocols.chain.messages import Ack, Alive, Hello, Lease, Ping, first_chain
-from happysim.protocols.links import Reached, Unreachable, to_blame
+from happysim.protocols.links import Reached, Unreachable, server_to_remove
 from happysim.protocols.primary_backup import Confirm, Mode, NotPrimary, Sealed, View, first_view
 from tests.support.handlers import NAMES, SECOND, host_of, sent
 
@@ -18,7 +18,7 @@ from tests.support.handlers import NAMES, SECOND, host_of, sent
     ("before", "blamed"), [([], "b"), (["ab"], "b"), (["cd"], "b"), (["ac"], "a")]
 )
 def test_who_complains_of_a_second_server_is_to_blame(before: list[Any], blamed: str) -> None:
-    assert to_blame(before, "a", "b") == blamed
+    assert server_to_remove(before, "a", "b") == blamed
 
 
 @pytest.mark.parametrize("is_pinged", [True, False])

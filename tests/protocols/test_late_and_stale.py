@@ -69,7 +69,7 @@ def test_an_operation_that_was_overwritten_may_be_asked_for_again(host: Any) -> 
 def test_a_lease_counts_from_the_round_that_was_answered(host: Any) -> None:
     server = raft_in_term_2(host)
     server.leases, server.round, server.asked_at = True, 2, {1: 0, 2: 10**9}
-    reads.take(server, host, "n2", 1)
+    reads.handle_probe_reply(server, host, "n2", 1)
     assert server.lease_until == int(server.lease_seconds() * 10**9)
 
 

@@ -65,7 +65,7 @@ def test_a_request_of_a_node_needs_a_serial() -> None:
 
 
 def test_a_script_is_not_told_that_a_late_copy_of_its_call_is_old() -> None:
-    sessions.refuse_old(host := host_of(), Operation("c", 1), last=2)
+    sessions.reject_old_serial(host := host_of(), Operation("c", 1), last=2)
     assert not host.mock_calls
 
 

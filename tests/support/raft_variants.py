@@ -104,7 +104,7 @@ class CountsDuplicateVotes(RaftNode):
             self.granted = vote.term, count + 1 if term == vote.term else 2
             plain = not self.configuration.is_joint and self.name in self.configuration.voters
             if plain and 2 * self.granted[1] > len(self.configuration.voters):
-                elections.lead(self, host)
+                elections.become_leader(self, host)
 
 
 @buggy
@@ -397,7 +397,7 @@ class TransferNeverTimesOut(RaftNode):
 class TransferUsesPreVote(RaftNode):
     def take_over(self, host, sender, order):
         if order.term == self.current_term and not self.is_leader:
-            elections.begin(self, host)
+            elections.campaign(self, host)
 
 
 @buggy

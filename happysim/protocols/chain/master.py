@@ -34,7 +34,14 @@ from happysim.protocols.chain.messages import (
     first_chain,
 )
 from happysim.protocols.cluster import no_answer_in
-from happysim.protocols.links import Reached, TryLink, Unreachable, are_apart, clock_of, to_blame
+from happysim.protocols.links import (
+    Reached,
+    TryLink,
+    Unreachable,
+    clock_of,
+    is_link_cut,
+    server_to_remove,
+)
 from happysim.protocols.status import ServerStatus, TellsStatus
 
 # The number of pings per round, and the length of a lease as a fraction of a round.
@@ -126,7 +133,7 @@ class ChainMaster(Node, TellsStatus):
     def is_back(self, server: str) -> bool:
         """Return whether `server` has recovered and can join now. Only one joins at a time."""
         is_out = server not in self.chain.servers
-        is_heard = server in self.heard and not are_apart(self.apart, self.chain.tail, server)
+        is_heard = server in self.heard and not is_link_cut(self.apart, self.chain.tail, server)
         return is_out and is_heard and not self.chain.joining
 
     def tell(self, host: Host) -> None:
@@ -167,7 +174,7 @@ class ChainMaster(Node, TellsStatus):
         """Handle a cut link: deny leases to one of its two ends, so that it gets removed."""
         server = complaint.server
         if self.chain.after(sender) == server and self.check_seconds is not None:
-            self.refused.add(to_blame(self.apart, sender, server))
+            self.refused.add(server_to_remove(self.apart, sender, server))
             self.apart = sorted({*self.apart, (sender, server)})
 
     @on(Reached)

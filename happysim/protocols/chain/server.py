@@ -173,7 +173,7 @@ class ChainServer(ChainState):
             self.pass_on(host, self.last - 1)
             self.advance(host)
         elif session.operation > serial:
-            sessions.refuse_old(host, asked, session.operation)
+            sessions.reject_old_serial(host, asked, session.operation)
         elif session.number <= self.stable:
             answer(host, session.result, asked)
 

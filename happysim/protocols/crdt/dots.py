@@ -46,7 +46,7 @@ def join(mine: Dots, seen: VersionVector, theirs: Dots, their_seen: VersionVecto
     Raises:
         ValueError: If a dot has two values, which means that two writers share a replica id.
     """
-    refuse_reused(mine, theirs)
+    check_dots_unique(mine, theirs)
     kept = {
         dot: tagged for dot, tagged in mine.items() if dot in theirs or not covers(their_seen, dot)
     }
@@ -60,7 +60,7 @@ def leq(mine: Dots, seen: VersionVector, theirs: Dots, their_seen: VersionVector
     )
 
 
-def refuse_reused(mine: Dots, theirs: Dots) -> None:
+def check_dots_unique(mine: Dots, theirs: Dots) -> None:
     """Raise `ValueError` if a dot has different values in `mine` and `theirs`."""
     for dot in sorted(mine.keys() & theirs.keys()):
         if mine[dot] != theirs[dot]:
@@ -131,7 +131,7 @@ def join_delta(mine: Dots, seen: VersionVector, about: Any, kept: Any) -> Dots |
     theirs = unpack(kept, "values of a delta")
     if not theirs.keys() <= context:
         raise ValueError(f"a delta that covers {short(about)} has other dots: {short(kept)}")
-    refuse_reused(mine, theirs)
+    check_dots_unique(mine, theirs)
     reached = dict(seen)
     for replica, count in sorted(context):
         if count > reached.get(replica, 0) + 1:

@@ -292,7 +292,7 @@ class CRDTStore(Node, CallsTheRoll):
         """Respond to a retry. An unnumbered duplicate has been answered already."""
         last = self.served[asked.client]
         if sessions.serial_of(asked) < last:
-            sessions.refuse_old(host, asked, last)
+            sessions.reject_old_serial(host, asked, last)
         elif type(asked) is not Operation:
             answer(host, None, asked)
 

@@ -183,7 +183,7 @@ class LockTable:
             return self.grant(state, asking)
         if held.session == asking.operation.client:
             holds = tuple(sorted({*held.holds, asking.hold}))
-            held = replace(held, holds=holds, aged=but(held.aged, asking.hold))
+            held = replace(held, holds=holds, aged=holds_without(held.aged, asking.hold))
             return state.with_held(held.lock, held), (self.granted(held, asking),)
         return self.queue(state, asking), ()
 
@@ -228,9 +228,9 @@ class LockTable:
 
     def without(self, state: Locks, held: Held, hold: int) -> tuple[Locks, Answers]:
         """Remove one `hold`, and free the lock if it was the last."""
-        holds = but(held.holds, hold)
+        holds = holds_without(held.holds, hold)
         if holds:
-            held = replace(held, holds=holds, aged=but(held.aged, hold))
+            held = replace(held, holds=holds, aged=holds_without(held.aged, hold))
             return state.with_held(held.lock, held), ()
         return self.free(state, held.lock)
 
@@ -259,7 +259,7 @@ class LockTable:
         held = self.current(state, command.lock, command.token)
         if held is None or command.hold not in held.holds:
             return state, LockLost(command.lock, command.token)
-        held = replace(held, aged=but(held.aged, command.hold))
+        held = replace(held, aged=holds_without(held.aged, command.hold))
         return state.with_held(held.lock, held), Renewed(command.lock, command.token)
 
     def round_over(self, state: Locks) -> Expire | None:
@@ -280,7 +280,7 @@ class LockTable:
         Each hold has its own lease. Otherwise a client that keeps acquiring would also renew holds
         that it does not know about or whose release was lost, and would keep the lock forever.
         """
-        held = [replace(each, holds=but(each.holds, *each.aged)) for each in state.held]
+        held = [replace(each, holds=holds_without(each.holds, *each.aged)) for each in state.held]
         held = [replace(each, aged=each.holds) for each in held]
         state = replace(state, rounds=state.rounds + 1, held=tuple(held))
         answers: Answers = ()
@@ -291,6 +291,6 @@ class LockTable:
         return state, answers
 
 
-def but(holds: tuple[int, ...], *gone: int) -> tuple[int, ...]:
+def holds_without(holds: tuple[int, ...], *gone: int) -> tuple[int, ...]:
     """Return `holds` without those in `gone`."""
     return tuple(each for each in holds if each not in gone)

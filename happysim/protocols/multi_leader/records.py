@@ -66,7 +66,7 @@ def newest(seen: Context) -> int:
     return max((timestamp for _, timestamp in seen), default=0)
 
 
-def both(one: Context, other: Iterable[Dot]) -> Context:
+def union(one: Context, other: Iterable[Dot]) -> Context:
     """Return the union of the contexts `one` and `other`."""
     seen = dict(one)
     for leader, timestamp in other:
@@ -82,11 +82,11 @@ def joined(one: Record, other: Record) -> Record:
         for version in mine.versions
         if version in theirs.versions or not covers(theirs.seen, version.dot)
     }
-    return Record(both(one.seen, other.seen), tuple(kept[dot] for dot in sorted(kept)))
+    return Record(union(one.seen, other.seen), tuple(kept[dot] for dot in sorted(kept)))
 
 
 def written(record: Record, version: Version, context: Context) -> Record:
     """Return `record` with `version` in place of the versions that `context` covers."""
     left = [each for each in record.versions if not covers(context, each.dot)]
     versions = sorted((*left, version), key=lambda each: each.dot)
-    return Record(both(record.seen, (*context, version.dot)), tuple(versions))
+    return Record(union(record.seen, (*context, version.dot)), tuple(versions))

@@ -25,14 +25,14 @@ if TYPE_CHECKING:
     from happysim.protocols.multi_paxos.server import MultiPaxosNode
 
 
-def take(
+def route_request(
     node: MultiPaxosNode, host: Host, operation: Operation | None, request: ClientRequest
 ) -> None:
     """As the leader, propose `request` if it is new. Otherwise forward or reject it."""
     serial = 0
     if operation is not None:
         serial = operation.number if request.serial is None else request.serial
-        if not is_first(node, host, operation, serial):
+        if not is_new_command(node, host, operation, serial):
             return
     if node.is_leader:
         # Look for a duplicate among the open slots. Chosen ones are covered by the sessions.
@@ -41,12 +41,12 @@ def take(
             entry = Entry(node.ballot, request.command, operation, serial)
             node.propose(host, len(node.log) + 1, entry)
     elif node.patient:
-        hold(node, host, Forwarded(operation, request))
+        hold_request(node, host, Forwarded(operation, request))
     elif operation is not None:
         node.refuse(host, operation)
 
 
-def is_first(node: MultiPaxosNode, host: Host, operation: Operation, serial: int) -> bool:
+def is_new_command(node: MultiPaxosNode, host: Host, operation: Operation, serial: int) -> bool:
     """Return whether the command `serial` is new. If it is the last one, repeat its response."""
     is_new, answers = recall(node.sessions, operation, serial)
     for asked, result in answers:
@@ -54,7 +54,7 @@ def is_first(node: MultiPaxosNode, host: Host, operation: Operation, serial: int
     return is_new
 
 
-def hold(node: MultiPaxosNode, host: Host, asked: Forwarded) -> None:
+def hold_request(node: MultiPaxosNode, host: Host, asked: Forwarded) -> None:
     """Hold `asked` until it is applied, and forward it to the leader if there is one."""
     leader = None if node.leader == node.name else node.leader
     requests.keep(node.held, asked, leader)
@@ -62,24 +62,26 @@ def hold(node: MultiPaxosNode, host: Host, asked: Forwarded) -> None:
         node.send(host, leader, asked)
 
 
-def pass_on(node: MultiPaxosNode, host: Host) -> None:
+def resubmit_held(node: MultiPaxosNode, host: Host) -> None:
     """Submit the held requests to a new leader."""
     held, node.held = node.held, []
     for each in held:
-        take(node, host, each.operation, each.request)
+        route_request(node, host, each.operation, each.request)
 
 
-def forget(node: MultiPaxosNode, applied: Operation) -> None:
+def drop_held(node: MultiPaxosNode, applied: Operation) -> None:
     """Drop the held requests that the operation `applied` completes or supersedes."""
     if node.held:
         node.held = requests.still_open(node.held, applied)
 
 
-def overwrite(node: MultiPaxosNode, host: Host, entry: Entry) -> None:
+def notify_overwritten(node: MultiPaxosNode, host: Host, entry: Entry) -> None:
     """Send `Overwritten` to the client of the replaced `entry`, or retry it if patient."""
     if entry.operation is None:
         return
     if node.patient:
-        hold(node, host, Forwarded(entry.operation, ClientRequest(entry.command, entry.serial)))
+        hold_request(
+            node, host, Forwarded(entry.operation, ClientRequest(entry.command, entry.serial))
+        )
     else:
         answer(host, Overwritten(), entry.operation)

@@ -29,7 +29,7 @@ class Role(enum.StrEnum):
     LEADER = "leader"
 
 
-def stand(node: MultiPaxosNode, host: Host) -> None:
+def prepare(node: MultiPaxosNode, host: Host) -> None:
     """Phase 1a: start a new ballot, and send `Prepare` for all slots not known to be chosen."""
     node.ballot = Ballot(node.ballot.round + 1, host.name)
     node.role, node.leader = Role.CANDIDATE, None
@@ -42,7 +42,7 @@ def stand(node: MultiPaxosNode, host: Host) -> None:
     node.take_promise(host, host.name, promise_from(node, node.chosen + 1))
 
 
-def promise(node: MultiPaxosNode, host: Host, sender: str, request: Prepare) -> None:
+def handle_prepare(node: MultiPaxosNode, host: Host, sender: str, request: Prepare) -> None:
     """Phase 1b: promise the ballot of `request`, and report the accepted entries."""
     if node.observe(host, request.ballot):
         node.send(host, sender, promise_from(node, request.first))
@@ -57,7 +57,7 @@ def promise_from(node: MultiPaxosNode, first: int) -> Promise:
     return Promise(node.ballot, tuple(held))
 
 
-def take_promise(node: MultiPaxosNode, host: Host, sender: str, promised: Promise) -> None:
+def handle_promise(node: MultiPaxosNode, host: Host, sender: str, promised: Promise) -> None:
     """Count a promise for the current ballot, and become the leader once there is a quorum."""
     if node.role is not Role.CANDIDATE or promised.ballot != node.ballot:
         return
@@ -72,7 +72,7 @@ def take_promise(node: MultiPaxosNode, host: Host, sender: str, promised: Promis
         node.lead(host)
 
 
-def lead(node: MultiPaxosNode, host: Host) -> None:
+def become_leader(node: MultiPaxosNode, host: Host) -> None:
     """Become the leader: propose the reported entries again, and no-ops in the gaps (S3)."""
     reported, node.reported, node.promised_by = node.reported, {}, set()
     node.role, node.leader, node.attempts = Role.LEADER, host.name, 0
@@ -80,7 +80,7 @@ def lead(node: MultiPaxosNode, host: Host) -> None:
     for slot in range(node.chosen + 1, max(reported, default=0) + 1):
         entry = reported.get(slot, Entry(node.ballot))
         node.propose(host, slot, replace(entry, ballot=node.ballot))
-    clients.pass_on(node, host)
-    rounds.begin(host, node.machine)
+    clients.resubmit_held(node, host)
+    rounds.start_round(host, node.machine)
     if node.heartbeat_seconds is not None:
         node.beat(host)

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from happysim.protocols.multi_paxos.server import MultiPaxosNode
 
 
-def advance(node: MultiPaxosNode, host: Host) -> None:
+def commit_accepted(node: MultiPaxosNode, host: Host) -> None:
     """Commit the slots that a quorum has accepted, in order, up to the first gap."""
     before = node.chosen
     while node.is_quorum(host, node.phase_2, node.accepted_by.get(node.chosen + 1, ())):
@@ -41,7 +41,7 @@ def learn(node: MultiPaxosNode, host: Host, ballot: Ballot, chosen: int) -> None
         node.send(host, ballot.name, Missing(node.chosen))
 
 
-def tell(node: MultiPaxosNode, host: Host, sender: str, question: Missing) -> None:
+def handle_missing(node: MultiPaxosNode, host: Host, sender: str, question: Missing) -> None:
     """Send `sender` the chosen entries that it lacks, up to the first gap in this log."""
     entries = up_to_gap(node.log[question.chosen : node.chosen])
     if entries:
@@ -53,7 +53,7 @@ def up_to_gap(log: list[Entry | None]) -> tuple[Entry, ...]:
     return tuple(entry for entry in takewhile(bool, log) if entry is not None)
 
 
-def apply_again(node: MultiPaxosNode) -> None:
+def replay_log(node: MultiPaxosNode) -> None:
     """Replay the chosen entries after a restart.
 
     If the disk has lost a record, replay stops at the gap, and the server asks for the rest later.
@@ -63,7 +63,7 @@ def apply_again(node: MultiPaxosNode) -> None:
         apply(node, slot)
 
 
-def catch_up(node: MultiPaxosNode, host: Host, news: Chosen) -> None:
+def handle_chosen(node: MultiPaxosNode, host: Host, news: Chosen) -> None:
     """Commit the entries of `news`. A local entry of a higher ballot has the same command."""
     for slot, entry in enumerate(news.entries, news.first):
         if slot == node.chosen + 1:
@@ -72,7 +72,7 @@ def catch_up(node: MultiPaxosNode, host: Host, news: Chosen) -> None:
                 node.keep(host, slot, entry)
             commit(node, host)
     # On a leader, this may have filled a gap.
-    advance(node, host)
+    commit_accepted(node, host)
 
 
 def commit(node: MultiPaxosNode, host: Host) -> None:
@@ -95,7 +95,7 @@ def apply(node: MultiPaxosNode, slot: int) -> Answers:
         return ()
     operation = entry.operation
     if operation is not None:
-        clients.forget(node, operation)
+        clients.drop_held(node, operation)
         is_new, answers = recall(node.sessions, operation, entry.serial)
         if not is_new:
             return answers

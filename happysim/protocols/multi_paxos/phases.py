@@ -35,7 +35,7 @@ def check_names(name: str, systems: tuple[Quorums, Quorums], servers: tuple[str,
             )
 
 
-def check_meeting(name: str, phase_1: Quorums, phase_2: Quorums) -> None:
+def check_intersection(name: str, phase_1: Quorums, phase_2: Quorums) -> None:
     """Raise `ProtocolError` if a quorum of `phase_1` is disjoint from one of `phase_2`."""
     found = disjoint(phase_1, phase_2)
     if found is not None:

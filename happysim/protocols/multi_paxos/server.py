@@ -96,7 +96,7 @@ class MultiPaxosNode(MultiPaxosState):
         self.call_roll(host)
         self.check_quorums((host.name, *self.others(host)))
         self.state = self.machine.initial
-        learning.apply_again(self)
+        learning.replay_log(self)
         self.set_election_timer(host)
 
     def set_election_timer(self, host: Host) -> None:
@@ -141,7 +141,7 @@ class MultiPaxosNode(MultiPaxosState):
         self.leader, self.attempts = sender, 0
         self.set_election_timer(host)
         if is_new:
-            clients.pass_on(self, host)
+            clients.resubmit_held(self, host)
         return True
 
     @on(Rejected)
@@ -154,33 +154,33 @@ class MultiPaxosNode(MultiPaxosState):
     @on.timer("election")
     def stand(self, host: Host) -> None:
         """Phase 1a: start an election, because the leader is silent."""
-        elections.stand(self, host)
+        elections.prepare(self, host)
 
     @on(Prepare)
     def promise(self, host: Host, sender: str, request: Prepare) -> None:
         """Phase 1b: promise the ballot of `request`, and report the accepted entries."""
-        elections.promise(self, host, sender, request)
+        elections.handle_prepare(self, host, sender, request)
 
     @on(Promise)
     def take_promise(self, host: Host, sender: str, promise: Promise) -> None:
         """Count `promise`, and become the leader once there is a quorum."""
-        elections.take_promise(self, host, sender, promise)
+        elections.handle_promise(self, host, sender, promise)
 
     def lead(self, host: Host) -> None:
         """Become the leader: propose the reported entries again, and no-ops in the gaps (S3)."""
-        elections.lead(self, host)
+        elections.become_leader(self, host)
 
     # -- clients -------------------------------------------------------------------------------
 
     @on(ClientRequest)
     def serve(self, host: Host, client: str, request: ClientRequest) -> None:
         """Handle a client's `request`. The leader proposes it for the next slot (S3)."""
-        clients.take(self, host, operation_of(host, client, request), request)
+        clients.route_request(self, host, operation_of(host, client, request), request)
 
     @on(Forwarded)
     def serve_forwarded(self, host: Host, sender: str, passed_on: Forwarded) -> None:
         """Handle a request that another server has forwarded."""
-        clients.take(self, host, passed_on.operation, passed_on.request)
+        clients.route_request(self, host, passed_on.operation, passed_on.request)
 
     def refuse(self, host: Host, operation: Operation) -> None:
         """Respond to `operation` with `NotLeader`, naming the leader if known."""
@@ -197,7 +197,7 @@ class MultiPaxosNode(MultiPaxosState):
         if is_first:
             self.set_progress_timer(host)
         self.send_all(host, Accept(slot, entry, self.chosen))
-        learning.advance(self, host)
+        learning.commit_accepted(self, host)
 
     def keep(self, host: Host, slot: int, entry: Entry) -> None:
         """Store `entry` in `slot`, and notify the client of any entry that it replaces."""
@@ -206,7 +206,7 @@ class MultiPaxosNode(MultiPaxosState):
         self.log[slot - 1] = entry
         if given_way is None or given_way.operation in (None, entry.operation):
             return
-        clients.overwrite(self, host, given_way)
+        clients.notify_overwritten(self, host, given_way)
 
     @on(Accept)
     def accept(self, host: Host, sender: str, request: Accept) -> None:
@@ -224,7 +224,7 @@ class MultiPaxosNode(MultiPaxosState):
         waiting = self.accepted_by.get(accepted.slot)
         if accepted.ballot == self.ballot and waiting is not None:
             waiting.add(sender)
-            learning.advance(self, host)
+            learning.commit_accepted(self, host)
 
     # -- learning ------------------------------------------------------------------------------
 
@@ -254,7 +254,7 @@ class MultiPaxosNode(MultiPaxosState):
     @on(Missing)
     def tell(self, host: Host, sender: str, question: Missing) -> None:
         """Send `sender` the chosen entries that it lacks. Followers respond too."""
-        learning.tell(self, host, sender, question)
+        learning.handle_missing(self, host, sender, question)
 
     @on(Chosen)
     def catch_up(self, host: Host, sender: str, news: Chosen) -> None:
@@ -264,7 +264,7 @@ class MultiPaxosNode(MultiPaxosState):
         different proposal for that slot.
         """
         self.observe(host, max(entry.ballot for entry in news.entries))
-        learning.catch_up(self, host, news)
+        learning.handle_chosen(self, host, news)
 
     def answer(self, host: Host, operation: Operation, result: Any) -> None:
         """Sync, and then respond to `operation` with `result`."""
@@ -280,4 +280,4 @@ class MultiPaxosNode(MultiPaxosState):
         command = rounds.command_at_end(self.machine, self.state, proposed)
         if command is not None:
             self.propose(host, len(self.log) + 1, Entry(self.ballot, command))
-        rounds.begin(host, self.machine)
+        rounds.start_round(host, self.machine)

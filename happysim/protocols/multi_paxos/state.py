@@ -104,7 +104,7 @@ class MultiPaxosState(Node, LogServer):
 
     def check_meeting(self, phase_1: Quorums, phase_2: Quorums) -> None:
         """Raise `ProtocolError` if a quorum of `phase_1` is disjoint from one of `phase_2`."""
-        phases.check_meeting(self.name, phase_1, phase_2)
+        phases.check_intersection(self.name, phase_1, phase_2)
 
     def at(self, slot: int) -> Entry | None:
         """Return the entry accepted for `slot`, or None."""

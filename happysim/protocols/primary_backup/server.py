@@ -113,9 +113,9 @@ class PrimaryBackupServer(PrimaryBackupState):
             host.broadcast(Replicate(self.epoch, previous, (entry,)), to=self.view.backups)
             self.answer(host)
         elif session.operation > serial:
-            sessions.refuse_old(host, asked, session.operation)
+            sessions.reject_old_serial(host, asked, session.operation)
         else:
-            self.sessions[asked.client] = sessions.asked_again(session, asked)
+            self.sessions[asked.client] = sessions.with_retry(session, asked)
             if self.may_answer(session):
                 requests.answer(host, session.result, asked)
 

@@ -12,7 +12,7 @@ from happysim.errors import ProtocolError
 from happysim.model.host import Host
 from happysim.model.node import Node, durable, on
 from happysim.protocols.cluster import no_answer_in
-from happysim.protocols.links import Reached, TryLink, Unreachable, are_apart, to_blame
+from happysim.protocols.links import Reached, TryLink, Unreachable, is_link_cut, server_to_remove
 from happysim.protocols.primary_backup.messages import (
     CurrentView,
     Here,
@@ -91,14 +91,14 @@ class ViewService(Node, TellsStatus):
     def present(self) -> set[str]:
         """Return the live servers that have no cut link to the primary."""
         primary = self.view.primary
-        return {each for each in self.heard if not are_apart(self.apart, primary, each)}
+        return {each for each in self.heard if not is_link_cut(self.apart, primary, each)}
 
     @on(Unreachable)
     def hear_complaint(self, host: Host, sender: str, complaint: Unreachable) -> None:
         """Record that the primary cannot reach a backup, which blocks its commands."""
         server = complaint.server
         if sender == self.view.primary and server in self.view.backups:
-            if to_blame(self.apart, sender, server) == sender:
+            if server_to_remove(self.apart, sender, server) == sender:
                 self.to_replace = sender
             self.apart = sorted({*self.apart, (sender, server)})
 
@@ -159,7 +159,7 @@ class ViewService(Node, TellsStatus):
         self.pass_over()
         primary = self.next_primary([each for each in self.settled.members if each in self.sealed])
         others = [each for each in self.servers if each in self.sealed and each != primary]
-        backups = tuple(each for each in others if not are_apart(self.apart, primary, each))
+        backups = tuple(each for each in others if not is_link_cut(self.apart, primary, each))
         self.view = View(self.epoch, primary, backups)
         self.heard = set(self.view.members)
         self.sealed = {}

@@ -21,14 +21,14 @@ if TYPE_CHECKING:
     from happysim.protocols.raft.server import RaftNode
 
 
-def advance(node: RaftNode, host: Host) -> None:
+def advance_commit_index(node: RaftNode, host: Host) -> None:
     """Commit the entries that a majority of servers holds (figure 2, leaders, last rule)."""
     held = {**node.match_index, node.name: node.log.last_index}
     index = quorum_index(node.electorates(), held)
     if index > node.commit_index and node.may_commit(index):
         node.commit(host, index)
         if node.reads:
-            reads.serve(node, host)
+            reads.serve_confirmed(node, host)
 
 
 def commit(node: RaftNode, host: Host, index: int) -> None:
@@ -38,7 +38,7 @@ def commit(node: RaftNode, host: Host, index: int) -> None:
         node.commit_index += 1
         apply(node, host, node.commit_index)
     if before < node.commit_index and node.is_leader:
-        membership.settle(node, host)
+        membership.finish_change(node, host)
     if snapshots.is_due(node, host):
         snapshots.compact(node, host)
 
@@ -55,7 +55,7 @@ def apply(node: RaftNode, host: Host, index: int) -> None:
             execute(node, host, index)
         return
     node.pending.pop(operation, None)
-    clients.forget(node, operation)
+    clients.drop_held(node, operation)
     if isinstance(entry.command, Configuration) and entry.command.is_joint:
         return  # The client gets its response when the final configuration commits.
     is_new, answers = machine.recall(node.sessions, operation, entry.serial)

@@ -42,25 +42,25 @@ if TYPE_CHECKING:
 AnyRequest = ClientRequest | ReadRequest | ChangeMembership | TransferLeadership
 
 
-def hear(node: RaftNode, host: Host, client: str, request: AnyRequest) -> None:
+def handle_request(node: RaftNode, host: Host, client: str, request: AnyRequest) -> None:
     """Handle a `request` that comes directly from `client`."""
     if isinstance(request, ClientRequest):
-        take(node, host, operation_of(host, client, request), request, hops=0)
+        route_request(node, host, operation_of(host, client, request), request, hops=0)
         return
-    take(node, host, operation_of_script(host, client, request), request, hops=0)
+    route_request(node, host, operation_of_script(host, client, request), request, hops=0)
 
 
-def take(
+def route_request(
     node: RaftNode, host: Host, operation: Operation | None, request: AnyRequest, hops: int
 ) -> None:
     """Serve `request` as the leader; otherwise hold, forward or reject it (section 6.2)."""
     entry = entry_for(node, operation, request)
-    if entry is not None and not is_first(node, host, entry):
+    if entry is not None and not is_new_command(node, host, entry):
         return
     if node.is_leader and node.transfer is None:
         serve(node, host, operation, request, entry)
     elif node.patient and isinstance(request, ClientRequest):
-        keep(node, host, Forwarded(operation, request))
+        hold_request(node, host, Forwarded(operation, request))
     elif node.forward and hops == 0 and node.leader not in (None, node.name):
         host.send(node.leader, Forwarded(operation, request))
     elif operation is not None:
@@ -77,11 +77,11 @@ def serve(
     """Serve `request` on the leader, according to its type."""
     match request:
         case ReadRequest(command) if operation is not None:
-            reads.begin(node, host, operation, command)
+            reads.start_read(node, host, operation, command)
         case TransferLeadership(to) if operation is not None:
-            transfer.begin(node, host, operation, to)
+            transfer.start_transfer(node, host, operation, to)
         case ChangeMembership() if entry is not None and operation is not None:
-            membership.change(node, host, operation, entry)
+            membership.propose_change(node, host, operation, entry)
         case ClientRequest() if entry is not None:
             node.append(host, entry)
 
@@ -99,7 +99,7 @@ def entry_for(node: RaftNode, operation: Operation | None, request: AnyRequest) 
     return Entry(node.current_term, request.command, operation, serial)
 
 
-def is_first(node: RaftNode, host: Host, entry: Entry) -> bool:
+def is_new_command(node: RaftNode, host: Host, entry: Entry) -> bool:
     """Return False if `entry` is pending or applied, repeating any cached response (6.3)."""
     operation = entry.operation
     if operation is None:
@@ -115,7 +115,7 @@ def is_first(node: RaftNode, host: Host, entry: Entry) -> bool:
 # -- patient servers -----------------------------------------------------------------------------
 
 
-def keep(node: RaftNode, host: Host, asked: Forwarded) -> None:
+def hold_request(node: RaftNode, host: Host, asked: Forwarded) -> None:
     """Hold `asked` until it is applied, and forward it to the leader if there is one."""
     leader = None if node.leader == node.name else node.leader
     requests.keep(node.kept, asked, leader)
@@ -123,25 +123,25 @@ def keep(node: RaftNode, host: Host, asked: Forwarded) -> None:
         host.send(leader, asked)
 
 
-def pass_on(node: RaftNode, host: Host) -> None:
+def resubmit_held(node: RaftNode, host: Host) -> None:
     """Submit the held requests to a new leader."""
     kept, node.kept = node.kept, []
     for each in kept:
-        take(node, host, each.operation, each.request, hops=1)
+        route_request(node, host, each.operation, each.request, hops=1)
 
 
-def forget(node: RaftNode, applied: Operation) -> None:
+def drop_held(node: RaftNode, applied: Operation) -> None:
     """Drop the held requests that the operation `applied` completes or supersedes."""
     if node.kept:
         node.kept = requests.still_open(node.kept, applied)
 
 
-def overwrite(node: RaftNode, host: Host, entry: Entry) -> None:
+def notify_overwritten(node: RaftNode, host: Host, entry: Entry) -> None:
     """Send `Overwritten` to the client of the removed `entry`, or retry it if patient."""
     if entry.operation is None:
         return
     if node.patient and not isinstance(entry.command, Configuration):
         request = ClientRequest(entry.command, entry.serial)
-        keep(node, host, Forwarded(entry.operation, request))
+        hold_request(node, host, Forwarded(entry.operation, request))
     else:
         answer(host, Overwritten(), entry.operation)

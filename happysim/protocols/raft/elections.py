@@ -43,28 +43,28 @@ class Role(enum.StrEnum):
     LEADER = "leader"
 
 
-def begin(node: RaftNode, host: Host) -> None:
+def campaign(node: RaftNode, host: Host) -> None:
     """Start a pre-vote or an election, if this server may be a candidate (figure 2)."""
     node.hears_leader, node.leader = False, None
-    if not membership.may_stand(node, host):
+    if not membership.may_campaign(node, host):
         node.set_election_timer(host)
     elif node.pre_vote:
         node.ask_around(host)
     else:
-        stand(node, host)
+        start_election(node, host)
 
 
-def ask_around(node: RaftNode, host: Host) -> None:
+def start_pre_vote(node: RaftNode, host: Host) -> None:
     """Ask whether a majority would vote for this server in the next term (dissertation, 9.6)."""
     node.role = Role.PRE_CANDIDATE
     node.votes = {node.name}
     node.set_election_timer(host)
     request = PreVote(node.current_term + 1, node.log.last_index, node.log.last_term)
     host.broadcast(request, to=node.rivals())
-    count(node, host)
+    tally_votes(node, host)
 
 
-def advise(node: RaftNode, host: Host, sender: str, request: PreVote) -> None:
+def handle_pre_vote(node: RaftNode, host: Host, sender: str, request: PreVote) -> None:
     """Respond to `request` as to a RequestVote, without changing state (dissertation, 9.6).
 
     If the requested term has already begun, the sender gets `NewerTerm`. Otherwise it would keep
@@ -76,7 +76,7 @@ def advise(node: RaftNode, host: Host, sender: str, request: PreVote) -> None:
         host.send(sender, PreVoteGranted(request.term))
 
 
-def stand(node: RaftNode, host: Host, at_once: bool = False) -> None:
+def start_election(node: RaftNode, host: Host, at_once: bool = False) -> None:
     """Start a new term, vote for this server, and request the other votes (figure 2)."""
     node.current_term += 1
     node.voted_for = node.name
@@ -87,10 +87,10 @@ def stand(node: RaftNode, host: Host, at_once: bool = False) -> None:
     kind = RequestVoteAtOnce if at_once else RequestVote
     request = kind(node.current_term, node.log.last_index, node.log.last_term)
     host.broadcast(request, to=node.rivals())
-    count(node, host)
+    tally_votes(node, host)
 
 
-def consider(node: RaftNode, host: Host, sender: str, request: AnyVote) -> None:
+def handle_request_vote(node: RaftNode, host: Host, sender: str, request: AnyVote) -> None:
     """Grant at most one vote per term, to a candidate whose log is up to date (figure 2)."""
     node.observe_term(host, request.term)
     if request.term < node.current_term:
@@ -108,30 +108,30 @@ def is_up_to_date(node: RaftNode, request: AnyVote | PreVote) -> bool:
     return (request.last_term, request.last_index) >= mine
 
 
-def take_pre_vote(node: RaftNode, host: Host, sender: str, vote: PreVoteGranted) -> None:
+def handle_pre_vote_granted(node: RaftNode, host: Host, sender: str, vote: PreVoteGranted) -> None:
     """Count a pre-vote for the next term (dissertation, section 9.6)."""
     if node.role is Role.PRE_CANDIDATE and vote.term == node.current_term + 1:
         node.votes.add(sender)
-        count(node, host)
+        tally_votes(node, host)
 
 
-def take_vote(node: RaftNode, host: Host, sender: str, vote: Vote) -> None:
+def handle_vote(node: RaftNode, host: Host, sender: str, vote: Vote) -> None:
     """Count a vote for the current term (figure 2, candidates)."""
     if node.role is Role.CANDIDATE and vote.term == node.current_term:
         node.votes.add(sender)
-        count(node, host)
+        tally_votes(node, host)
 
 
-def count(node: RaftNode, host: Host) -> None:
+def tally_votes(node: RaftNode, host: Host) -> None:
     """Start the election on a majority of pre-votes, or become the leader on one of votes."""
     if node.is_quorum(node.votes):
         if node.role is Role.PRE_CANDIDATE:
-            stand(node, host)
+            start_election(node, host)
         else:
-            lead(node, host)
+            become_leader(node, host)
 
 
-def lead(node: RaftNode, host: Host) -> None:
+def become_leader(node: RaftNode, host: Host) -> None:
     """Become the leader, and announce it (figure 2) by appending a no-op (section 8)."""
     node.role, node.leader, node.votes = Role.LEADER, node.name, set()
     others = sorted(node.configuration.members - {node.name})
@@ -146,8 +146,8 @@ def lead(node: RaftNode, host: Host) -> None:
     node.leases = node.lease_reads
     if node.check_quorum:
         set_quorum_timer(node, host)
-    rounds.begin(host, node.machine)
-    clients.pass_on(node, host)
+    rounds.start_round(host, node.machine)
+    clients.resubmit_held(node, host)
 
 
 def set_quorum_timer(node: RaftNode, host: Host) -> None:
@@ -155,7 +155,7 @@ def set_quorum_timer(node: RaftNode, host: Host) -> None:
     host.set_timer("quorum", seconds=node.election_seconds[1])
 
 
-def count_heard(node: RaftNode, host: Host) -> None:
+def check_quorum(node: RaftNode, host: Host) -> None:
     """Step down unless a majority has responded since the last check (dissertation, 6.2)."""
     if node.is_quorum({*node.heard, node.name}):
         node.heard = set()

@@ -70,7 +70,7 @@ def adopt(node: RaftNode, index: int, configuration: Configuration) -> None:
         node.probing &= members
 
 
-def may_stand(node: RaftNode, host: Host) -> bool:
+def may_campaign(node: RaftNode, host: Host) -> bool:
     """Return whether this server may start an election (section 4.2.2).
 
     A removed server may do so until it knows that its removal is committed, because it may be the
@@ -83,21 +83,21 @@ def may_stand(node: RaftNode, host: Host) -> bool:
     return configuration_at(node, host, node.configuration_index - 1)[1].has_vote(node.name)
 
 
-def change(node: RaftNode, host: Host, operation: Operation, entry: Entry) -> None:
+def propose_change(node: RaftNode, host: Host, operation: Operation, entry: Entry) -> None:
     """Append the configuration of `entry`, or respond with `ChangeRefused` (section 4.1).
 
     It is appended even if it seems to be in force already, because a newer leader may have changed
     the configuration without this one knowing.
     """
     target: Configuration = entry.command
-    reason = objection(node, host, target)
+    reason = rejection_reason(node, host, target)
     if reason is None:
         node.append(host, replace(entry, command=node.next_step(target)))
     else:
         host.respond(ChangeRefused(reason), to=operation)
 
 
-def settle(node: RaftNode, host: Host) -> None:
+def finish_change(node: RaftNode, host: Host) -> None:
     """Finish a membership change on the leader, once the current configuration is committed.
 
     After a joint configuration it appends the final one, whose commit responds to the client
@@ -116,7 +116,7 @@ def settle(node: RaftNode, host: Host) -> None:
         node.become_follower(host)
 
 
-def objection(node: RaftNode, host: Host, target: Configuration) -> str | None:
+def rejection_reason(node: RaftNode, host: Host, target: Configuration) -> str | None:
     """Return why this leader may not change to `target` now, or None if it may."""
     if not node.has_committed_in_term():
         return f"{node.name} has committed nothing in term {node.current_term} yet; ask again"

@@ -44,7 +44,7 @@ class PendingRead:
     round: int
 
 
-def begin(node: RaftNode, host: Host, operation: Operation, command: Any) -> None:
+def start_read(node: RaftNode, host: Host, operation: Operation, command: Any) -> None:
     """Serve a read under the lease, or queue it and start a round (steps 2 and 3)."""
     if has_lease(node, host) and node.has_committed_in_term():
         host.respond(result_of(node, operation, command), to=operation)
@@ -53,7 +53,7 @@ def begin(node: RaftNode, host: Host, operation: Operation, command: Any) -> Non
         return  # A duplicate of the request.
     next_round(node, host)
     node.reads.append(PendingRead(operation, command, node.round))
-    serve(node, host)
+    serve_confirmed(node, host)
 
 
 def next_round(node: RaftNode, host: Host) -> None:
@@ -61,27 +61,27 @@ def next_round(node: RaftNode, host: Host) -> None:
     node.round += 1
     if node.leases:
         node.asked_at[node.round] = host.now
-        prolong(node)  # A cluster of one has no response to wait for.
-    probe(node, host)
+        extend_lease(node)  # A cluster of one has no response to wait for.
+    send_probe(node, host)
 
 
-def beat(node: RaftNode, host: Host) -> None:
+def on_heartbeat(node: RaftNode, host: Host) -> None:
     """On a heartbeat, renew the lease, or repeat the probe for pending reads."""
     if node.leases:
         next_round(node, host)
     elif node.reads:
-        probe(node, host)
+        send_probe(node, host)
 
 
-def take(node: RaftNode, host: Host, sender: str, number: int) -> None:
+def handle_probe_reply(node: RaftNode, host: Host, sender: str, number: int) -> None:
     """Record that `sender` has confirmed round `number`, and serve the reads that are ready."""
     node.rounds[sender] = max(node.rounds.get(sender, 0), number)
     if node.leases:
-        prolong(node)
-    serve(node, host)
+        extend_lease(node)
+    serve_confirmed(node, host)
 
 
-def prolong(node: RaftNode) -> None:
+def extend_lease(node: RaftNode) -> None:
     """Extend the lease by the shortest election timeout, less clock drift (section 6.4.1).
 
     The lease counts from when the probe was sent, because followers reset their timers on receipt.
@@ -103,12 +103,12 @@ def has_lease(node: RaftNode, host: Host) -> bool:
     return node.leases and node.lease_until is not None and host.now < node.lease_until
 
 
-def probe(node: RaftNode, host: Host) -> None:
+def send_probe(node: RaftNode, host: Host) -> None:
     """Send the current round's `Probe` to the other voters (step 3)."""
     host.broadcast(Probe(node.current_term, node.round), to=node.rivals())
 
 
-def serve(node: RaftNode, host: Host) -> None:
+def serve_confirmed(node: RaftNode, host: Host) -> None:
     """Serve each read whose round a quorum has confirmed (steps 1 and 4).
 
     Entries are applied as they commit, so the state includes everything committed before the read.
@@ -139,7 +139,7 @@ def result_of(node: RaftNode, operation: Operation, command: Any) -> Any:
     return result
 
 
-def refuse_all(node: RaftNode, host: Host) -> None:
+def reject_pending(node: RaftNode, host: Host) -> None:
     """Reject all pending reads on stepping down. They have no effect, so retrying is safe."""
     for read in node.reads:
         host.respond(NotLeader(None), to=read.operation)

@@ -32,19 +32,19 @@ def send_entries(node: RaftNode, host: Host, peer: str) -> None:
         return
     term, entries = log.term_at(previous), log.behind(previous, node.max_entries)
     host.send(peer, AppendEntries(node.current_term, previous, term, entries, node.commit_index))
-    if trusts(node, peer):
+    if is_pipelining(node, peer):
         node.next_index[peer] += len(entries)
 
 
-def trusts(node: RaftNode, peer: str) -> bool:
+def is_pipelining(node: RaftNode, peer: str) -> bool:
     """Return whether the leader is pipelining to `peer`, rather than probing."""
     return node.pipeline and peer not in node.probing
 
 
-def note_success(node: RaftNode, host: Host, peer: str, index: int) -> None:
+def handle_success(node: RaftNode, host: Host, peer: str, index: int) -> None:
     """Advance next_index and match_index of `peer`, and send any unsent entries (figure 2)."""
     following = node.next_index[peer]
-    unsent = following if trusts(node, peer) else following + node.max_entries
+    unsent = following if is_pipelining(node, peer) else following + node.max_entries
     # Without pipelining, a duplicate must not cause another request, or the duplicates of that
     # would multiply with each batch: the Sorcerer's Apprentice syndrome of RFC 1123.
     is_duplicate = index < following and index <= node.match_index[peer]
@@ -53,26 +53,26 @@ def note_success(node: RaftNode, host: Host, peer: str, index: int) -> None:
     node.next_index[peer] = max(following, index + 1)
     if index > node.match_index[peer]:
         node.match_index[peer] = index
-        applying.advance(node, host)
+        applying.advance_commit_index(node, host)
         # The commit may have removed the peer or this server from the cluster.
         if node.transfer is not None:
-            transfer.hand_over(node, host)
+            transfer.maybe_send_timeout_now(node, host)
     if more and peer in node.next_index:
         node.send_entries(host, peer)
 
 
-def note_refusal(node: RaftNode, host: Host, peer: str, refusal: AppendEntriesRefusal) -> None:
+def handle_rejection(node: RaftNode, host: Host, peer: str, refusal: AppendEntriesRefusal) -> None:
     """Lower next_index of `peer` after a log mismatch, and retry (figure 2, leaders)."""
-    if is_news(node, peer, refusal.index):
+    if is_current_rejection(node, peer, refusal.index):
         if node.pipeline:
             node.probing.add(peer)
         node.next_index[peer] = common_index(node.log, refusal) + 1
         node.send_entries(host, peer)
 
 
-def is_news(node: RaftNode, peer: str, index: int) -> bool:
+def is_current_rejection(node: RaftNode, peer: str, index: int) -> bool:
     """Return False if the rejection at `index` is late or duplicated, so next_index has moved."""
-    if trusts(node, peer):
+    if is_pipelining(node, peer):
         return index > node.match_index[peer]
     return node.next_index[peer] == index + 1
 
@@ -89,7 +89,7 @@ def common_index(log: Log, refusal: AppendEntriesRefusal) -> int:
 # -- the follower ---------------------------------------------------------------------------------
 
 
-def merge(node: RaftNode, host: Host, request: AppendEntries) -> None:
+def append_entries(node: RaftNode, host: Host, request: AppendEntries) -> None:
     """Append the entries of `request`, and truncate the log only on a conflict (rules 3, 4)."""
     changed = False
     for index, entry in enumerate(request.entries, request.prev_index + 1):
@@ -108,12 +108,12 @@ def truncate(node: RaftNode, host: Host, index: int) -> None:
     for entry in node.log.truncate(index):
         if entry.operation is not None:
             node.pending.pop(entry.operation, None)
-            clients.overwrite(node, host, entry)
+            clients.notify_overwritten(node, host, entry)
     if node.configuration_index >= index:
         node.configure(host)
 
 
-def refusal(log: Log, term: int, index: int) -> AppendEntriesRefusal:
+def rejection_for(log: Log, term: int, index: int) -> AppendEntriesRefusal:
     """Return the rejection for a mismatch at `index`, with the conflicting term (rule 2)."""
     conflict_term, first_index = 0, log.last_index + 1
     if index < first_index:

@@ -162,8 +162,8 @@ class RaftNode(RaftState):
         host.cancel_timer("quorum")
         host.cancel_timer("round")
         if self.transfer is not None:
-            transfer.give_up(self, host, f"{self.name} leads no more")
-        reads.refuse_all(self, host)
+            transfer.abort_transfer(self, host, f"{self.name} leads no more")
+        reads.reject_pending(self, host)
         self.set_election_timer(host)
 
     def set_election_timer(self, host: Host) -> None:
@@ -175,21 +175,21 @@ class RaftNode(RaftState):
     @on.timer("election")
     def miss_leader(self, host: Host) -> None:
         """Start an election on election timeout (figure 2, followers and candidates)."""
-        elections.begin(self, host)
+        elections.campaign(self, host)
 
     def ask_around(self, host: Host) -> None:
         """Start a pre-vote for the next term (dissertation, section 9.6)."""
-        elections.ask_around(self, host)
+        elections.start_pre_vote(self, host)
 
     @on(PreVote)
     def advise(self, host: Host, sender: str, request: PreVote) -> None:
         """Grant a pre-vote if `sender` would get the real vote (dissertation, section 9.6)."""
-        elections.advise(self, host, sender, request)
+        elections.handle_pre_vote(self, host, sender, request)
 
     @on(PreVoteGranted)
     def take_pre_vote(self, host: Host, sender: str, vote: PreVoteGranted) -> None:
         """Count a pre-vote, and start an election on a majority (dissertation, section 9.6)."""
-        elections.take_pre_vote(self, host, sender, vote)
+        elections.handle_pre_vote_granted(self, host, sender, vote)
 
     def has_leader(self) -> bool:
         """Return whether to ignore candidates because a leader is live (dissertation, 4.2.3).
@@ -207,17 +207,17 @@ class RaftNode(RaftState):
         moved it to a term that its leader has not seen. That leader's lease relies on this.
         """
         if request.term < self.current_term or not self.has_leader():
-            elections.consider(self, host, sender, request)
+            elections.handle_request_vote(self, host, sender, request)
 
     @on(RequestVoteAtOnce)
     def vote_at_once(self, host: Host, sender: str, request: RequestVoteAtOnce) -> None:
         """Handle a vote request for a transfer, despite a live leader (dissertation, 4.2.3)."""
-        elections.consider(self, host, sender, request)
+        elections.handle_request_vote(self, host, sender, request)
 
     @on(Vote)
     def take_vote(self, host: Host, sender: str, vote: Vote) -> None:
         """Count a vote, and become the leader on a majority (figure 2, candidates)."""
-        elections.take_vote(self, host, sender, vote)
+        elections.handle_vote(self, host, sender, vote)
 
     @on.timer("quorum")
     def count_heard(self, host: Host) -> None:
@@ -225,7 +225,7 @@ class RaftNode(RaftState):
 
         Otherwise a leader that can send but not receive would block elections forever.
         """
-        elections.count_heard(self, host)
+        elections.check_quorum(self, host)
 
     def hear(self, sender: str) -> None:
         """Record for the quorum check that `sender` has responded in this term."""
@@ -242,12 +242,12 @@ class RaftNode(RaftState):
     @on(ClientRequest, ReadRequest, ChangeMembership, TransferLeadership)
     def serve(self, host: Host, client: str, request: clients.AnyRequest) -> None:
         """Handle a client's `request`. The leader appends each command once (section 8)."""
-        clients.hear(self, host, client, request)
+        clients.handle_request(self, host, client, request)
 
     @on(Forwarded)
     def serve_forwarded(self, host: Host, sender: str, passed_on: Forwarded) -> None:
         """Handle a request that another server has forwarded (dissertation, section 6.2)."""
-        clients.take(self, host, passed_on.operation, passed_on.request, hops=1)
+        clients.route_request(self, host, passed_on.operation, passed_on.request, hops=1)
 
     def refuse(self, host: Host, operation: Operation) -> None:
         """Respond to `operation` with `NotLeader`, naming the leader if known (section 8)."""
@@ -260,7 +260,7 @@ class RaftNode(RaftState):
         self.persist(host)
         self.replicate(host)
         # In a cluster of one there is no reply to wait for.
-        applying.advance(self, host)
+        applying.advance_commit_index(self, host)
 
     def record(self, host: Host, entry: Entry) -> None:
         """Add `entry` to the log. A configuration takes effect at once (dissertation, 4.1)."""
@@ -275,9 +275,9 @@ class RaftNode(RaftState):
         """Send heartbeats, which also retransmit lost entries (figure 2, leaders)."""
         self.replicate(host)
         if self.reads or self.leases:
-            reads.beat(self, host)
+            reads.on_heartbeat(self, host)
         if self.kept:
-            clients.pass_on(self, host)  # These were held during an aborted transfer.
+            clients.resubmit_held(self, host)  # These were held during an aborted transfer.
         self.set_heartbeat_timer(host)
 
     def replicate(self, host: Host) -> None:
@@ -295,10 +295,10 @@ class RaftNode(RaftState):
         if not self.obeys(host, sender, request.term):
             return
         if not self.log.agrees(request.prev_index, request.prev_term):
-            refusal = replication.refusal(self.log, self.current_term, request.prev_index)
+            refusal = replication.rejection_for(self.log, self.current_term, request.prev_index)
             host.send(sender, refusal)
             return
-        replication.merge(self, host, request)
+        replication.append_entries(self, host, request)
         self.commit(host, min(request.commit_index, request.prev_index + len(request.entries)))
         host.send(sender, AppendEntriesReply(self.current_term, self.matched_index(request)))
 
@@ -319,7 +319,7 @@ class RaftNode(RaftState):
         self.hears_leader = self.check_quorum
         self.set_election_timer(host)
         if is_new:
-            clients.pass_on(self, host)
+            clients.resubmit_held(self, host)
 
     def matched_index(self, request: AppendEntries) -> int:
         """Return how far `request` proves that the logs match. Later entries may be stale."""
@@ -339,7 +339,7 @@ class RaftNode(RaftState):
 
     def note_progress(self, host: Host, peer: str, index: int) -> None:
         """Record that `peer` matches up to `index`, and send any unsent entries (figure 2)."""
-        replication.note_success(self, host, peer, index)
+        replication.handle_success(self, host, peer, index)
 
     @on(AppendEntriesRefusal)
     def take_refusal(self, host: Host, sender: str, refusal: AppendEntriesRefusal) -> None:
@@ -347,7 +347,7 @@ class RaftNode(RaftState):
         self.observe_term(host, refusal.term)
         if self.is_answer(sender, refusal.term):
             self.hear(sender)
-            replication.note_refusal(self, host, sender, refusal)
+            replication.handle_rejection(self, host, sender, refusal)
 
     # -- dissertation, section 5: snapshots ------------------------------------------------------
 
@@ -410,7 +410,7 @@ class RaftNode(RaftState):
         command = rounds.command_at_end(self.machine, self.state, proposed)
         if command is not None:
             self.append(host, Entry(self.current_term, command))
-        rounds.begin(host, self.machine)
+        rounds.start_round(host, self.machine)
 
     # -- dissertation, section 3.10: leadership transfer -----------------------------------------
 
@@ -418,13 +418,13 @@ class RaftNode(RaftState):
     def take_over(self, host: Host, sender: str, order: TimeoutNow) -> None:
         """Start an election immediately and without a pre-vote, at the leader's request."""
         waits = self.role in (Role.FOLLOWER, Role.PRE_CANDIDATE)
-        if waits and order.term == self.current_term and membership.may_stand(self, host):
-            elections.stand(self, host, at_once=True)
+        if waits and order.term == self.current_term and membership.may_campaign(self, host):
+            elections.start_election(self, host, at_once=True)
 
     @on.timer("transfer")
     def keep_leading(self, host: Host) -> None:
         """Abort a transfer that has timed out. If it still happens, it is a normal election."""
-        transfer.give_up(self, host, "it did not catch up in time")
+        transfer.abort_transfer(self, host, "it did not catch up in time")
 
     # -- dissertation, section 6.4: reads --------------------------------------------------------
 
@@ -440,7 +440,7 @@ class RaftNode(RaftState):
         self.observe_term(host, reply.term)
         if self.is_answer(sender, reply.term):
             self.hear(sender)
-            reads.take(self, host, sender, reply.round)
+            reads.handle_probe_reply(self, host, sender, reply.round)
 
     def is_confirmed(self, number: int) -> bool:
         """Return whether a quorum has confirmed round `number` or a later one."""

@@ -74,7 +74,7 @@ def install(node: RaftNode, host: Host, snapshot: Snapshot) -> None:
         for entry in node.log.entries:
             operation = entry.operation
             if operation is not None and entry.serial > applied.get(operation.client, 0):
-                clients.overwrite(node, host, entry)
+                clients.notify_overwritten(node, host, entry)
         node.log = Log([], snapshot.index, snapshot.term)
     node.snapshot = snapshot
     restore(node, host)

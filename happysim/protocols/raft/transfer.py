@@ -34,7 +34,7 @@ class Transfer:
     told: bool = False
 
 
-def begin(node: RaftNode, host: Host, operation: Operation, to: str) -> None:
+def start_transfer(node: RaftNode, host: Host, operation: Operation, to: str) -> None:
     """Stop taking requests, and bring the log of the target `to` up to date (steps 1 and 2)."""
     if to == node.name:
         host.respond(True, to=operation)
@@ -43,17 +43,17 @@ def begin(node: RaftNode, host: Host, operation: Operation, to: str) -> None:
     else:
         node.transfer = Transfer(to, operation)
         host.set_timer("transfer", seconds=node.election_seconds[1])
-        if not hand_over(node, host):
+        if not maybe_send_timeout_now(node, host):
             node.send_entries(host, to)
 
 
-def hand_over(node: RaftNode, host: Host) -> bool:
+def maybe_send_timeout_now(node: RaftNode, host: Host) -> bool:
     """Send `TimeoutNow` if the target is up to date, and return whether it was sent (step 3)."""
     under_way = node.transfer
     if under_way is None or under_way.told:
         return False
     if not node.configuration.has_vote(under_way.to):
-        give_up(node, host, f"{under_way.to} has no vote any more")
+        abort_transfer(node, host, f"{under_way.to} has no vote any more")
         return False
     if node.match_index[under_way.to] < node.log.last_index:
         return False
@@ -64,7 +64,7 @@ def hand_over(node: RaftNode, host: Host) -> bool:
     return True
 
 
-def give_up(node: RaftNode, host: Host, reason: str) -> None:
+def abort_transfer(node: RaftNode, host: Host, reason: str) -> None:
     """Abort the transfer, and send `reason` to its client if that is still waiting."""
     under_way = node.transfer
     node.transfer = None

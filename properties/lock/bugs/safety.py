@@ -106,7 +106,7 @@ class TrustsItsOwnClock(RaftNode):
         command = rounds.command_at_end(self.machine, self.state, ())
         if command is not None:
             self.state, _ = self.machine.apply(self.state, command)
-        rounds.begin(host, self.machine)
+        rounds.start_round(host, self.machine)
 
 
 class AgesAtOnce(LockTable):

@@ -14,7 +14,7 @@ from happysim.protocols.multi_leader import (
     Version,
 )
 from happysim.protocols.multi_leader.messages import Records
-from happysim.protocols.multi_leader.records import NOTHING, both, joined
+from happysim.protocols.multi_leader.records import NOTHING, joined, union
 from properties.multi_leader import safety as multi_leader
 
 # -- writes ---------------------------------------------------------------------------------------
@@ -42,7 +42,7 @@ class OverwritesWhatItHasNotRead(MultiLeaderNode):
     """A write replaces all that the leader has, whatever its writer had read."""
 
     def overwrite(self, record: Record, version: Version, context: Context) -> Record:
-        return Record(both(record.seen, (version.dot,)), (version,))
+        return Record(union(record.seen, (version.dot,)), (version,))
 
 
 class ShowsTheWriteAlone(MultiLeaderNode):

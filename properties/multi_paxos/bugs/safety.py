@@ -64,7 +64,7 @@ class CountsAnswers(MultiPaxosNode):
         waiting = self.accepted_by.get(accepted.slot)
         if waiting is not None:
             waiting.add(f"answer {len(waiting)}")
-            learning.advance(self, host)
+            learning.commit_accepted(self, host)
 
 
 @bounded(by=bfs(), within=rounds(1, "n1"))
@@ -295,7 +295,7 @@ class LeadsOnAfterBeingOvertaken(MultiPaxosNode):
     """
 
     def catch_up(self, host: Host, sender: str, news: Chosen) -> None:
-        learning.catch_up(self, host, news)
+        learning.handle_chosen(self, host, news)
 
 
 overtaken_entry_committed = must_break(

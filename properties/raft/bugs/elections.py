@@ -51,7 +51,7 @@ class TrustsTheTermItIsIn(RaftNode):
 
     def vote(self, host: Host, sender: str, request: RequestVote) -> None:
         if request.term <= self.current_term or not self.has_leader():
-            elections.consider(self, host, sender, request)
+            elections.handle_request_vote(self, host, sender, request)
 
 
 a_vote_against_a_leader_that_is_heard = must_break(

@@ -171,7 +171,7 @@ class ObeysAnyOrder(RaftNode):
 
     def take_over(self, host: Host, sender: str, order: TimeoutNow) -> None:
         if self.role is Role.FOLLOWER and order.term == self.current_term:
-            elections.stand(self, host, at_once=True)
+            elections.start_election(self, host, at_once=True)
 
 
 a_learner_leads = must_break(

@@ -27,7 +27,7 @@ class CountsAnyAnswer(RaftNode):
     def note_progress(self, host: Host, peer: str, index: int) -> None:
         super().note_progress(host, peer, index)
         self.rounds[peer] = self.round
-        reading.serve(self, host)
+        reading.serve_confirmed(self, host)
 
 
 an_old_answer_confirms_a_read = must_break(

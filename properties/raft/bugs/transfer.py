@@ -13,8 +13,8 @@ class LeadsByDecree(RaftNode):
 
     def take_over(self, host: Host, sender: str, order: TimeoutNow) -> None:
         if order.term == self.current_term:
-            elections.stand(self, host)
-            elections.lead(self, host)
+            elections.start_election(self, host)
+            elections.become_leader(self, host)
 
 
 two_successors_lead = must_break(single_leader_per_term.over(late_orders, kind=LeadsByDecree))

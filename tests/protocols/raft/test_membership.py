@@ -17,7 +17,7 @@ from happysim.protocols.raft import (
     Role,
     TransferRefused,
 )
-from happysim.protocols.raft.membership import may_stand
+from happysim.protocols.raft.membership import may_campaign
 from happysim.suites.clients import send_requests
 from properties.raft.membership import admin, changing
 from properties.raft.safety import PLAIN, ask, client, elect
@@ -109,7 +109,7 @@ def test_who_was_added_and_removed_at_once_stands_until_that_is_committed() -> N
     node.configure(host)
     stands = []
     for node.commit_index in (0, 1, 2):
-        stands.append(may_stand(node, host))
+        stands.append(may_campaign(node, host))
     assert stands == [True, True, False]
 
 

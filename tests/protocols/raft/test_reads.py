@@ -10,7 +10,7 @@ from happysim import Faults, Host, Script, World, Write, call
 from happysim.model.script import Operation
 from happysim.protocols.lock import AcquireLock, LockLost, Locks, LockTable, RenewLock
 from happysim.protocols.raft import Configuration, NotLeader, Probe, RaftNode, ReadRequest
-from happysim.protocols.raft.reads import has_lease, prolong, refuse_all, result_of
+from happysim.protocols.raft.reads import extend_lease, has_lease, reject_pending, result_of
 from properties.raft.reads import reads
 from properties.raft.safety import PLAIN, ask, cluster, elect
 from tests.support.hosts import Noting
@@ -115,10 +115,10 @@ def test_a_lease_counts_from_the_question_and_is_never_shortened() -> None:
     node = RaftNode("n1", configuration=voters, lease_reads=True)
     node.round, node.asked_at = 3, {1: 1_000, 2: 5_000, 3: 9_000}
     node.rounds = {"n2": 2}
-    prolong(node)
+    extend_lease(node)
     span = int(node.lease_seconds() * 10**9)
     assert (node.lease_until, node.asked_at) == (5_000 + span, {3: 9_000})
-    prolong(node)
+    extend_lease(node)
     assert node.lease_until == 5_000 + span
 
 
@@ -127,7 +127,7 @@ def test_there_is_no_lease_before_a_round_is_confirmed_whatever_the_clock_shows(
     node, host = RaftNode("n1", lease_reads=True), Noting("n2", "n3")
     node.leases, host.now = True, now
     assert not has_lease(node, cast(Host, host))
-    refuse_all(node, cast(Host, host))
+    reject_pending(node, cast(Host, host))
     node.leases = True
     assert not has_lease(node, cast(Host, host))
 

@@ -34,7 +34,7 @@ from happysim.protocols.raft import (
     RaftNode,
     Role,
 )
-from happysim.protocols.raft.replication import common_index, refusal
+from happysim.protocols.raft.replication import common_index, rejection_for
 from properties.raft.safety import ask, client, cluster, elect, first_leader
 from tests.support.worlds import answers
 
@@ -243,12 +243,14 @@ def test_what_a_pipeline_lost_is_refused_behind_the_gap_and_sent_again() -> None
 def test_a_refusal_passes_over_a_whole_term() -> None:
     """End of section 5.3: n1 led terms 1 and 3, n2 term 2 alone; their logs share one entry."""
     theirs = Log([Entry(1), *[Entry(2)] * 9])
-    said = refusal(theirs, 3, 8)
+    said = rejection_for(theirs, 3, 8)
     assert said == AppendEntriesRefusal(3, 8, conflict_term=2, first_index=2)
     assert common_index(Log([Entry(1), *[Entry(3)] * 9]), said) == 1
     # Where the leader has that term too, it tries behind its own last entry of it.
     assert common_index(Log([Entry(1), *[Entry(2)] * 3, Entry(3)]), said) == 4
-    assert refusal(theirs, 3, 11) == AppendEntriesRefusal(3, 11, conflict_term=0, first_index=11)
+    assert rejection_for(theirs, 3, 11) == AppendEntriesRefusal(
+        3, 11, conflict_term=0, first_index=11
+    )
     # The place that was refused is not where they agree, whatever else was said.
     assert common_index(Log([Entry(1), Entry(2)]), AppendEntriesRefusal(3, 1, 2, 1)) == 0
 

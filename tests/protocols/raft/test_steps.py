@@ -120,7 +120,7 @@ def test_a_read_is_answered_at_once_while_the_lease_lasts(now: int, has_lease: b
     server.take_reply(host, "n2", AppendEntriesReply(2, 1))
     server.beat(host)
     server.take_confirmation(host, "n2", ProbeReply(2, 1))
-    reads.begin(server, host := host_of(now=now), ASKED, Get("k"))
+    reads.start_read(server, host := host_of(now=now), ASKED, Get("k"))
     assert (host.respond.called, not sent(host)) == (has_lease, has_lease)
 
 

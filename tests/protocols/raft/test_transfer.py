@@ -22,7 +22,7 @@ from happysim.protocols.raft import (
     TransferRefused,
 )
 from happysim.protocols.raft.elections import set_quorum_timer
-from happysim.protocols.raft.transfer import begin, hand_over
+from happysim.protocols.raft.transfer import maybe_send_timeout_now, start_transfer
 from properties.raft.safety import ask, client, cluster, elect
 from properties.raft.transfer import hands_over
 from tests.support.hosts import Noting
@@ -84,10 +84,10 @@ def test_a_transfer_is_given_the_longest_election_timeout_and_one_order() -> Non
     voters = Configuration(frozenset({"n1", "n2", "n3"}))
     node, host = RaftNode("n1", configuration=voters), Noting("n2", "n3")
     node.match_index = {"n2": 0, "n3": 0}
-    begin(node, cast(Host, host), Operation("a1", 1), "n2")
+    start_transfer(node, cast(Host, host), Operation("a1", 1), "n2")
     assert host.timers == {"transfer": node.election_seconds[1]}
     assert host.sent == [("n2", TimeoutNow(0)), ("a1", True)]
-    assert not hand_over(node, cast(Host, host))
+    assert not maybe_send_timeout_now(node, cast(Host, host))
     assert len(host.sent) == 2
     set_quorum_timer(node, cast(Host, host))
     assert host.timers["quorum"] == node.election_seconds[1]
