@@ -28,7 +28,7 @@ Y1 = Update(Put("y", 1))
 
 
 def two_writes(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
-    """The head has two new versions of one key. They are read there, and then at the tail."""
+    """The head has two uncommitted versions of one key, read there and then at the tail."""
     clients = [
         client("c1", ("n1", X1)),
         client("c2", ("n1", X2)),
@@ -40,11 +40,11 @@ def two_writes(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
 
 @message
 class Clear:
-    """Takes all keys away."""
+    """Removes all keys."""
 
 
 class Clearable(KeyValue):
-    """A map of which one command changes every part."""
+    """A map with a command that affects every key."""
 
     def apply(self, state: Any, operation: Any) -> tuple[Any, Any]:
         return ((), None) if operation == Clear() else super().apply(state, operation)
@@ -54,7 +54,7 @@ class Clearable(KeyValue):
 
 
 def all_keys_at_once(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
-    """A write of one key, and then one of all of them."""
+    """One client writes a key and then clears all keys, while another reads."""
     clients = [client("c1", ("n1", X1), ("n1", Update(Clear()))), client("c2", ("n1", READ))]
     return chain_of(2, *clients, kind=kind, reads="any", machine=Clearable(), **options)
 
@@ -65,9 +65,9 @@ def reads_down_the_chain(kind: type[ChainServer] = ChainServer, **options: Any) 
 
 
 def a_reader_is_taken_out(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
-    """n1 is up, and has heard of it, when a query still waits there for the tail's version.
+    """n1 learns of its removal while a query is waiting there for the tail's version.
 
-    It has a write that n2 will never have, and the number of which n2 gives to another.
+    n1 has a write that n2 will never get, and n2 reuses its number for another write.
     """
     clients = [
         client("c1", ("n1", X1)),

@@ -14,7 +14,7 @@ from properties.support.worlds import lan_without
 
 @bounded(by=simulation.cut_off(3.0, 8.0, "n2"), unknown_passes=True)
 def a_server_is_cut_off(kind: type[ChainServer] = ChainServer) -> World:
-    """From the master alone: n2 is taken out, asks the tail what is committed, and is answered."""
+    """n2 is cut off from the master and removed, but can still ask the tail for versions."""
     names = ("n1", "n2", "n3")
     servers = [kind(name, first_chain(*names), Reads.ANY, machine=Counters()) for name in names]
     master = ChainMaster("master", names, check_seconds=2.0)

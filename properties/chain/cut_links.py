@@ -1,4 +1,4 @@
-"""One link between two servers is cut: a command is done all the same, and later both serve."""
+"""A link between two servers is cut. A command completes anyway, and later both serve again."""
 
 from __future__ import annotations
 

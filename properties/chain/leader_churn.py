@@ -1,4 +1,4 @@
-"""A chain through many epochs: acknowledgements and leases are true."""
+"""Chain replication through many epochs: acknowledgements and leases stay valid."""
 
 from __future__ import annotations
 

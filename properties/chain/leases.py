@@ -26,7 +26,7 @@ from properties.support.timed import NAMES, lasting, paced
 
 
 def pinged(kind: type[ChainServer]) -> World:
-    """At 1.5 s a client writes at the head, and when that is answered reads there."""
+    """Return a chain whose client writes at the head at 1.5 s, and then reads there."""
 
     def client() -> Iterator[Any]:
         yield sleep(1.5)
@@ -44,7 +44,7 @@ def pinged(kind: type[ChainServer]) -> World:
     at(1.9, Partition(["n1"], ["master"]), lasting=0.2),
 )
 def an_old_tail_is_asked_for_a_version(kind: type[ChainServer] = ChainServer) -> World:
-    """n3 is taken out at 2 s, of which n2 alone hears."""
+    """n3 is removed at 2 s, and only n2 learns of it."""
     return pinged(kind)
 
 

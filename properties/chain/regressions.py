@@ -79,7 +79,7 @@ def the_tail_has_all_that_it_missed(world: World) -> bool:
 
 @bounded(by=bfs(), max_depth=6)
 def a_tail_restarts_twice(kind: type[ChainServer] = ChainServer) -> World:
-    """The master's answer to its second life is still on its way; it was taken out since."""
+    """The response to the tail's first `Hello` is still in flight, and it was removed since."""
     clients = chain.client("c1", ("n1", chain.X1)), chain.client("c2", ("n2", chain.READ))
     faults = Faults(crashes=2, crashable=("n2",))
     world = chain.chain_of(2, *clients, chain.Watchdog("dog", "n2"), kind=kind, faults=faults)
@@ -95,7 +95,7 @@ AHEAD = [at(0.0, Skew("master", 100.0)), at(3.0, Partition(["master"], ["n3"]))]
 
 @bounded(by=simulated(seed=1, runs=1, until=9.0, faults=AHEAD), unknown_passes=True)
 def the_master_is_ahead(master: type[ChainMaster] = ChainMaster) -> World:
-    """Leases assume that clocks run at about one rate, and not that they show one time."""
+    """The master's clock is 100 s ahead. Leases need similar clock rates, not equal times."""
     return chain_simulation.the_tail_is_cut_off(master=master)
 
 

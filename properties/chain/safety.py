@@ -45,7 +45,7 @@ MAP = KeyValue()
 X1, X2 = Update(Put("x", 1)), Update(Put("x", 2))
 READ = Query(Get("x"))
 
-# -- chains, clients, and how to get to an interesting world --------------------------------------
+# -- helpers for scenarios ------------------------------------------------------------------------
 
 
 def client(name: str, *plan: tuple[str, Any]) -> Script:
@@ -53,7 +53,7 @@ def client(name: str, *plan: tuple[str, Any]) -> Script:
 
 
 class Watchdog(Node):
-    """Tells the master, once, that a server is down. It is right: see `reported_is_down`."""
+    """Reports `victim` as failed, once. `reported_is_down` ensures that the report is true."""
 
     victim: str
     has_reported: bool = False
@@ -65,7 +65,7 @@ class Watchdog(Node):
 
 
 def reported_is_down(world: World) -> bool:
-    """A bound: the servers are fail-stop."""
+    """State constraint: a server that was reported as failed is down (fail-stop)."""
     dogs = world.nodes(Watchdog)
     return not any(dog.has_reported and world[dog.victim].is_up for dog in dogs)
 
@@ -82,7 +82,7 @@ def chain_of(  # noqa: PLR0913
     faults: Faults | None = None,
     network: str = "duplicating",
 ) -> World:
-    """Servers n1 (the head), n2, ..., spares that are in no chain yet, and the master."""
+    """Return a chain n1 (the head), n2, ..., with `spares` outside it, and the master."""
     names = tuple(f"n{number}" for number in range(1, size + 1))
     servers = [
         kind(name, first_chain(*names), Reads(reads), machine=machine) for name in (*names, *spares)
@@ -97,12 +97,12 @@ def chain_of(  # noqa: PLR0913
 
 
 def quiet(world: World) -> bool:
-    """Both bounds."""
+    """State constraint: no message is in flight twice, and servers are fail-stop."""
     return no_copy_in_flight(world) and reported_is_down(world)
 
 
 def no_more_pings(world: World) -> bool:
-    """A bound: the master has made its second chain, and has nothing more to do."""
+    """State constraint: the master changes the chain once, and suspects no server."""
     master = world["master"]
     return master.chain.epoch <= 2 and not (master.chain.epoch == 1 and not master.heard)
 
@@ -118,7 +118,7 @@ def two_servers(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
 
 @bounded(within=reported_is_down)
 def a_server_fails(victim: str, kind: type[ChainServer] = ChainServer, **options: Any) -> World:
-    """One of three, at any time, and does not come back."""
+    """The server `victim`, one of three, may crash at any time and does not restart."""
     readers = {"n1": "n3", "n2": "n3", "n3": "n2"}
     clients = [client("c1", ("n1", X1)), client("c2", (readers[victim], READ))]
     faults = Faults(crashes=1, restarts=0, crashable=(victim,))
@@ -126,7 +126,7 @@ def a_server_fails(victim: str, kind: type[ChainServer] = ChainServer, **options
 
 
 def a_tail_returns(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
-    """n2 was the tail when it failed, and comes back. n1 goes on without it."""
+    """The tail n2 has crashed and may restart. n1 continues without it."""
     clients = [client("c1", ("n1", X1)), client("c2", ("n2", READ), ("n1", READ))]
     faults = Faults(crashes=1, restarts=1, crashable=("n2",))
     world = chain_of(2, *clients, Watchdog("dog", "n2"), kind=kind, faults=faults, **options)
@@ -135,14 +135,14 @@ def a_tail_returns(kind: type[ChainServer] = ChainServer, **options: Any) -> Wor
 
 @bounded(within=lambda world: world["master"].chain.epoch <= 2)
 def a_server_restarts(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
-    """One of two crashes, losing what it had not synced, and comes back in time."""
+    """One of two servers crashes, loses unsynced writes, and restarts without being removed."""
     clients = [client("c1", ("n1", X1)), client("c2", ("n2", READ))]
     faults = Faults(crashes=1, crashable=("n1", "n2"), unsynced_loss=True)
     return chain_of(2, *clients, kind=kind, faults=faults, **options)
 
 
 def joining(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
-    """n2 has just been appended to a chain of one, which holds a write."""
+    """Return the state in which n2 has just been appended to a chain of one with a write."""
     clients = [client("c1", ("n1", X1), ("n1", X2)), client("c2", ("n2", READ))]
     world = chain_of(1, *clients, kind=kind, spares=("n2",), pings=True, **options)
     return world.follow(
@@ -158,13 +158,13 @@ def joining(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
 
 @bounded(within=no_more_pings)
 def a_server_joins(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
-    """And there are no failures until it has got the state."""
+    """n2 joins a chain of one, without failures."""
     return joining(kind, **options)
 
 
 @bounded(within=no_copy_in_flight, max_depth=10)
 def the_head_returns(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
-    """n1 has a write that n2 may not get: n1 is down, and the master goes on without it."""
+    """The head n1 crashes with a write that n2 may never get, and the master removes it."""
     options = {"network": "unordered", "faults": Faults(crashes=1, crashable=("n1",)), **options}
     world = chain_of(2, client("c1", ("n1", X1)), kind=kind, pings=True, **options)
     return world.follow(
@@ -178,14 +178,14 @@ def the_head_returns(kind: type[ChainServer] = ChainServer, **options: Any) -> W
 
 
 def only_n1_fails(world: World) -> bool:
-    """A bound: the master takes out n1, and that when it is down."""
+    """State constraint: the master removes only n1, and only while it is down."""
     chain = world["master"].chain
     return chain.epoch <= 2 or (chain.servers == ("n2",) and not world["n1"].is_up)
 
 
 @bounded(within=only_n1_fails)
 def the_only_full_server_fails(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
-    """n1 fails before n2 has got the state, or after. No ping is answered any more."""
+    """n1 crashes before or after n2 has received the state."""
     faults = Faults(crashes=1, restarts=0, crashable=("n1",))
     return joining(kind, faults=faults, **options)
 
@@ -201,7 +201,7 @@ def a_message_is_lost(
 
 @bounded(within=quiet)
 def the_middle_fails(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
-    """n2 takes with it what it was to pass on; nothing else is lost."""
+    """n2 crashes before it forwards an update. No other message is lost."""
     faults = Faults(crashes=1, restarts=0, crashable=("n2",))
     world = chain_of(
         3,
@@ -217,7 +217,7 @@ def the_middle_fails(kind: type[ChainServer] = ChainServer, **options: Any) -> W
 
 @bounded(within=lambda world: world["master"].chain.epoch <= 2)
 def a_live_tail_is_removed() -> World:
-    """The watchdog is wrong: n2 is up."""
+    """The watchdog wrongly reports n2, which is up."""
     clients = [client("c1", ("n1", X1)), client("c2", ("n1", READ), ("n2", READ))]
     world = chain_of(2, *clients, Watchdog("dog", "n2"))
     return world.follow("act dog report", "deliver dog -> master")

@@ -54,7 +54,7 @@ ROUGH_SECONDS = 12.0
 
 
 def readers(names: tuple[str, ...], patience: float | None = 0.5) -> list[Script]:
-    """w writes at the head, again and again, and r reads at the tail of the first chain."""
+    """Return a client w that keeps writing at the head, and r that reads at the first tail."""
 
     def write() -> Iterator[Any]:
         for number in range(1, 60):
@@ -71,7 +71,7 @@ def readers(names: tuple[str, ...], patience: float | None = 0.5) -> list[Script
 
 
 def cut_off(at_second: float, seconds: float, server: str = "n3") -> Policy:
-    """One run, in which the master and a server do not reach each other for so long."""
+    """Return one run with `server` cut off from the master at `at_second`, for `seconds`."""
     cut = at(at_second, Partition(["master"], [server]), lasting=seconds)
     return simulated(seed=1, runs=1, until=14.0, faults=[cut])
 
@@ -80,7 +80,7 @@ def cut_off(at_second: float, seconds: float, server: str = "n3") -> Policy:
 def the_tail_is_cut_off(
     kind: type[ChainServer] = ChainServer, master: type[ChainMaster] = ChainMaster
 ) -> World:
-    """From the master alone: clients reach it, and so does its predecessor."""
+    """The tail is cut off from the master, but not from its predecessor or the clients."""
     names = ("n1", "n2", "n3")
     servers = [kind(name, first_chain(*names), machine=Counters()) for name in names]
     network = Network("lan", default=Link(constant(0.001)))
@@ -101,7 +101,7 @@ TWICE = simulated(
 
 @bounded(by=TWICE, unknown_passes=True)
 def the_tail_returns_unknowingly(kind: type[ChainServer] = ChainServer) -> World:
-    """It was taken out and put back, heard of neither, and then gets a lease of that chain."""
+    """The tail misses its own removal and readmission, and then gets a lease for the new chain."""
     names = ("n1", "n2", "n3")
 
     def write() -> Iterator[Any]:
@@ -120,7 +120,7 @@ def the_tail_returns_unknowingly(kind: type[ChainServer] = ChainServer) -> World
 
 @bounded(by=cut_off(3.9, 0.2), unknown_passes=True)
 def one_ping_is_lost(master: type[ChainMaster] = ChainMaster) -> World:
-    """The one with which a round begins; nothing else is."""
+    """The first ping of one round is lost, and nothing else."""
     return the_tail_is_cut_off(master=master)
 
 
@@ -130,7 +130,7 @@ def a_link_is_cut(
     size: int = 3,
     cut: tuple[str, ...] = ("n1 n2",),
 ) -> World:
-    """For good: servers of each pair never reach each other, and everybody else reaches both."""
+    """The links in `cut` are down permanently. All other links work."""
     names = tuple(f"n{number}" for number in range(1, size + 1))
     network = lan_without(*cut)
     servers = [kind(name, first_chain(*names), machine=Counters()) for name in names]
@@ -146,9 +146,9 @@ MISSES_NEWS = simulated(
 
 @bounded(by=MISSES_NEWS, unknown_passes=True)
 def the_tail_is_asked_behind_a_cut(master: type[ChainMaster] = ChainMaster) -> World:
-    """n2 and n3 never reach each other: the tail is up, has a lease, and is to go.
+    """The link between n2 and n3 is down, so the tail must be removed while it has a lease.
 
-    It does not hear of it.
+    The tail does not learn of its removal.
     """
     names = ("n1", "n2", "n3")
     servers = [ChainServer(name, first_chain(*names), machine=Counters()) for name in names]
@@ -157,7 +157,7 @@ def the_tail_is_asked_behind_a_cut(master: type[ChainMaster] = ChainMaster) -> W
 
 
 class Reporter(Node):
-    """Says every second that n3 is down, once it is."""
+    """Reports n3 as failed every second, starting after its crash."""
 
     def on_start(self, host: Host) -> None:
         host.set_timer("report", seconds=3.0)
@@ -179,7 +179,7 @@ NEWS_IS_LOST = simulated(
 
 @bounded(by=NEWS_IS_LOST, unknown_passes=True)
 def news_is_lost(master: type[ChainMaster] = ChainMaster) -> World:
-    """n3 fails, and n2 does not hear of the chain without it; the master does not ping."""
+    """n3 fails, and n2 misses the announcement of the new chain. The master does not ping."""
     names = ("n1", "n2", "n3")
     servers = [ChainServer(name, first_chain(*names), machine=Counters()) for name in names]
     counting = counter_clients((Update, Query), names[:2], 1, 1.0, ROUGH_SECONDS)

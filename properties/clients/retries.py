@@ -1,7 +1,7 @@
-"""A client of a cluster gets an answer to each command, and has each done once.
+"""A cluster client gets a response to each command, and each takes effect exactly once.
 
-Leaders crash and are cut off, all servers crash at once, and messages get lost, so that many
-commands are asked for more than once.
+Leaders crash and are partitioned, all servers crash at once, and messages are lost, so many
+commands are retried.
 """
 
 from __future__ import annotations
@@ -49,14 +49,14 @@ IN_ROUGH_WEATHER = swarm(
     until=5.0,
     calm=60.0,
     menu=(*usual_faults(), ("blackouts", Blackout())),
-    # What only a server has that is down for ever nobody can go on from.
+    # All nodes recover, because state that only a dead server has would block the others.
     core="all",
     arguments={"size": (1, 2, 3, 4, 5, 7)},
 )
 
 
 def service(node: type[Node], names: tuple[str, ...]) -> list[Node]:
-    """The servers of these names, and whoever says which of them leads."""
+    """Return servers of the class `node` with these `names`, and their master if they need one."""
     if issubclass(node, PrimaryBackupServer):
         first = first_view(*names)
         servers: list[Node] = [node(name, first, machine=Counters()) for name in names]
@@ -72,7 +72,7 @@ def service(node: type[Node], names: tuple[str, ...]) -> list[Node]:
 def counting_up(
     node: type[Node] = RaftNode, client: type[ClusterClient] = ClusterClient, size: int = 3
 ) -> World:
-    """One client adds to a counter, again and again: each result is how many it has added."""
+    """One client increments a counter repeatedly, so its results must be 1, 2, 3, ..."""
     names = tuple(f"n{number}" for number in range(1, size + 1))
 
     def count() -> Iterator[Any]:
@@ -85,7 +85,7 @@ def counting_up(
 
 
 class Teller(ClientNode):
-    """Adds to a counter now and then, and keeps what it is told."""
+    """A client node that increments a counter periodically, and stores the results."""
 
     asked: int = durable(0)
     told: list[Any] = durable([])
@@ -109,13 +109,13 @@ class Teller(ClientNode):
 def a_node_counts_up(
     node: type[Node] = RaftNode, client: type[Teller] = Teller, size: int = 3
 ) -> World:
-    """The client crashes as well as the servers."""
+    """The client is a node, so it crashes as well as the servers."""
     names = tuple(f"n{number}" for number in range(1, size + 1))
     return World.of(*service(node, names), client("c", names))
 
 
 def results(world: World, client: str = "c") -> list[int]:
-    """What the client was told, without refusals."""
+    """Return the results that `client` has received, without refusals."""
     if tellers := world.nodes(Teller):
         return list(tellers[0].told)
     calls = world.history.of(client)
@@ -156,9 +156,9 @@ answered_to_a_node_by_a_primary = every_command_is_answered.over(
 once_for_a_node_by_a_chain = each_command_takes_effect_once.over(a_node_counts_up, node=ChainServer)
 answered_to_a_node_by_a_chain = every_command_is_answered.over(a_node_counts_up, node=ChainServer)
 
-# -- a server that is cut off names a primary that was deposed ------------------------------------
+# -- a partitioned server redirects to a deposed primary ------------------------------------------
 
-# The client reaches all of them.
+# The client can reach every server.
 SPLIT = simulated(
     seed=1, runs=1, until=11.0, faults=[at(0.1, Partition(["n1", "n2"], ["n3", "views"]))]
 )
@@ -166,7 +166,7 @@ SPLIT = simulated(
 
 @bounded(by=SPLIT, unknown_passes=True)
 def sent_to_the_old_primary(client: type[Any] = ClusterClient) -> World:
-    """n3 takes over. n1 can answer nothing, and n2 says that n1 is primary."""
+    """n3 takes over. n1 cannot complete commands, and n2 still redirects to n1."""
     scenario = a_node_counts_up if issubclass(client, Teller) else counting_up
     return scenario(PrimaryBackupServer, client)
 
@@ -186,13 +186,13 @@ def the_new_primary_is_found(world: World) -> bool:
 
 a_node_finds_the_new_primary = the_new_primary_is_found.over(sent_to_the_old_primary, client=Teller)
 
-# -- stores that take updates alone ---------------------------------------------------------------
+# -- CRDT stores ----------------------------------------------------------------------------------
 
 INCREMENTS = 3
 
 
 def increments(store: str, amount: int) -> Iterator[Any]:
-    """Count up a few times, and go on reading."""
+    """Increment the counter at `store` by `amount` a few times, and keep reading it."""
     cluster = ClusterClient([store])
     for number in itertools.count():
         yield sleep((0.5, 2.0))
@@ -203,7 +203,7 @@ def increments(store: str, amount: int) -> Iterator[Any]:
 
 @bounded(by=IN_ROUGH_WEATHER, unknown_passes=True)
 def counting_everywhere(store: type[CRDTStore] = CRDTStore, size: int = 3) -> World:
-    """A client for each store: c0 counts the ones of a number, c1 its tens, and so on."""
+    """Each store has a client with its own decimal digit: c0 adds 1, c1 adds 10, and so on."""
     stores = [store(f"s{place}") for place in range(size)]
     clients = [Script(f"c{place}", increments, f"s{place}", 10**place) for place in range(size)]
     return World.of(*stores, *clients, faults=Faults(crashes=1, unsynced_loss=True))

@@ -1,4 +1,4 @@
-"""Who leads, and who is alive, judged by what a client is told when it asks every server."""
+"""Servers report the correct leader and live servers to clients that poll them."""
 
 from __future__ import annotations
 
@@ -39,13 +39,13 @@ from happysim.sim.swarm import usual_faults
 from properties.phi_accrual.simulation import Watcher
 from properties.support.blackout import Blackout
 
-# Faults befall the first seconds of a run.
+# Faults are injected during this many seconds at the start of a run.
 ROUGH_SECONDS = 4.0
 ROLL = RollCall(seconds=0.5, rounds=3)
 
 
 class TellingWatcher(Watcher, TellsStatus):
-    """Says whom its phi accrual detectors do not suspect."""
+    """Reports the peers that its phi accrual detectors do not suspect as alive."""
 
     def status(self) -> ServerStatus:
         return ServerStatus(None, tuple(sorted({self.name, *self.detectors} - self.suspected)))
@@ -78,7 +78,7 @@ def weather(*protocols: str, core: str = "quorum") -> Any:
 
 
 def polls(server: str) -> Iterator[Any]:
-    """Begins when the faults have stopped, so that no answer of before them counts."""
+    """Poll the status of `server`, starting after the faults have stopped."""
     yield sleep(ROUGH_SECONDS)
     while True:
         yield call(server, AskStatus(), timeout=2.0)
@@ -86,7 +86,7 @@ def polls(server: str) -> Iterator[Any]:
 
 
 def polled(make: Callable[[str], Node], size: int) -> World:
-    """Servers n1, n2, ..., and a client for each."""
+    """Return servers n1, n2, ..., and a polling client for each."""
     names = [f"n{number}" for number in range(1, size + 1)]
     return World.of(*map(make, names), *(Script(f"at_{name}", polls, name) for name in names))
 
@@ -96,7 +96,7 @@ def roll_calls(protocol: str = "raft", size: int = 3) -> World:
     return polled(SERVERS[protocol], size)
 
 
-# A member that some others reach, and others not, may lead those for as long as that is so.
+# All nodes recover, because a partial partition can keep two leaders alive indefinitely.
 @bounded(by=weather("bully", "ring", "votes", core="all"), unknown_passes=True)
 def elections(protocol: str = "bully", size: int = 3) -> World:
     return polled(SERVERS[protocol], size)
@@ -113,7 +113,7 @@ def detectors(protocol: str = "phi", size: int = 3) -> World:
 
 
 def last_told(world: World) -> dict[str, ServerStatus]:
-    """The newest answer of each server that has given one."""
+    """Return the latest status reported by each server that has responded."""
     told = {}
     for server in world.nodes(Node):
         answers = [each.result for each in world.history.of(f"at_{server.name}") if each.done]

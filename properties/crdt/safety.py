@@ -51,7 +51,7 @@ def store_world(
 
 
 def one_per_link(world: World) -> bool:
-    """A bound: gossip repeats until it is acknowledged, so any amount may be in flight."""
+    """State constraint: at most one gossip message per link, since gossip repeats without limit."""
     gossip = [each for each in world.in_flight if isinstance(each.message, GOSSIP)]
     links = Counter((each.source, each.target) for each in gossip)
     return all(number == 1 for number in links.values())

@@ -54,7 +54,7 @@ def group(
     faults: Faults | None = None,
     network: Delivery | None = None,
 ) -> World:
-    """Members n1, n2, ...; `kind` or `strategy` may be a broken variant."""
+    """Return members n1, n2, ...; `kind` or `strategy` may be a buggy variant."""
     chosen = STRATEGIES[strategy] if isinstance(strategy, str) else strategy
     beat = 0.05 if heartbeats else None
     members = [
@@ -67,10 +67,10 @@ def group(
 
 
 def calm(world: World, waits: int = 20) -> World:
-    """The world after calm days: messages arrive in order of sending, timers are as they are meant.
+    """Return the state after a fault-free run from `world`, with timers in their intended order.
 
-    A wait of a strategy is longer than a round trip, a heartbeat comes after that, and the patience
-    with a leader ends last. Ends where all follow one leader, or after so many waits.
+    Messages are delivered first, then a strategy's timeout fires, then heartbeats, and the failure
+    timeout last. The run ends when all members follow one leader, or after `waits` timeouts.
     """
     for turn in range(waits):
         world = until_all_is_heard(world)
@@ -88,7 +88,7 @@ def calm(world: World, waits: int = 20) -> World:
 
 
 def until_all_is_heard(world: World) -> World:
-    """The world once nothing is in flight that anybody has not heard."""
+    """Return the state after all messages in flight have been delivered."""
     while after := after_first(world, lambda choice: choice.kind is Kind.DELIVER):
         world = after
     return world
@@ -102,7 +102,7 @@ def fire(world: World, timer: str, members: list[NodeView]) -> World:
 
 
 def has_leader(world: World, member: NodeView) -> bool:
-    """True where the member follows, or is, one that is up and leads the same term."""
+    """Return whether `member` is or follows a live leader of its own term."""
     name = member.current_leader
     return (
         name is not None
@@ -122,7 +122,7 @@ def agreed(world: World) -> bool:
 def elections(
     strategy: str | type[Strategy] = "bully", kind: type[LeaderElection] = LeaderElection
 ) -> World:
-    """Three members; messages get lost, late, reordered and copied."""
+    """Three members. Messages are lost, delayed, reordered and duplicated."""
     return group(3, strategy, kind, heartbeats=True, network=duplicating())
 
 
@@ -130,7 +130,7 @@ def elections(
 def elections_and_a_crash(
     strategy: str | type[Strategy] = "bully", kind: type[LeaderElection] = LeaderElection
 ) -> World:
-    """And n3, the most senior, may crash, losing what it had not synced, and may come back."""
+    """Three members, of which the highest, n3, may crash, lose unsynced writes and restart."""
     faults = Faults(crashes=1, crashable=("n3",), unsynced_loss=True)
     return group(3, strategy, kind, faults=faults, network=duplicating())
 
@@ -141,7 +141,7 @@ def first_days(
     kind: type[LeaderElection] = LeaderElection,
     size: int = 3,
 ) -> World:
-    """Any five things happen, a crash and a loss among them."""
+    """The first few steps of a group, which may include a crash and a lost message."""
     faults = Faults(crashes=1, drops=1)
     return group(size, strategy, kind, heartbeats=True, faults=faults)
 
@@ -150,18 +150,18 @@ def first_days(
 def ring(
     strategy: type[Strategy] = RingStrategy, kind: type[LeaderElection] = LeaderElection
 ) -> World:
-    """Three members on a ring, each of which may stand. A heartbeat would be one more victory."""
+    """Three members on a ring. Heartbeats are off, because they act like another victory."""
     return group(3, strategy, kind, network=duplicating())
 
 
 @bounded(by=bfs(), within=max_term(2))
 def votes(kind: type[LeaderElection] = LeaderElection) -> World:
-    """Three members that vote. Any of them may stand in any term."""
+    """Three members that vote. Any of them may be a candidate in any term."""
     return elections("randomized", kind)
 
 
 class GivesUp(RandomizedStrategy):
-    """A strategy of a user: who is not elected in time leaves it to the others."""
+    """A user's strategy, in which a candidate that times out leaves the election to others."""
 
     def expire(self, member: LeaderElection, host: Host) -> None:
         pass
@@ -174,13 +174,13 @@ def votes_left_to_others(kind: type[LeaderElection] = LeaderElection) -> World:
 
 @bounded(by=bfs(), within=max_term(2))
 def votes_and_a_crash(kind: type[LeaderElection] = LeaderElection) -> World:
-    """And n3 may crash, losing what it had not synced."""
+    """Three members that vote, of which n3 may crash and lose unsynced writes."""
     return elections_and_a_crash("randomized", kind)
 
 
 partial_broadcast = with_partial_sends(elections_and_a_crash, __name__, "partial_broadcast")
 
-# In the end only a majority recovers, so a dead leader may stay down.
+# Only a majority recovers, so a dead leader may stay down.
 QUORUM_IN_TIME = simulated(
     seed=1,
     runs=8,

@@ -1,7 +1,7 @@
-"""Flexible Paxos with one mistake each: about its quorums, and those of Multi-Paxos again.
+"""Buggy variants of Flexible Paxos: bugs in its quorums, and the bugs of Multi-Paxos.
 
-Every class overrides the method of the server that carries the mistake. The ones of Multi-Paxos are
-in `properties/multi_paxos/bugs/safety.py`; here they run with other quorums than majorities.
+Each class overrides the method that contains its one bug. The Multi-Paxos variants come from
+`properties/multi_paxos/bugs/safety.py`, and run here with quorums other than majorities.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ from properties.multi_paxos.safety import (
 
 
 class TakesAnyQuorums(MultiPaxosNode):
-    """Quorums that need not meet are accepted."""
+    """Accepts quorums that do not intersect."""
 
     def check_meeting(self, phase_1: Quorums, phase_2: Quorums) -> None:
         pass
@@ -54,7 +54,7 @@ class TakesAnyQuorums(MultiPaxosNode):
 
 @bounded(by=bfs(), within=rounds(2, "n4"))
 def servers_with_any_quorums() -> World:
-    """Two of four elect, and two choose. Both leaders have a client."""
+    """Any two of four servers form a quorum of either phase. Both leaders have a client."""
     other = client("c2", ("n4", Cas(None, 2)))
     return first_leader(TakesAnyQuorums, (2, 2), other).follow("fire n4 election")
 
@@ -64,7 +64,7 @@ two_disjoint_quorums = must_break(replicas_agree.over(servers_with_any_quorums))
 
 
 class CountsItsPeersTooEarly(MultiPaxosNode):
-    """The size of a quorum is taken from a list of peers that is not set yet: one is enough."""
+    """Computes the quorum size from `peers`, which is not set, so one server is enough."""
 
     def is_quorum(self, host: Host, phase: Any, servers: Collection[str]) -> bool:
         return 2 * len(servers) > len(self.peers or ()) + 1
@@ -80,7 +80,7 @@ nobody_is_asked = must_break(learned_is_chosen.over(servers_that_count_too_early
 
 
 class ElectsByTheSmallerQuorum(MultiPaxosNode):
-    """Quorums of phase 2 are used for both phases."""
+    """Uses the quorums of phase 2 for both phases."""
 
     def is_quorum(self, host: Host, phase: Any, servers: Collection[str]) -> bool:
         return super().is_quorum(host, self.phase_2, servers)
@@ -90,7 +90,7 @@ elected_by_too_few = must_break(leader_completeness.over(successor, kind=ElectsB
 
 
 class CountsServers(MultiPaxosNode):
-    """Any two servers are a quorum: two of one row of a grid, or two with one vote each of five."""
+    """Accepts any two servers as a quorum, ignoring grids and weights."""
 
     def is_quorum(self, host: Host, phase: Any, servers: Collection[str]) -> bool:
         return len(servers) >= 2
@@ -111,12 +111,12 @@ a_row_chooses_and_another_elects = must_break(
 votes_not_counted = must_break(leader_completeness.over(successor_with_weights, kind=CountsServers))
 
 
-# -- the mistakes of Multi-Paxos ------------------------------------------------------------------
+# -- the bugs of Multi-Paxos ----------------------------------------------------------------------
 
 
 @bounded(by=bfs(), within=rounds(1, "n1"))
 def leaders_that_count_answers() -> World:
-    """Three choose: the leader, and one other that answers twice."""
+    """Phase 2 needs three servers, and one follower's response may be duplicated."""
     faults = Faults(duplicates=1)
     return first_leader(CountsAnswers, (2, 3), faults=faults)
 
@@ -140,7 +140,7 @@ stored_in_the_wrong_slot = must_break(replicas_agree.over(two_slots, kind=FillsT
 
 @bounded(by=bfs(), within=rounds(1, "n1"))
 def leaders_that_ignore_the_slot() -> World:
-    """Three choose, so that the answers of two others are needed for each slot."""
+    """Phase 2 needs three servers, so each slot needs responses from two followers."""
     clients = [client("c1", ("n1", Write(1))), client("c2", ("n1", Write(2)))]
     world = cluster(4, *clients, kind=IgnoresTheSlotOfAnAnswer, phases=(2, 3))
     world = world.follow("fire n1 election", "deliver n1 -> n2 Prepare", "deliver n2 -> n1 Promise")

@@ -15,9 +15,9 @@ from properties.multi_paxos import safety as multi_paxos
 from properties.multi_paxos.safety import ask, client, cluster, elect, rounds
 
 GRID = grid([["n1", "n2"], ["n3", "n4"]])
-# n1 counts double: with it two of the others elect, and one chooses.
+# n1 has two votes, so it forms a quorum with any one other server.
 WEIGHTS = {"n1": 2, "n2": 1, "n3": 1, "n4": 1}
-# By name: a pair elects, and one of each pair chooses.
+# Explicit quorums: either pair elects, and one server of each pair chooses.
 PAIRS = (
     listed(["n1", "n2"], ["n3", "n4"]),
     listed(["n1", "n3"], ["n1", "n4"], ["n2", "n3"], ["n2", "n4"]),
@@ -30,7 +30,7 @@ def first_leader(
     *more: Script,
     **options: Any,
 ) -> World:
-    """n1 leads round 1, all have promised, and a client has asked it."""
+    """Return the state in which n1 leads round 1, all have promised, and a request has arrived."""
     clients = [client("c1", ("n1", Write(1))), *more]
     world = cluster(4, *clients, kind=kind, phases=phases, **options).follow("fire n1 election")
     for name in ("n2", "n3", "n4"):
@@ -47,13 +47,13 @@ def first_leader(
 
 @bounded(by=bfs(), within=rounds(1, "n1", "n2"))
 def elections(kind: type[MultiPaxosNode] = FlexiblePaxosNode) -> World:
-    """Two of four servers may stand once; three elect."""
+    """Two of four servers may each start one election, which needs three promises."""
     return cluster(4, kind=kind, phases=(3, 2))
 
 
 @bounded(by=bfs(), within=rounds(2, "n4"))
 def successor(kind: type[MultiPaxosNode] = FlexiblePaxosNode) -> World:
-    """Two servers choose; n4 stands against n1, and one of the three that elect it has to know."""
+    """n4 challenges n1. Its quorum of three must include one of the two that chose."""
     return first_leader(kind).follow("fire n4 election")
 
 
@@ -72,13 +72,13 @@ def successor_with_weights(kind: type[MultiPaxosNode] = FlexiblePaxosNode) -> Wo
 
 @bounded(by=bfs(), within=rounds(2, "n4"))
 def one_chooses(kind: type[MultiPaxosNode] = FlexiblePaxosNode) -> World:
-    """A leader chooses alone, and all four have to elect the next one."""
+    """The leader chooses alone, so electing the next one needs all four servers."""
     return first_leader(kind, (4, 1)).follow("fire n4 election")
 
 
 @bounded(by=bfs(), within=rounds(2))
 def rivals(kind: type[MultiPaxosNode] = FlexiblePaxosNode, **options: Any) -> World:
-    """n4 led round 2 by the promises of n2 and n3, and has a command of its own."""
+    """n4 has won round 2 with the promises of n2 and n3, and has a command of its own."""
     other = client("c2", ("n4", Cas(None, 2)))
     world = first_leader(kind, (3, 2), other, **options)
     return ask(elect(world, "n4", "n2", "n3"), "c2")

@@ -34,9 +34,9 @@ from properties.support.timed import lasting, paced
 
 @lasting(10.0)
 def a_lock_is_kept(kind: type[LockServer] = LockServer) -> World:
-    """a keeps hold 1 by renewals, and then by asking again; not so hold 2. b takes other locks.
+    """Client a keeps hold 1 by renewing and reacquiring, but not hold 2. b takes other locks.
 
-    At last a lets go, gets the lock anew, and its release comes once more.
+    Finally a releases the lock, acquires it again, and repeats the old release.
     """
     holder = [Acquire("L", 1), Acquire("L", 2), *[Renew("L", 1, 1)] * 4, *[Acquire("L", 1)] * 4]
     holder += [Renew("L", 1, 2), Renew("L", 1, 1), Release("L", 1, 1)]
@@ -48,7 +48,7 @@ def a_lock_is_kept(kind: type[LockServer] = LockServer) -> World:
 
 @lasting(10.0)
 def a_replicated_lock_is_kept(table: type[LockTable] = LockTable) -> World:
-    """The same; b withdraws a call of its own that has the number of a's hold."""
+    """As `a_lock_is_kept`, on Raft. b withdraws a call with the same number as a's hold."""
     holder: list[Any] = [AcquireLock("L"), AcquireLock("L"), *[RenewLock("L", 1, 1)] * 4]
     holder += [AcquireLock("L", again) for again in range(6, 10)]
     holder += [RenewLock("L", 1, 2), RenewLock("L", 1, 1), ReleaseLock("L", 1, 1)]
@@ -81,7 +81,7 @@ also_by_a_cluster = the_last_renewal_is_answered.over(a_replicated_lock_is_kept)
 
 @lasting(3.0)
 def two_locks_have_queues(is_replicated: bool = False) -> World:
-    """a has L, and e has M. b waits for M, then c and d for L, and c asks again."""
+    """Client a holds L and e holds M. b waits for M, c and d wait for L, and c retries."""
 
     def asks(pause: float, lock: str, attempts: int = 1) -> Iterator[Any]:
         yield sleep(pause)

@@ -1,8 +1,8 @@
-"""A lock kept by consensus: one holder at a time, tokens that only grow, and nobody left waiting.
+"""The replicated lock: mutual exclusion, increasing fencing tokens, and fair queueing.
 
-The searches look at small clusters, where what is lost is never delivered and a round may end at
-any moment: so a lease may be over as soon as it began. The runs in time look at what has to happen
-at last, and at a client that sleeps past its lease.
+The searches use small clusters, where a lost message is one that is never delivered. A round may
+end at any moment, so a lease may expire right after it began. The simulations check liveness, and a
+client that pauses past its lease.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ from properties.support.sizes import sized
 
 
 def dies(lock: DistributedLock) -> Iterator[Any]:
-    """Takes the lock, and is not heard of any more."""
+    """Acquire `lock`, and never release it."""
     yield from lock.acquiring()
 
 
@@ -78,7 +78,7 @@ VISITS = 3
 
 
 def insists(lock: DistributedLock) -> Iterator[Any]:
-    """A client as one would write it: asks again where no answer comes, and lets go in the end."""
+    """Repeatedly acquire `lock` with retries, write to the store, and release it."""
     for _ in range(VISITS):
         grant = yield from lock.acquiring(attempt_seconds=0.5)
         yield call("store", FencedWrite(grant.token, grant.token), timeout=0.5)
@@ -87,9 +87,9 @@ def insists(lock: DistributedLock) -> Iterator[Any]:
 
 
 class Writer(Node):
-    """A client that works for a while under the lock before it writes; what it is told, it keeps.
+    """A client node that works under the lock for a while, writes, and records the response.
 
-    It asks again, under the same number, while it has no grant.
+    It retries its request with the same serial until it has a grant.
     """
 
     servers: tuple[str, ...] = ("n1", "n2", "n3")
@@ -144,7 +144,7 @@ def locked(
     network: Network | None = None,
     **options: Any,
 ) -> World:
-    """Servers n1, n2, ... that keep a lock, a store, and clients of both."""
+    """Return servers n1, n2, ... that replicate a lock, a store, and clients of both."""
     servers = [kind(f"n{number}", **options) for number in range(1, size + 1)]
     lock = DistributedLock("mutex", servers, lease_seconds=2.0)
     for each in servers:
@@ -153,7 +153,7 @@ def locked(
 
 
 def searched(size: int, clients: Clients, *voters: str, **options: Any) -> World:
-    """A plain cluster, as a search wants it, that n1 leads in term 1."""
+    """Return a cluster with the basic options for a search, which n1 leads in term 1."""
     plain = {"no_op": False, "heartbeat_seconds": None} | PLAIN
     return elect(locked(size, clients, **(plain | options)), "n1", *voters)
 
@@ -163,7 +163,7 @@ def servers_of(world: World) -> tuple[NodeView, ...]:
 
 
 def grants_of(world: World) -> Iterator[tuple[str, Grant]]:
-    """What clients were granted, and which."""
+    """Yield (client, grant) for each grant in the history."""
     for name, calls in world.history.lanes:
         for each in calls:
             if isinstance(each.result, Grant):
@@ -175,7 +175,7 @@ def grants_of(world: World) -> Iterator[tuple[str, Grant]]:
 
 @bounded(by=bfs(), within=max_term(1))
 def two_clients(**kinds: Any) -> World:
-    """One server: what there is to be said of the table, with leases that end at any moment."""
+    """One server and two clients, which exercises the table. Leases may expire at any moment."""
     return searched(
         1, lambda lock: [Script(name, visit, lock, "n1") for name in ("c1", "c2")], **kinds
     )
@@ -183,7 +183,7 @@ def two_clients(**kinds: Any) -> World:
 
 @bounded(by=bfs(), within=max_term(1))
 def three_clients(**kinds: Any) -> World:
-    """Two may wait at once. Only one of them lets go; the others' leases end."""
+    """Two clients may wait at once. Only c1 releases; the others' leases expire."""
 
     def clients(lock: DistributedLock) -> list[Script]:
         waiting = [Script(name, acquire, lock, "n1") for name in ("c2", "c3")]
@@ -215,7 +215,7 @@ def a_client_gives_up(**kinds: Any) -> World:
 
 @bounded(by=bfs(), within=max_term(1, "n1"))
 def three_servers(**kinds: Any) -> World:
-    """n1 leads, and the client asks n2, which passes it on."""
+    """n1 leads, and the client asks n2, which forwards the request."""
     return searched(3, lambda lock: [Script("c2", acquire, lock, "n2")], "n2", **kinds)
 
 
@@ -251,9 +251,9 @@ def random_faults(**kinds: Any) -> World:
     unknown_passes=True,
 )
 def simulated_run(latency: float = 0.005, size: int = 3, **kinds: Any) -> World:
-    """Real leases of 2 to 4 seconds; one client dies with the lock in its hands.
+    """Leases last 2 to 4 seconds, and one client never releases the lock.
 
-    The network is quick beside elections, which are quick beside leases.
+    Messages are fast compared with elections, and elections compared with leases.
     """
 
     def clients(lock: DistributedLock) -> list[Script]:
@@ -269,7 +269,7 @@ KLEPPMANN = (at(2.0, Pause("c1"), lasting=10.0),)
 
 @bounded(by=simulated(seed=1, runs=1, until=20.0, faults=KLEPPMANN), unknown_passes=True)
 def a_client_oversleeps(**kinds: Any) -> World:
-    """Kleppmann's scenario: c1 has the lock, and stands still from second 2 to second 12."""
+    """Kleppmann's scenario: c1 holds the lock, and pauses from second 2 to second 12."""
     servers = [kinds.get("kind", RaftNode)(f"n{number}") for number in (1, 2, 3)]
     DistributedLock("mutex", servers, lease_seconds=2.0)
     store = kinds.get("store", FencedStore)("store")
@@ -287,7 +287,7 @@ OLD_ROUND = simulated(
 
 
 def posts(lock: DistributedLock, count: int) -> Iterator[Any]:
-    """Takes the lock from n1, and then sends it so many requests that change nothing."""
+    """Acquire `lock` at n1, and then send it `count` requests that have no effect."""
     yield sleep(0.9)
     yield lock.acquire(to="n1")
     yield sleep(0.15)
@@ -296,7 +296,7 @@ def posts(lock: DistributedLock, count: int) -> Iterator[Any]:
 
 
 def renews(lock: DistributedLock) -> Iterator[Any]:
-    """Takes the lock, and renews it within its lease."""
+    """Acquire `lock`, and renew it before its lease expires."""
     yield sleep(2.62)
     grant = yield lock.acquire(to="n3")
     yield sleep(0.42)
@@ -305,10 +305,10 @@ def renews(lock: DistributedLock) -> Iterator[Any]:
 
 @bounded(by=OLD_ROUND, unknown_passes=True)
 def an_old_round_is_chosen(table: type[LockTable] = LockTable) -> World:
-    """Multi-Paxos keeps the lock. n1, cut off, has proposed the end of a round in a late slot.
+    """On Multi-Paxos, the partitioned leader n1 has proposed an `Expire` in a late slot.
 
-    Then n2 leads, ends a round soon after c2 was granted the lock, and dies. The next leader finds
-    what n1 had proposed, and proposes it again.
+    Then n2 leads, ends a round soon after granting the lock to c2, and crashes. The next leader
+    finds n1's proposal, and proposes it again.
     """
     patience = {"n1": (0.15, 0.151), "n2": (0.2, 0.201), "n3": (0.25, 0.251)}
     servers = [MultiPaxosNode(name, election_seconds=each) for name, each in patience.items()]
@@ -321,7 +321,7 @@ def an_old_round_is_chosen(table: type[LockTable] = LockTable) -> World:
 
 
 def keeps(lock: DistributedLock) -> Iterator[Any]:
-    """Takes the lock, and renews it twice a lease."""
+    """Acquire `lock`, and renew it twice per lease."""
     yield sleep(1.0)
     grant = yield lock.acquire()
     while True:
@@ -330,14 +330,14 @@ def keeps(lock: DistributedLock) -> Iterator[Any]:
 
 
 def wants(lock: DistributedLock) -> Iterator[Any]:
-    """Asks for a lock that another has."""
+    """Request `lock` while another client holds it."""
     yield sleep(1.5)
     yield lock.acquire()
 
 
 @bounded(by=simulated(seed=1, runs=3, until=12.0), unknown_passes=True)
 def a_lock_is_kept(**kinds: Any) -> World:
-    """c1 renews its lease for much longer than one lasts, and c2 waits."""
+    """c1 keeps renewing for many lease periods, while c2 waits."""
     return locked(3, lambda lock: [Script("c1", keeps, lock), Script("c2", wants, lock)], **kinds)
 
 
@@ -383,7 +383,7 @@ def the_store_is_written_in_order_of_tokens(before: World, after: World) -> bool
     return after["store"].token >= before["store"].token
 
 
-# -- who waits -----------------------------------------------------------------------------------
+# -- the queue -----------------------------------------------------------------------------------
 
 
 who_waits_longest_is_next = step_always(three_clients)(rules.first_come_first_served)
@@ -430,7 +430,7 @@ def everyone_gets_the_lock(world: World) -> bool | str:
     return True
 
 
-# -- honesty: a lock that grants nothing would have all of the above -----------------------------
+# -- witnesses: a lock that grants nothing would satisfy all of the above ------------------------
 
 
 @reachable(two_clients)
@@ -474,7 +474,7 @@ def a_late_write_is_refused(world: World) -> bool:
     return bool(said) and isinstance(said[0], WriteRefused) and world["store"].value == "c2"
 
 
-# -- the same sentences of further scenarios -----------------------------------------------------
+# -- the same properties in other scenarios ------------------------------------------------------
 
 mutual_exclusion_of_two = mutual_exclusion.over(two_clients)
 mutual_exclusion_under_random_faults = mutual_exclusion.over(random_faults)

@@ -1,9 +1,8 @@
-"""The lock service under load, in virtual time: what stays true at every step, and in the end.
+"""The lock server under load, in virtual time: safety at every step, and liveness.
 
-Workers take the lock, some of them twice, write to the store and let go; they ask again when no
-answer comes, and sleep past their lease now and then. `properties/lock/single_server.py` states the
-same of every world that its scenarios can reach; here each sentence is judged along one run, with a
-memory of it.
+Workers acquire the lock, sometimes twice, write to the store and release it. They retry after
+timeouts, and sometimes sleep past their lease. `properties/lock/single_server.py` checks the same
+properties in every reachable state; here each is a monitor of one run.
 """
 
 from __future__ import annotations
@@ -29,15 +28,15 @@ from properties.lock.single_server import (
 )
 from properties.support.sizes import sized
 
-# Faults befall the first seconds of a run.
+# Faults are injected during this many seconds at the start of a run.
 ROUGH_SECONDS = 15.0
 LEASE_SECONDS = 0.5
 
-# -- workers, and what they work on ---------------------------------------------------------------
+# -- the workers and the scenario -----------------------------------------------------------------
 
 
 def insist(to: str, request: Any, timeout: float) -> Iterator[Any]:
-    """Ask until there is an answer."""
+    """Send `request` to the node `to` until it responds, and return the response."""
     answer = None
     while not answer:
         answer = yield call(to, request, timeout=timeout)
@@ -45,9 +44,9 @@ def insist(to: str, request: Any, timeout: float) -> Iterator[Any]:
 
 
 def work(name: str, rounds: int, timeout: float) -> Iterator[Any]:
-    """Take the lock, write, and let go, again and again; every other time with a hold in a hold.
+    """Acquire, write and release, `rounds` times. Every second round has a nested hold.
 
-    The number of a hold is never used again.
+    Hold numbers are never reused.
     """
     for number in range(rounds):
         outer, inner = 2 * number, 2 * number + 1
@@ -55,7 +54,7 @@ def work(name: str, rounds: int, timeout: float) -> Iterator[Any]:
         if number % 2:
             yield from insist("lock", Acquire("L", inner), timeout)
             yield from insist("lock", Release("L", grant.token, inner), timeout)
-        # Now and then for longer than the lease lasts.
+        # This is sometimes longer than the lease.
         yield sleep((0.0, 1.5 * LEASE_SECONDS))
         yield from insist("store", FencedWrite(grant.token, (name, number)), timeout)
         yield from insist("lock", Release("L", grant.token, outer), timeout)
@@ -79,7 +78,7 @@ def lock_under_load(
     rounds: int = 8,
     timeout: float = 0.5,
 ) -> World:
-    """A server named lock, a store named store, and workers w1, w2, ... that all want lock L."""
+    """A server named lock, a store named store, and workers w1, w2, ... that compete for lock L."""
     scripts = [
         Script(f"w{number}", work, f"w{number}", rounds, timeout)
         for number in range(1, workers + 1)
@@ -93,7 +92,7 @@ def lock_under_load(
 
 
 def last_call(world: World, name: str) -> Any:
-    """The last call of a client that it has not given up; None where there is none."""
+    """Return the last call of the client `name` that has not timed out, or None."""
     calls = world.history.of(name)
     return calls[-1] if calls else None
 
@@ -107,10 +106,10 @@ def is_worker(name: str) -> bool:
 
 @monitor(lock_under_load)
 class only_time_takes_a_lock_from_its_holder:
-    """Mutual exclusion: a lease that has not run out ends when all its holds were let go."""
+    """Mutual exclusion: an unexpired lease ends only when all its holds are released."""
 
     def __init__(self) -> None:
-        # The lease as it was: its token, its holds, and those that the next round ends.
+        # The previous lease: its token, its holds, and those that expire in the next round.
         self.lease: tuple[int, frozenset[int], frozenset[int]] | None = None
         self.let_go: set[tuple[int, int]] = set()
 
@@ -137,7 +136,7 @@ class only_time_takes_a_lock_from_its_holder:
 
 @monitor(lock_under_load)
 class fencing_monotonic:
-    """Neither a crash nor an expiry takes the counter back, and each grant has a larger token."""
+    """Each grant has a higher token, even after a crash or an expiry."""
 
     def __init__(self) -> None:
         self.newest = 0
@@ -173,7 +172,7 @@ class no_two_clients_hold_under_one_token:
 
 @monitor(lock_under_load)
 class the_store_is_written_in_order_of_tokens:
-    """A write under an older token than one that the store has seen changes nothing."""
+    """The store ignores a write whose token is lower than one that it has seen."""
 
     def __init__(self) -> None:
         self.token = 0
@@ -198,7 +197,7 @@ a_grant_has_a_whole_round_under_load = a_grant_has_a_whole_round.over(
     lock_under_load, "a_grant_has_a_whole_round_under_load"
 )
 
-# -- what must come true, once the faults have stopped --------------------------------------------
+# -- liveness, once the faults have stopped -------------------------------------------------------
 
 
 @eventually(lock_under_load)

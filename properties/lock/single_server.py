@@ -1,7 +1,7 @@
-"""The lock service: one holder at a time, tokens that only grow, and nobody left waiting.
+"""The single lock server: mutual exclusion, increasing fencing tokens, and fair queueing.
 
-Each property is stated once. Its sentence is about every world of the scenario that it names; at
-the end of the file the same sentences are claimed of further scenarios.
+Each property is defined once, for every reachable state of the scenario that it names. The end of
+the file applies the same properties to other scenarios.
 """
 
 from __future__ import annotations
@@ -43,14 +43,14 @@ from properties.support.worlds import NETWORKS
 
 
 class Worker(Node):
-    """Takes a lock, writes its name to the store under the grant's token, and lets go."""
+    """Acquires a lock, writes its name to the store with the grant's token, and releases it."""
 
     lock: str = "L"
-    asks: int = 1  # times that it may send its request
-    renewals: int = 0  # times that it may renew its lease
-    last_hold: int = durable(default=0)  # the number of a hold is never used again
-    holds: set[int] = set()  # asked for, and not let go
-    token: int = 0  # of its newest grant
+    asks: int = 1  # how often it may send its request
+    renewals: int = 0  # how often it may renew its lease
+    last_hold: int = durable(default=0)  # hold numbers are never reused
+    holds: set[int] = set()  # requested and not yet released
+    token: int = 0  # of its latest grant
     is_done: bool = False
 
     @action(when=lambda self: self.asks and not self.is_done)
@@ -64,7 +64,7 @@ class Worker(Node):
 
     @on(LockGrant)
     def work(self, host: Host, sender: str, grant: LockGrant) -> None:
-        if grant.hold not in self.holds:  # a late copy of its request was granted
+        if grant.hold not in self.holds:  # a late duplicate of its request was granted
             host.reply(Release(grant.lock, grant.token, grant.hold))
         elif grant.token != self.token:
             self.token = grant.token
@@ -77,7 +77,7 @@ class Worker(Node):
 
     @on(Renewed)
     def go_on(self, host: Host, sender: str, answer: Renewed) -> None:
-        """The write is on its way."""
+        """Do nothing, because the write is already in flight."""
 
     @on(LockLost)
     def give_up(self, host: Host, sender: str, answer: LockLost) -> None:
@@ -93,11 +93,11 @@ class Worker(Node):
 
     @on(Released)
     def rest(self, host: Host, sender: str, answer: Released) -> None:
-        """Nothing is left to do."""
+        """Do nothing, because the worker has finished."""
 
 
 class Nester(Node):
-    """Takes lock L twice, an outer and an inner hold, and lets go of the inner one first."""
+    """Acquires lock L twice, as an outer and an inner hold, and releases the inner one first."""
 
     holds: set[int] = set()
     token: int = 0
@@ -134,7 +134,7 @@ def lock_world(
     faults: Faults | None = None,
     network: str = "unordered",
 ) -> World:
-    """A server named lock, a store named store, and clients: by default two workers for lock L."""
+    """Return a lock server, a store, and `clients`, by default two workers for lock L."""
     return World.of(
         server("lock"),
         store("store"),
@@ -145,12 +145,12 @@ def lock_world(
 
 
 def two_workers(**options: Any) -> World:
-    """`options` are those of `lock_world`: a network, or a class of servers or of stores."""
+    """Two workers. `options` go to `lock_world`: a network, or a server or store class."""
     return lock_world(**options)
 
 
 def anyone_crashes_once(**options: Any) -> World:
-    """One of the four crashes, losing what it has not synced, and may come back."""
+    """Any one of the four nodes may crash, lose unsynced writes, and restart."""
     return lock_world(faults=Faults(crashes=1, unsynced_loss=True), **options)
 
 
@@ -159,7 +159,7 @@ def a_worker_dies(**options: Any) -> World:
 
 
 def the_server_restarts(**options: Any) -> World:
-    """A worker that gets no answer from the server may ask it again, once."""
+    """The server may crash and restart, and w1 may retry its request once."""
     faults = Faults(crashes=1, crashable=("lock",), unsynced_loss=True)
     return lock_world(Worker("w1", asks=2), Worker("w2"), faults=faults, **options)
 
@@ -170,12 +170,12 @@ def a_message_is_lost_and_one_is_copied() -> World:
 
 @bounded(within=lambda world: world["lock"].token <= 3)
 def messages_come_again_for_ever() -> World:
-    """An old request that comes again is granted anew, so the search ends at three grants."""
+    """Each duplicate of an old request is granted again, so the search stops at three grants."""
     return lock_world(network="duplicating")
 
 
 def three_workers() -> World:
-    """Enough for two to wait at once."""
+    """Three workers, so that two can wait at once."""
     return lock_world(Worker("w1"), Worker("w2"), Worker("w3"))
 
 
@@ -189,7 +189,7 @@ def a_nested_hold(**options: Any) -> World:
 
 @bounded(within=lambda world: world["lock"].token <= 2)
 def a_nested_hold_comes_again(**options: Any) -> World:
-    """Old requests for one hold arrive while the other is held, or neither."""
+    """Duplicated requests for one hold arrive while the other is held, or neither is."""
     return lock_world(Nester("nester"), network="duplicating", **options)
 
 
@@ -266,7 +266,7 @@ def in_the_end_every_lock_is_free(world: World) -> bool:
     return not world["lock"].leases and not world["lock"].waiters
 
 
-# -- honesty: a lock that grants nothing would have all of the above -----------------------------
+# -- witnesses: a lock that grants nothing would satisfy all of the above ------------------------
 
 
 @reachable(two_workers)
@@ -308,7 +308,7 @@ def the_inner_hold_is_let_go_before_the_outer(world: World) -> bool:
     return lease is not None and lease.holds == world["nester"].holds == {1}
 
 
-# -- the same sentences of further scenarios -----------------------------------------------------
+# -- the same properties in other scenarios ------------------------------------------------------
 
 fencing_monotonic_on_an_ordered_network = fencing_monotonic.over(
     anyone_crashes_once, "fencing_monotonic_on_an_ordered_network", network="ordered"

@@ -41,14 +41,14 @@ from happysim.suites.protocols.eventual.common import in_flight_at_most
 from happysim.suites.protocols.eventual.multi_leader import REPLICATION
 from properties.support.worlds import NETWORKS, ask
 
-# By the names that traces have for them.
+# Keyed by the names that traces use.
 RESOLVERS: dict[str, Any] = {"siblings": Siblings(), "last writer wins": LastWriterWins()}
 LWW = {"resolver": "last writer wins"}
 READ = Get("k")
 
 
 def reads_elsewhere(first: str, second: str, write: Any) -> Iterator[Any]:
-    """A client that writes at one leader, and reads at another with what it knows."""
+    """Write at the leader `first`, and then read at `second` and `first` with the context."""
     done = yield call(first, write)
     answer = yield call(second, Get(write.key, after=done.context))
     if isinstance(answer, Found):
@@ -56,13 +56,13 @@ def reads_elsewhere(first: str, second: str, write: Any) -> Iterator[Any]:
 
 
 def reads_then_writes(leader: str, other: str, key: str, value: Any) -> Iterator[Any]:
-    """A client that writes over what it has read, though more may have come since."""
+    """Read `key` at `leader`, and write at `other` with that possibly stale context."""
     found = yield call(leader, Get(key))
     yield call(other, Put(key, value, found.context))
 
 
 def writes_twice(leader: str, key: str, first: Any, second: Any) -> Iterator[Any]:
-    """A client that has read nothing, and then writes over what its first write has shown it."""
+    """Write `first` with an empty context, and then `second` with the context of the response."""
     done = yield call(leader, Put(key, first, context=()))
     yield call(leader, Put(key, second, done.context))
 
@@ -76,7 +76,7 @@ def leaders_and_clients(
     network: str = "duplicating",
     faults: Faults | None = None,
 ) -> World:
-    """Leaders, and a client for each that has requests, named after it: at_a, at_b."""
+    """Return the leaders, and a client (at_a, at_b) for each leader that has `requests`."""
     scripts = [
         Script(f"at_{leader}", send_requests, *((leader, each) for each in asked))
         for leader, asked in requests.items()
@@ -91,7 +91,7 @@ def leaders_and_clients(
 
 
 def one_per_link(world: World) -> bool:
-    """A bound: one push on each link, and one message of anti-entropy."""
+    """State constraint: each link has at most one push and one anti-entropy message."""
     sent = [each for each in world.in_flight if isinstance(each.message, REPLICATION)]
     links = Counter((each.source, each.target, isinstance(each.message, Push)) for each in sent)
     return all(number == 1 for number in links.values())
@@ -102,7 +102,7 @@ def one_per_link(world: World) -> bool:
 
 @bounded(max_depth=14)
 def two_writes(kind: type[MultiLeaderNode] = MultiLeaderNode, resolver: str = "siblings") -> World:
-    """One key is written at both leaders, before or after they hear of each other; then at a."""
+    """Both leaders write one key, possibly concurrently, and then a writes it again."""
     requests = {"a": (Put("k", "x"), Put("k", "z")), "b": (Put("k", "y"),)}
     return leaders_and_clients(requests, kind=kind, resolver=resolver)
 
@@ -117,14 +117,14 @@ def a_key_is_deleted(
 
 @bounded(max_depth=14)
 def a_context_is_old(kind: type[MultiLeaderNode] = MultiLeaderNode) -> World:
-    """c reads at a, and writes over what it has read; a write of nothing read may come between."""
+    """c reads at a and writes with that context. A blind write may come in between."""
     c = Script("c", reads_then_writes, "a", "a", "k", "y")
     return leaders_and_clients({"a": (Put("k", "x", context=()),)}, c, kind=kind)
 
 
 @bounded(max_depth=14)
 def a_client_goes_on(kind: type[MultiLeaderNode] = MultiLeaderNode) -> World:
-    """c has read nothing when it writes first, and writes again with the context of the answer."""
+    """c writes with an empty context, and then again with the context of the response."""
     c = Script("c", writes_twice, "a", "k", "y", "z")
     return leaders_and_clients({"a": (Put("k", "x", context=()),)}, c, kind=kind)
 
@@ -133,9 +133,9 @@ def a_client_goes_on(kind: type[MultiLeaderNode] = MultiLeaderNode) -> World:
 def a_writer_has_read_elsewhere(
     kind: type[MultiLeaderNode] = MultiLeaderNode, resolver: str = "last writer wins"
 ) -> World:
-    """c has read x at a, and writes over it at b, whose clock is far behind; z is written between.
+    """c has read x at a, and overwrites it at b, whose clock lags. z is written in between.
 
-    a has taken on more writes than the others, of other keys.
+    The clock of a is ahead because it has accepted writes of other keys.
     """
     c = Script("c", reads_then_writes, "a", "b", "k", "y")
     requests = {"a": (Put("m", 1), Put("m", 2), Put("k", "x")), "d": (Put("m", 1), Put("k", "z"))}
@@ -156,7 +156,7 @@ def a_writer_has_read_elsewhere(
 def a_client_moves(
     kind: type[MultiLeaderNode] = MultiLeaderNode, resolver: str = "siblings"
 ) -> World:
-    """c writes at a, reads at b, and then at a again; b is written, too."""
+    """c writes at a, reads at b, and reads at a again. Another client writes at b."""
     c = Script("c", reads_elsewhere, "a", "b", Put("k", "x"))
     return leaders_and_clients({"b": (Put("k", "y"),)}, c, kind=kind, resolver=resolver)
 
@@ -165,7 +165,7 @@ def a_client_moves(
 def in_the_end(
     kind: type[MultiLeaderNode] = MultiLeaderNode, resolver: str = "siblings", drops: int = 1
 ) -> World:
-    """Two writes to one key; a message is lost."""
+    """Two writes to one key, and a lost message."""
     requests = {"a": (Put("k", "x"),), "b": (Put("k", "y"),)}
     return leaders_and_clients(
         requests, kind=kind, resolver=resolver, network="unordered", faults=Faults(drops=drops)
@@ -174,7 +174,7 @@ def in_the_end(
 
 @bounded(within=one_per_link)
 def two_keys(kind: type[MultiLeaderNode] = MultiLeaderNode) -> World:
-    """Keys of different leaves, of which one is pushed and one push is lost."""
+    """Two keys in different leaves are written, and one message may be lost."""
     requests = {"a": (Put("k", "x"), Put("m", "x"))}
     return leaders_and_clients(requests, kind=kind, network="unordered", faults=Faults(drops=1))
 
@@ -183,7 +183,7 @@ def two_keys(kind: type[MultiLeaderNode] = MultiLeaderNode) -> World:
 def a_leader_restarts(
     kind: type[MultiLeaderNode] = MultiLeaderNode, resolver: str = "siblings"
 ) -> World:
-    """One crashes, losing what it had not synced, and comes back."""
+    """One leader may crash, lose unsynced writes, and restart."""
     requests = {"a": (Put("k", "x"),), "b": (Put("k", "y"),)}
     faults = Faults(crashes=1, unsynced_loss=True)
     return leaders_and_clients(
@@ -193,7 +193,7 @@ def a_leader_restarts(
 
 @bounded(within=one_per_link)
 def a_leader_keeps_news_to_itself(kind: type[MultiLeaderNode] = MultiLeaderNode) -> World:
-    """What a has written never got to b, and a may crash before it makes up for that."""
+    """The push of a's write to b is lost, and a may crash before anti-entropy repairs that."""
     faults = Faults(crashes=1, drops=1, crashable=("a",))
     requests = {"a": (Put("k", "x"),)}
     world = leaders_and_clients(requests, kind=kind, network="unordered", faults=faults)
@@ -202,7 +202,7 @@ def a_leader_keeps_news_to_itself(kind: type[MultiLeaderNode] = MultiLeaderNode)
 
 @bounded(within=in_flight_at_most(2, REPLICATION))
 def three_leaders(kind: type[MultiLeaderNode] = MultiLeaderNode) -> World:
-    """One write, one message lost."""
+    """Three leaders, one write, and one lost message."""
     return leaders_and_clients(
         {"a": (Put("k", "x"),)},
         leaders=("a", "b", "c"),

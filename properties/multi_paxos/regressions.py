@@ -50,7 +50,7 @@ so_does_one_of_multi_paxos = it_leads_just_while_it_hears.over(
 
 @bounded(by=bfs(), max_depth=4)
 def two_led_one_round(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
-    """n1 and n2 have proposed in round 1, and n2's command was chosen. n1 stands again."""
+    """n1 and n2 have proposed in round 1, and n2's command was chosen. n1 campaigns again."""
     world = cluster(3, client("c1", ("n1", Write(1))), client("c2", ("n2", Write(2))), kind=kind)
     world = elect(world, "n1", "n3").follow(*ask("c1", "n1"))
     world = choose(elect(world, "n2", "n3").follow(*ask("c2", "n2")), "n2", 1, "n3")
@@ -59,7 +59,7 @@ def two_led_one_round(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
 
 @bounded(by=bfs(), max_depth=4)
 def stands_twice(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
-    """Of five, n2 alone has promised n1, and then helped n5 to a choice. n1 stands again."""
+    """Of five servers, only n2 promised n1, and then helped n5 to choose. n1 campaigns again."""
     world = elect(cluster(5, client("c1", ("n5", Write(1))), kind=kind), "n1", "n2")
     world = elect(world, "n5", "n2", "n4").follow(*ask("c1", "n5"))
     return elect(choose(world, "n5", 1, "n2", "n4"), "n1")

@@ -55,7 +55,7 @@ def cluster(
     patient: bool = False,
     **options: Any,
 ) -> World:
-    """Servers n1, n2, ... and their clients; `kind` may be a broken variant."""
+    """Return servers n1, n2, ... and their `clients`. `kind` may be a buggy variant."""
     servers = [
         kind(
             f"n{number}",
@@ -82,13 +82,13 @@ def ask(world: World, name: str) -> World:
 
 
 def repeats(server: str, command: Any) -> Iterator[Any]:
-    """A client that asks twice for the same."""
+    """Send `command` to `server` twice, with the same serial."""
     for _ in range(2):
         yield call(server, ClientRequest(command, serial=1))
 
 
 def elect(world: World, candidate: str, *voters: str) -> World:
-    """The world after `candidate` stood once more and these have promised."""
+    """Return the state after `candidate` starts an election and `voters` have promised."""
     world = world.follow(f"fire {candidate} election")
     ballot = f"ballot=Ballot({world[candidate].ballot.round}, '{candidate}')"
     for voter in voters:
@@ -100,7 +100,7 @@ def elect(world: World, candidate: str, *voters: str) -> World:
 
 
 def choose(world: World, leader: str, slot: int, *acceptors: str) -> World:
-    """The world after these have accepted what the leader proposed for a slot."""
+    """Return the state after `acceptors` have accepted the proposal of `leader` for `slot`."""
     for acceptor in acceptors:
         ballot = f"ballot=Ballot({world[leader].ballot.round}, '{leader}')"
         world = world.follow(
@@ -111,7 +111,7 @@ def choose(world: World, leader: str, slot: int, *acceptors: str) -> World:
 
 
 def rounds(highest: int, *standing: str) -> Callable[[World], bool]:
-    """A bound: no ballot of a round beyond `highest`, and no other candidates than these."""
+    """Return a state constraint: no round above `highest`, and only `standing` as candidates."""
 
     def within(world: World) -> bool:
         return all(
@@ -128,13 +128,13 @@ def rounds(highest: int, *standing: str) -> Callable[[World], bool]:
 
 @bounded(by=bfs(), within=rounds(2, "n1", "n2"))
 def elections(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
-    """Three servers and no client, two of which may stand, and both again."""
+    """Three servers without clients. n1 and n2 may start elections, up to round 2."""
     return cluster(3, kind=kind)
 
 
 @bounded(by=bfs(), within=rounds(1))
 def elections_and_a_crash(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
-    """Any may stand once, and n3 may crash, losing what it had not synced."""
+    """Any server may start one election, and n3 may crash and lose unsynced writes."""
     faults = Faults(crashes=1, crashable=("n3",), unsynced_loss=True)
     return cluster(3, kind=kind, faults=faults)
 
@@ -142,34 +142,34 @@ def elections_and_a_crash(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
 def first_leader(
     kind: type[MultiPaxosNode] = MultiPaxosNode, *more: Script, **options: Any
 ) -> World:
-    """n1 leads round 1 by the promise of n2, and a client has asked it."""
+    """Return the state in which n1 leads round 1 with n2's promise, and has a request."""
     clients = [client("c1", ("n1", Read())), client("c2", ("n2", Cas(None, 2))), *more]
     return ask(elect(cluster(3, *clients, kind=kind, **options), "n1", "n2"), "c1")
 
 
 @bounded(by=bfs(), within=rounds(1, "n1"))
 def two_slots(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
-    """n1 leads, and two clients ask it at once; messages are reordered and copied."""
+    """n1 leads, and has two concurrent clients. Messages are reordered and duplicated."""
     clients = [client("c1", ("n1", Write(1))), client("c2", ("n1", Cas(None, 2)))]
     return elect(cluster(3, *clients, kind=kind, network=duplicating()), "n1", "n2")
 
 
 @bounded(by=bfs(), within=rounds(2, "n2"))
 def successor(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
-    """n1 leads and has a command; n2 may stand against it."""
+    """n1 leads and has a command. n2 may start an election."""
     return first_leader(kind)
 
 
 @bounded(by=bfs(), within=rounds(2))
 def rivals(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
-    """Then n2 led round 2 by the promise of n3, with a client of its own: one of them gives way."""
+    """n1 has a command in round 1, and n2 has won round 2 with n3 and has another command."""
     world = first_leader(kind, heartbeats=True, network=duplicating())
     return ask(elect(world, "n2", "n3"), "c2")
 
 
 @bounded(by=bfs(), within=rounds(2))
 def rivals_and_a_crash(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
-    """And n3, whose promise decides, may crash, losing what it had not synced."""
+    """As `rivals`, but n3, whose promise decides, may crash and lose unsynced writes."""
     faults = Faults(crashes=1, unsynced_loss=True, crashable=("n3",))
     return ask(elect(first_leader(kind, faults=faults), "n2", "n3"), "c2")
 
@@ -179,13 +179,13 @@ partial_broadcast = with_partial_sends(rivals_and_a_crash, __name__, "partial_br
 
 @bounded(by=bfs(), within=rounds(2, "n2"))
 def in_order(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
-    """n2 may stand against n1, over links that keep the order: there nothing is left lying."""
+    """As `successor`, over FIFO links, where no message can be held back forever."""
     return first_leader(kind, network=ordered())
 
 
 @bounded(by=bfs(), within=rounds(2, "n3"))
 def gap(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
-    """n1 has proposed for two slots, and n3, which may stand, has accepted the second only."""
+    """n1 has proposed two slots. n3 has accepted only the second, and may start an election."""
     clients = [client("c1", ("n1", Write(1))), client("c2", ("n1", Write(2)))]
     world = ask(ask(elect(cluster(3, *clients, kind=kind), "n1", "n2"), "c1"), "c2")
     return world.follow("deliver n1 -> n3 Prepare", "deliver n1 -> n3 Accept(slot=2")
@@ -193,10 +193,10 @@ def gap(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
 
 @bounded(by=bfs(), within=rounds(3, "n3"), max_depth=6)
 def overtaken(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
-    """n1 leads round 2 of five servers. It has not heard that n3 overtook it and chose slot 2.
+    """n1 leads round 2 of five servers, unaware that n3 has preempted it and chosen slot 2.
 
-    In slot 2 n2 holds what n1 proposed there. And n3 has yet to answer what n1 asked before it led:
-    what was chosen?
+    n2 holds n1's proposal for slot 2. A `Missing` that n1 sent to n3 before it led is still in
+    flight.
     """
     clients = [client("c1", ("n1", Write(1))), *(client(c, ("n3", Write(c))) for c in ("c2", "c3"))]
     world = cluster(5, *clients, kind=kind, heartbeats=True, network=duplicating())
@@ -211,9 +211,9 @@ def overtaken(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
 
 @bounded(by=bfs(), within=rounds(3, "n1"), max_depth=4)
 def leads_twice(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
-    """n1 leads round 1 of five servers, and round 3, in which it proposes what n3 did in round 2.
+    """n1 leads rounds 1 and 3 of five servers. In round 3 it adopts n3's command from round 2.
 
-    What n2 has accepted in round 1 is another command, and its answer is still under way.
+    n2 accepted a different command in round 1, and its response is still in flight.
     """
     clients = [client("c1", ("n1", Write(1))), client("c2", ("n3", Write(2)))]
     world = ask(elect(cluster(5, *clients, kind=kind), "n1", "n2", "n3"), "c1")
@@ -224,9 +224,9 @@ def leads_twice(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
 
 @bounded(by=bfs(), within=rounds(3, "n1"), max_depth=4)
 def proposes_twice(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
-    """n1 leads round 1 of five servers, and proposes the same again in round 3.
+    """n1 leads rounds 1 and 3 of five servers, and proposes the same command in both.
 
-    Between them n5 has proposed another command, which nobody else has accepted yet.
+    In between, n5 has proposed another command, which no other server has accepted yet.
     """
     clients = [client("c1", ("n1", Write(1))), client("c2", ("n5", Write(2)))]
     world = ask(elect(cluster(5, *clients, kind=kind), "n1", "n2", "n3"), "c1")
@@ -237,7 +237,7 @@ def proposes_twice(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
 
 @bounded(by=bfs(), within=rounds(2))
 def asked_again(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
-    """A client repeats its command, under the same number, to a server that may restart."""
+    """A client retries its command with the same serial, at a server that may restart."""
     asking = Script("c1", repeats, "n1", Cas(None, 1))
     world = cluster(1, asking, kind=kind, faults=Faults(crashes=1, unsynced_loss=True))
     return world.follow("fire n1 election")
@@ -245,7 +245,7 @@ def asked_again(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
 
 @bounded(by=bfs(), within=rounds(3))
 def cluster_of_one(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
-    """One server, which may crash twice, losing what it had not synced."""
+    """One server, which may crash twice and lose unsynced writes."""
     asking = client("c1", ("n1", Write(1)), ("n1", Cas(1, 2)), ("n1", Read()))
     faults = Faults(crashes=2, unsynced_loss=True)
     return cluster(1, asking, kind=kind, faults=faults)
@@ -282,9 +282,9 @@ def replicas_agree(world: World) -> bool | str:
 def open_slots_are_replicated(world: World) -> bool | str:
     """Without message loss, each proposal's request or response is in flight or delivered.
 
-    This is for servers that do not crash, and says most where messages keep their order: on other
-    networks one that is ignored is on its way for ever. A peer that has promised a higher ballot
-    will not answer any more.
+    This applies to servers that do not crash. It is strongest on FIFO links, because on other
+    networks an undelivered message counts as in flight forever. A peer that has promised a higher
+    ballot is exempt.
     """
     asked = [
         (leader, peer.name, slot)
@@ -309,8 +309,8 @@ def open_slots_are_replicated(world: World) -> bool | str:
 def linearizable(world: World) -> bool | str:
     """Linearizability: each command takes effect once, between its request and its response.
 
-    A refusal speaks of one copy of a request. So this is for networks that make no copies, and for
-    servers that lead no more once they have refused.
+    A refusal describes only one copy of a request. So this applies only if the network does not
+    duplicate, or if a server that has refused never leads again.
     """
     return is_linearizable(world, servers_of(world)[0].machine)
 
@@ -330,7 +330,7 @@ def no_command_is_dropped_silently(world: World) -> bool | str:
 
 
 def is_pending(world: World, operation: Operation) -> bool:
-    """True where some server has accepted the command, and none knows it to be chosen."""
+    """Return whether some server has accepted `operation`, and none knows it to be chosen."""
     found = False
     for server in servers_of(world):
         for slot, entry in enumerate(server.log, 1):
@@ -415,7 +415,7 @@ def a_gap_is_filled_with_a_no_op(world: World) -> bool:
 
 @reachable(overtaken)
 def who_is_overtaken_learns_it_from_what_was_chosen(world: World) -> bool:
-    """n1 steps down although nobody has rejected its ballot."""
+    """n1 steps down although no server has rejected its ballot."""
     return world["n1"].chosen == 2 and world["n1"].ballot == world["n3"].ballot
 
 

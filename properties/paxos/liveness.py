@@ -1,6 +1,6 @@
-"""Paxos chooses a value in the end if one proposer is left alone long enough, and else need not.
+"""Liveness of Paxos: a value is chosen if one proposer is undisturbed, but a duel can livelock.
 
-Lamport, *Paxos made simple*, 2001, section 2.4. No round is bounded here.
+See Lamport, *Paxos made simple*, 2001, section 2.4. Rounds are not bounded here.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ def rivals(size: int = 3) -> World:
     return cluster(size, proposals=("x", "y"))
 
 
-# Without a bound there are too many nearer worlds. A cycle inside one is a cycle all the same.
+# The constraint keeps the search small. A cycle within it is still a cycle of the full system.
 @bounded(within=lambda world: world["n3"].accepted is None and len(world.in_flight) <= 4)
 def rivals_with_few_messages() -> World:
     return rivals()
@@ -27,7 +27,7 @@ def a_value_is_chosen(world: World) -> bool | str:
     return any(node.chosen is not None for node in world.nodes()) or "no value is chosen"
 
 
-# Each proposer waits for all answers to its own attempt, but not for the attempt of the other.
+# Each proposer waits for all responses to its own attempt, but not for its rival's attempt.
 two_of_two_duel = must_break(
     eventually(
         rivals,

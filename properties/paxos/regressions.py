@@ -22,7 +22,7 @@ from properties.support.stories import (
 
 @story
 def two_propose_twice(kind: type[PaxosNode] = PaxosNode) -> Story:
-    """In round 1 only n1 accepts its value. The value of n2 is chosen, but nobody learns it."""
+    """In round 1 only n1 accepts its value. The value of n2 is chosen, but no node learns it."""
     plot = """
         ask a; n1 > n3; n3 > n1; lose; ask b; n2 > n3; n3 > n2; n2 > n3; lose
         fire n2 retry; n2 > n1; lose

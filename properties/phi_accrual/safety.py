@@ -1,7 +1,7 @@
-"""Phi accrual failure detection: suspicion is judged by the newest heartbeat, and only grows.
+"""The phi accrual detector: suspicion depends on the newest heartbeat, and grows with silence.
 
-A process beats at the times 1, 2, 3, ... and may die. Its heartbeats carry these times and come in
-any order. A watcher has a clock of its own, which ticks at any moment.
+A process sends heartbeats at the times 1, 2, 3, ... and may stop. They carry these times, and
+arrive in any order. The watcher's clock may tick at any moment.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ class Beat:
 
 
 class Process(Node):
-    """Sends so many heartbeats to the watcher."""
+    """Sends `beats` heartbeats to the watcher."""
 
     beats: int = 3
     sent: int = 0
@@ -43,7 +43,7 @@ class Process(Node):
 
 
 class Watcher(Node):
-    """Keeps a detector, and the time of the newest heartbeat that it was given."""
+    """Holds a detector, and the time of the newest heartbeat that it has received."""
 
     ends_at: int = 14
     detector: PhiAccrualDetector = field(default_factory=PhiAccrualDetector)
@@ -67,7 +67,7 @@ class Watcher(Node):
 def a_process_and_a_watcher(
     kind: type[PhiAccrualDetector] = PhiAccrualDetector, beats: int = 3
 ) -> World:
-    """Heartbeats may be overtaken, copied once, or never arrive."""
+    """Heartbeats may be reordered, duplicated once, or never delivered."""
     detector = kind(first_interval=1, min_deviation=0.1, acceptable_pause=0.5)
     return World.of(
         Process("process", beats),
@@ -77,7 +77,7 @@ def a_process_and_a_watcher(
 
 
 class Interrupted(Process):
-    """Is silent for long between its second heartbeat and the third."""
+    """Has a long outage between its second and third heartbeats."""
 
     @action(when=lambda self: self.sent < self.beats)
     def beat(self, host: Host) -> None:
@@ -86,7 +86,7 @@ class Interrupted(Process):
 
 
 def a_process_comes_back(kind: type[PhiAccrualDetector] = PhiAccrualDetector) -> World:
-    """It beats at 1 and 2, and again at 33 and 34."""
+    """The process sends heartbeats at the times 1, 2, 33 and 34."""
     detector = kind(first_interval=1, min_deviation=0.1)
     watcher = Watcher("watcher", ends_at=45, detector=detector)
     return World.of(Interrupted("process", 4), watcher)

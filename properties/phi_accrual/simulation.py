@@ -1,9 +1,9 @@
-"""Phi accrual in rough weather, in virtual time: watchers that beat, and watch each other.
+"""Phi accrual under random faults, in virtual time: nodes that monitor each other's heartbeats.
 
-Watchers crash, are cut off and come back, and messages get lost, copied and delayed. Heartbeats are
-stamped on arrival, by a clock that may jump and drift. `properties/phi_accrual/safety.py` judges
-the detector alone; here it is a field of a node. When the faults have stopped, more than half of
-the watchers have to trust each other and to suspect who is down.
+Watchers crash, are partitioned and recover, and messages are lost, duplicated and delayed.
+Heartbeats are timestamped on arrival, by a clock that may jump and drift.
+`properties/phi_accrual/safety.py` checks the detector alone; here it is a field of a node. Once the
+faults have stopped, a majority of the watchers must trust each other and suspect the crashed ones.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from happysim import (
 from happysim.protocols.phi_accrual import PhiAccrualDetector
 from happysim.suites.counters import faults_and_clocks
 
-# Faults befall the first seconds of a run.
+# Faults are injected during this many seconds at the start of a run.
 ROUGH_SECONDS = 10.0
 BEAT_SECONDS = 0.2
 NS = 1_000_000_000
@@ -36,14 +36,14 @@ NS = 1_000_000_000
 
 @message
 class Beat:
-    """The sender is alive: its life, and which heartbeat of that life this is."""
+    """A heartbeat, with the sender's incarnation (`life`) and its `number` within that."""
 
     life: int
     number: int
 
 
 class Watcher(Node):
-    """Beats, and keeps a detector for each of its peers. It suspects whom it has not heard of."""
+    """Sends heartbeats, and has a detector for each peer."""
 
     life: int = durable(default=0)
     number: int = 0
@@ -58,7 +58,7 @@ class Watcher(Node):
 
     @on.timer("beat")
     def beat(self, host: Host) -> None:
-        """Show that this one is alive, and see who else is."""
+        """Broadcast a heartbeat, and update the suspected peers."""
         self.number += 1
         host.broadcast(Beat(self.life, self.number))
         now = host.now
@@ -70,13 +70,13 @@ class Watcher(Node):
         host.set_timer("beat", seconds=BEAT_SECONDS)
 
     def watch(self, peers: tuple[str, ...], now: int) -> None:
-        """Everyone is given a first interval to be heard of."""
+        """Start a detector for each of `peers`, as if it had sent a heartbeat at `now`."""
         for peer in sorted(peers):
             self.detectors[peer] = self.detector()
             self.detectors[peer].heartbeat(now)
 
     def detector(self) -> PhiAccrualDetector:
-        """Of few intervals, so that a long silence is soon forgotten."""
+        """Return a detector with a short window, which soon forgets a long silence."""
         return PhiAccrualDetector(
             first_interval=round(BEAT_SECONDS * NS),
             min_deviation=round(BEAT_SECONDS * NS / 4),
@@ -85,7 +85,7 @@ class Watcher(Node):
 
     @on(Beat)
     def hear(self, host: Host, sender: str, beat: Beat) -> None:
-        """A copy, or one that was overtaken, is no sign of life: it comes from the past."""
+        """Record `beat`, unless it is duplicated or reordered."""
         sign = (beat.life, beat.number)
         if sign > self.newest.get(sender, (0, 0)):
             if not self.detectors:
@@ -107,14 +107,14 @@ class Watcher(Node):
     unknown_passes=True,
 )
 def random_faults(kind: type[Watcher] = Watcher, size: int = 4) -> World:
-    """Watchers w1, w2, ..."""
+    """Watchers w1, w2, ... under random faults."""
     watchers = [kind(f"w{number}") for number in range(1, size + 1)]
     return World.of(*watchers, faults=Faults(crashes=1, unsynced_loss=True))
 
 
 @monitor(random_faults)
 class last_heard_never_goes_back:
-    """In one life of a watcher, whatever its clock does; nor does the suspicion fall in silence."""
+    """`last_heard` never decreases until a restart, and intervals are positive, on any clock."""
 
     def __init__(self) -> None:
         self.known: dict[tuple[str, int, str], Any] = {}

@@ -1,4 +1,4 @@
-"""Primary-backup through many views: what is counted is of this epoch."""
+"""Primary-backup through many views: only confirmations from the current epoch count."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ converges = eventually(many_views)(monitors.text_converges)
 
 @always(many_views)
 def the_timer_flag_is_true(world: World) -> bool:
-    """Otherwise each command would postpone the resend timer, or none would set it."""
+    """`is_resending` matches the timer. Otherwise commands would postpone it or never set it."""
     servers = world.nodes(PrimaryBackupServer)
     return all(each.is_resending == ("resend" in each.timers) for each in servers)
 

@@ -1,7 +1,7 @@
 """Primary-backup replication over small scenarios, each searched exhaustively.
 
 Safety is checked on a duplicating network, where a message may arrive at any time, any number of
-times, or never. Convergence is checked without suspicion, because a view service never rests.
+times, or never. Convergence is checked without failure detection, because its pings never stop.
 """
 
 from __future__ import annotations
@@ -39,11 +39,11 @@ from properties.support.worlds import NETWORKS, ask, no_copy_in_flight
 
 X1, X2, X3, READ = Put("x", 1), Put("x", 2), Put("x", 3), Get("x")
 
-# -- clusters, clients, and how to get to an interesting world ------------------------------------
+# -- helpers for scenarios ------------------------------------------------------------------------
 
 
 def client(name: str, *plan: tuple[str, Any]) -> Script:
-    """A client that gives one command after the other: (server, command) each."""
+    """Return a client that sends one command after another, each given as (server, command)."""
     return Script(
         name, send_requests, *((server, ClientRequest(command)) for server, command in plan)
     )
@@ -60,7 +60,7 @@ def servers_and_service(  # noqa: PLR0913
     faults: Faults | None = None,
     network: str = "duplicating",
 ) -> World:
-    """Servers n1 (the first primary), n2, ..., and the view service, which may suspect anyone."""
+    """Return servers n1 (the first primary), n2, ..., and a view service that may suspect any."""
     names = tuple(f"n{number}" for number in range(1, size + 1))
     first = first_view(*names)
     return World.of(
@@ -73,12 +73,12 @@ def servers_and_service(  # noqa: PLR0913
 
 
 def suspect(world: World) -> World:
-    """The service has pinged, and has not waited for answers: everyone is asked for a seal."""
+    """Return the state after the view service has timed out and sent `Seal` to all servers."""
     return world.follow("fire views check", "fire views check")
 
 
 def succeed(world: World, *servers: str) -> World:
-    """These have sealed the next epoch, and the service makes a view of them."""
+    """Return the state after `servers` have sealed the next epoch and formed its view."""
     epoch = world["views"].epoch
     for name in servers:
         answer = f"deliver {name} -> views Sealed({epoch=},"
@@ -87,7 +87,7 @@ def succeed(world: World, *servers: str) -> World:
 
 
 def epochs(highest: int) -> Callable[[World], bool]:
-    """A bound: no epoch beyond `highest`, and no more pings once it has its view."""
+    """Return a state constraint: no epoch above `highest`, and no pings after its view exists."""
 
     def within(world: World) -> bool:
         epoch, view = world["views"].epoch, world["views"].view
@@ -101,7 +101,7 @@ def epochs(highest: int) -> Callable[[World], bool]:
 
 
 def two_clients(kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: Any) -> World:
-    """A primary and a backup that nobody suspects; one client writes and reads, one writes."""
+    """A primary and a backup, without failure detection. c1 writes and reads, and c2 writes."""
     clients = [client("c1", ("n1", X1), ("n1", READ)), client("c2", ("n1", X2))]
     return servers_and_service(2, *clients, kind=kind, suspects=False, **options)
 
@@ -117,7 +117,7 @@ def failover(kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: A
 def failover_and_a_crash(
     kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: Any
 ) -> World:
-    """And the service or a server crashes, losing what it had not synced, and may come back."""
+    """A failover in which any one node may crash, lose unsynced writes, and restart."""
     faults = Faults(crashes=1, unsynced_loss=True)
     world = servers_and_service(2, client("c1", ("n1", X1)), kind=kind, faults=faults, **options)
     return suspect(world)
@@ -127,7 +127,7 @@ def failover_and_a_crash(
 def a_deposed_primary_returns(
     kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: Any
 ) -> World:
-    """Then n2 has answered a write, and n1 is seen again: what n1 alone had taken on has to go."""
+    """n2 has taken over and acknowledged a write. n1 returns, and must discard its own write."""
     clients = [client("c1", ("n1", X1)), client("c2", ("n2", X2))]
     world = servers_and_service(2, *clients, kind=kind, **options).follow(*ask("c1", "n1"))
     world = succeed(suspect(world), "n2").follow(
@@ -147,14 +147,14 @@ def a_deposed_primary_returns(
 def a_deposed_primary_of_three(
     kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: Any
 ) -> World:
-    """n2 leads with n3 behind it. n1 does not know, and offers both a write of its own."""
+    """n2 has taken over, with n3 as its backup. n1 is unaware, and replicates a write to both."""
     world = servers_and_service(3, client("c1", ("n1", X1)), kind=kind, **options)
     return succeed(suspect(world.follow(*ask("c1", "n1"))), "n2", "n3")
 
 
 @bounded(within=epochs(2))
 def three_servers(kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: Any) -> World:
-    """One primary, two backups, of which n3 has a write, and n2 does not. n1 is not heard again."""
+    """Of two backups, n3 has a write and n2 does not. The primary n1 misses the `Seal`."""
     options = {"faults": Faults(drops=1), **options}
     world = servers_and_service(3, client("c1", ("n1", X1)), kind=kind, **options)
     world = suspect(world.follow(*ask("c1", "n1"), "deliver n1 -> n3 Replicate"))
@@ -165,9 +165,9 @@ def three_servers(kind: type[PrimaryBackupServer] = PrimaryBackupServer, **optio
 def an_old_primary_is_back(
     kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: Any
 ) -> World:
-    """n2 led in epoch 2, with a write that it alone took on; n1 answers another in epochs 3 and 4.
+    """n2 led epoch 2 with an unreplicated write. n1 acknowledges another in epochs 3 and 4.
 
-    n2 is a backup again in epoch 4, and has not been told yet what it lacks. Now n1 is suspected.
+    n2 is a backup again in epoch 4, but has not caught up yet. Now n1 is suspected.
     """
     clients = [client("c1", ("n1", X1)), client("c2", ("n2", X2))]
     options = {"mode": "semi-sync", **options}
@@ -197,9 +197,9 @@ def an_old_primary_is_back(
 def a_log_that_has_not_joined(
     kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: Any
 ) -> World:
-    """n3 has a write of n1 since epoch 3; n4 is as n2 was, who led in epoch 4 without it.
+    """n3 has had a write of n1 since epoch 3. n4 copied n2, which led epoch 4 without it.
 
-    Now n1 leads both, and n3 has missed what came behind that write. Then n1 is suspected.
+    Now n1 leads n3 and n4, and n3 has missed the entries after that write. Then n1 is suspected.
     """
     clients = [client("c1", ("n1", X1)), client("c2", ("n1", X2)), client("c3", ("n1", X3))]
     options = {"mode": "semi-sync", **options}
@@ -237,9 +237,9 @@ def a_log_that_has_not_joined(
 def a_server_comes_back(
     kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: Any
 ) -> World:
-    """n1 led n2 in epoch 2, and has answered a write. Now n3 is back, and has not got it yet.
+    """n1 acknowledged a write with n2 in epoch 2. n3 has rejoined, but lacks that write.
 
-    What was said of epoch 2 is still under way. Then all are suspected.
+    Messages from epoch 2 are still in flight. Then all servers are suspected.
     """
     world = servers_and_service(3, client("c1", ("n1", X1)), kind=kind, **options)
     world = succeed(suspect(world), "n1", "n2").follow(
@@ -257,7 +257,7 @@ def a_server_comes_back(
 
 
 def a_short_log(kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: Any) -> World:
-    """The primary keeps one entry only. A backup that lags by more needs a snapshot."""
+    """The primary keeps only one entry, so a backup that lags further needs a snapshot."""
     clients = [client("c1", ("n1", X1), ("n1", READ)), client("c2", ("n1", X2))]
     options = {"mode": "async", **options}
     return servers_and_service(2, *clients, kind=kind, suspects=False, log_max=1, **options)
@@ -267,7 +267,7 @@ def a_short_log(kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options
 def a_message_is_lost(
     kind: type[PrimaryBackupServer] = PrimaryBackupServer, mode: str = "sync", **options: Any
 ) -> World:
-    """Any message but those of clients, whose loss a client makes up for by asking again."""
+    """One message may be lost, except those of clients, which would retry."""
     clients = [client("c1", ("n1", X1)), client("c2", ("n1", X2))]
     options = {"network": "unordered", "faults": Faults(drops=1), **options}
     return servers_and_service(2, *clients, kind=kind, mode=mode, suspects=False, **options)
@@ -277,7 +277,7 @@ def a_message_is_lost(
 def a_server_restarts(
     kind: type[PrimaryBackupServer] = PrimaryBackupServer, mode: str = "sync", **options: Any
 ) -> World:
-    """The primary or the backup crashes, losing what it had not synced, and may come back."""
+    """The primary or the backup may crash, lose unsynced writes, and restart."""
     faults = Faults(crashes=1, crashable=("n1", "n2"), unsynced_loss=True)
     options = {"network": "unordered", "faults": faults, **options}
     return servers_and_service(

@@ -1,4 +1,4 @@
-"""Primary-backup makes progress although a link between two servers is cut for good."""
+"""Primary-backup makes progress although a link between two servers is permanently cut."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def a_link_is_cut(
     size: int = 3,
     cut: tuple[str, ...] = ("n1 n2",),
 ) -> World:
-    """For good: servers of each pair never reach each other, and everybody else reaches both."""
+    """The links in `cut` are down permanently. All other links work."""
     names = tuple(f"n{number}" for number in range(1, size + 1))
     network = lan_without(*cut)
     servers = [kind(name, first_view(*names), machine=Counters()) for name in names]

@@ -1,11 +1,12 @@
-"""Raft whose members, leaders and logs change, under load, in virtual time.
+"""Raft's membership changes, transfers and snapshots under load, in virtual time.
 
-This is what the dissertation adds to Raft, at once: servers join as learners, get votes and lose
-them, one at a time or many together; logs give way to snapshots; leadership is handed over; reads
-are not put in the log. Meanwhile servers crash,
-clocks go wrong, and messages get lost, copied and delayed.
+This runs all of the dissertation's extensions at once. Servers join as learners, and are promoted
+and removed, singly or several at a time. Logs are compacted, leadership is transferred, and reads
+bypass the log. Meanwhile servers crash, clocks drift and jump, and messages are lost, duplicated
+and delayed.
 
-Clients count. One of them repeats a command, under the same number, until it has an answer.
+The clients increment counters. One of them retries each command with the same serial until it gets
+a response.
 """
 
 from __future__ import annotations
@@ -49,7 +50,7 @@ from properties.raft.membership import (
 from properties.raft.under_load import is_server
 from properties.support.sizes import sized
 
-# Faults befall the first seconds of a run.
+# Faults are injected during this many seconds at the start of a run.
 ROUGH_SECONDS = 8.0
 
 # -- the machine ----------------------------------------------------------------------------------
@@ -57,15 +58,15 @@ ROUGH_SECONDS = 8.0
 
 @dataclass(frozen=True)
 class Ledger:
-    """Counters by key, and by client the number of the last command that was counted.
+    """Counters by key, and the number of each client's last applied command.
 
-    What comes again, or behind a later one of its client, is entered under "again".
+    A command that is applied twice or out of order is recorded under "again".
     """
 
     initial: ClassVar[tuple[tuple[str, Any], ...]] = ()
 
     def apply(self, state: Any, command: Any) -> tuple[Any, Any]:
-        """The next state, and what the counter stands at in it."""
+        """Return the next state, and the counter's value in it."""
         entries = dict(state)
         count = entries.get(command.key, 0)
         if isinstance(command, Total):
@@ -85,7 +86,7 @@ class Ledger:
 
 
 def repeats(name: str, servers: tuple[str, ...], rounds: int, timeout: float) -> Iterator[Any]:
-    """Add again and again; each command is asked for, of one server after the other, until done."""
+    """Send `rounds` increments, retrying each at one server after another until it succeeds."""
     at = 0
     for number in range(1, rounds + 1):
         command = Add(KEYS[number % len(KEYS)], (name, number), rounds - number)
@@ -100,7 +101,7 @@ def repeats(name: str, servers: tuple[str, ...], rounds: int, timeout: float) ->
 
 
 def targets_of(first: tuple[str, ...], spare: tuple[str, ...], many: bool) -> Targets:
-    """The spare servers learn, then as many others go, and come back."""
+    """Return configurations in which the `spare` servers replace as many others, and back."""
     count = min(len(spare), len(first))
     old, kept = first[:count], first[count:]
     if many:
@@ -121,14 +122,14 @@ def targets_of(first: tuple[str, ...], spare: tuple[str, ...], many: bool) -> Ta
 
 
 def hands_over(names: tuple[str, ...]) -> Iterator[Any]:
-    """Ask one server after the other to let another lead, while there are faults."""
+    """Ask each server in turn to transfer leadership, during the faulty period."""
     for number in range(12):
         yield sleep((0.1, 1.0))
         to = names[(2 * number + 1) % len(names)]
         yield call(names[number % len(names)], TransferLeadership(to), timeout=0.2)
 
 
-# How a log grows, and when its beginning is discarded.
+# Options for replication and log compaction.
 LOGS: dict[str, dict[str, Any]] = {
     "whole": {"snapshot_entries": None},
     "one entry a message": {"snapshot_entries": 8, "trailing_entries": 2, "max_entries": 1},
@@ -136,7 +137,7 @@ LOGS: dict[str, dict[str, Any]] = {
     "short and careful": {"snapshot_entries": 3, "trailing_entries": 2, "pipeline": False},
     "none": {"snapshot_entries": 1, "trailing_entries": 0},
 }
-# What a server does with a request that it cannot serve.
+# Options for a request that a server cannot serve.
 WHO_IS_ASKED: dict[str, dict[str, Any]] = {
     "the leader": {},
     "anyone, who passes it on": {"forward": True},
@@ -147,10 +148,10 @@ UNDER_LOAD: dict[str, Any] = {
     "seed": 1,
     "until": ROUGH_SECONDS,
     "calm": CALM_SECONDS,
-    # A majority of all servers need not be one of those that have votes.
+    # All servers recover, because a majority of them need not be a majority of the voters.
     "core": "all",
     "arguments": {
-        # How many servers there are at first, and how many are to join.
+        # (initial servers, servers that join)
         "members": ((1, 1), (1, 2), (2, 1), (3, 0), (3, 1), (3, 2), (3, 2), (4, 1)),
         "clients": (1, 2, 3),
         "timeout": (0.3, 1.0),
@@ -172,9 +173,9 @@ def changes_under_load(
     asked: str = "the leader",
     **options: Any,
 ) -> World:
-    """Servers n1, n2, ... of which the last few have yet to join, and those who ask them.
+    """Servers n1, n2, ..., of which the last few have yet to join, and their clients.
 
-    Where `many` votes may change at once, they do.
+    If `many` is true, several voters change at once.
     """
     names = tuple(f"n{number}" for number in range(1, sum(members) + 1))
     first, spare = names[: members[0]], names[members[0] :]
@@ -196,12 +197,12 @@ def is_clerk(name: str) -> bool:
     return name.startswith(("c", "r", "late"))
 
 
-# -- the theorems, of logs whose beginnings are gone ----------------------------------------------
+# -- safety, with compacted logs ------------------------------------------------------------------
 
 
 @monitor(changes_under_load)
 class state_machine_safety:
-    """Servers that have applied as much are in the same state, and so are their sessions."""
+    """Servers with the same commit index have the same state and the same sessions."""
 
     def __init__(self) -> None:
         self.states: dict[int, tuple[Any, Any]] = {}
@@ -223,7 +224,7 @@ class counts_are_linearizable(CountsAreLinearizable):
         return not is_clerk(name) or super().__call__(world, name)
 
 
-# -- what must come true, once the faults have stopped --------------------------------------------
+# -- liveness, once the faults have stopped -------------------------------------------------------
 
 
 @eventually(changes_under_load)

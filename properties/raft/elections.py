@@ -1,7 +1,7 @@
-"""Raft's elections with pre-vote and a leader that counts who hears it: who may not disturb whom.
+"""Raft's elections with pre-vote and check-quorum: no server disrupts a working leader.
 
-Sections are those of Ongaro, *Consensus: bridging theory and practice*, 2014: 4.2.3 and 6.2 (what
-is called check-quorum elsewhere) and 9.6 (pre-vote).
+Section numbers refer to Ongaro, *Consensus: bridging theory and practice*, 2014: 4.2.3 and 6.2
+(check-quorum) and 9.6 (pre-vote).
 """
 
 from __future__ import annotations
@@ -30,18 +30,18 @@ CAREFUL = {"pre_vote": True, "check_quorum": True}
 
 @bounded(by=bfs(), within=max_term(1, "n1", "n2"))
 def two_rivals(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 and n2 may stand in term 1, as often as they like, by asking around first."""
+    """n1 and n2 may campaign for term 1 any number of times, with pre-vote."""
     return cluster(3, kind=kind, network=duplicating(), pre_vote=True)
 
 
 @bounded(by=bfs(), within=max_term(2))
 def leader_and_follower_lose_touch(kind: type[RaftNode] = RaftNode) -> World:
-    """Any leader may find that nobody answers, and step down."""
+    """Any leader may fail its quorum check, and step down."""
     return cluster(3, kind=kind, network=duplicating(), check_quorum=True)
 
 
 def n1_works(world: World) -> bool:
-    """n1 leads, and n2 hears it; no term is beyond the third."""
+    """State constraint: n1 leads, n2 hears from it, and no term exceeds 3."""
     return leads(world, "n1") and bool(world["n2"].hears_leader) and max_term(3)(world)
 
 
@@ -51,7 +51,7 @@ def leads(world: World, name: str) -> bool:
 
 @bounded(by=bfs(), within=n1_works)
 def one_server_hears_nobody(kind: type[RaftNode] = RaftNode, pre_vote: bool = True) -> World:
-    """n1 leads and n2 hears it. n3 does not, but all hear n3, again and again."""
+    """n1 leads and n2 hears from it. n3 does not, and its requests reach all servers repeatedly."""
     options = CAREFUL | {"pre_vote": pre_vote}
     world = cluster(3, kind=kind, network=duplicating(), **options)
     world = elect(world, "n1", "n2").follow("deliver n1 -> n2 AppendEntries")
@@ -64,7 +64,7 @@ def n1_leads_term_1(world: World) -> bool:
 
 @bounded(by=bfs(), within=n1_leads_term_1)
 def a_follower_loses_touch(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 leads; n2 and n3 have missed it, and n2 has told n3 to stand. n1 may be heard again."""
+    """n2 and n3 have timed out on the leader n1, and n2 has granted n3 a pre-vote."""
     world = cluster(3, kind=kind, network=duplicating(), **CAREFUL)
     world = elect(world, "n1", "n2")
     world = world.follow(*(f"deliver n1 -> {name} AppendEntries" for name in ("n2", "n3")))
@@ -73,7 +73,7 @@ def a_follower_loses_touch(kind: type[RaftNode] = RaftNode) -> World:
 
 @step_always(a_follower_loses_touch)
 def who_hears_a_leader_votes_for_no_other(before: World, after: World) -> bool | str:
-    """Section 6.4.1: a follower of a live leader votes for nobody else. Leases depend on this."""
+    """Section 6.4.1: a follower of a live leader votes for no other. Leases depend on this."""
     for server in servers_of(before):
         now = after[server.name]
         hears = server.hears_leader and now.hears_leader

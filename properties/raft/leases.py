@@ -37,7 +37,7 @@ def led_by_the_first(kind: Any, **settings: Any) -> list[Any]:
 
 @lasting(4.0, at(1.0, Partition(["n2", "n3"], ["n1"], one_way=True)))
 def a_leader_goes_deaf(kind: type[Any] = RaftNode) -> World:
-    """The others hear it, and clients go on asking it."""
+    """The leader stops receiving from the others, but they and the clients still hear it."""
     return with_clients(NAMES, *led_by_the_first(kind))
 
 
@@ -51,7 +51,7 @@ def it_leads_just_while_it_hears(world: World) -> bool:
     5.0, at(0.1, Crash("n3"), lasting=2.9), at(3.0, Crash("n1")), at(3.0, Crash("n2"), lasting=0.1)
 )
 def a_lease_comes_before_a_commit(kind: type[RaftNode] = RaftNode) -> World:
-    """n2 leads after a restart. n3 confirms that at once, and takes long to get the log."""
+    """n2 leads after a restart. n3 confirms that quickly, but is slow to receive the log."""
     servers = led_by_the_first(kind, lease_reads=True, max_entries=1, pipeline=False)
     clients = (
         Script("a", writer_script, "a", NAMES),
@@ -62,7 +62,7 @@ def a_lease_comes_before_a_commit(kind: type[RaftNode] = RaftNode) -> World:
 
 @monitor(a_lease_comes_before_a_commit)
 class no_read_is_old(TextIsLinearizable):
-    """No read is stale. A lease proves who leads, but not what is committed."""
+    """No read is stale. A lease proves the leadership, but not what is committed."""
 
 
 @reachable(a_lease_comes_before_a_commit)

@@ -1,6 +1,6 @@
-"""Raft's changes of membership: the cluster never splits into two that decide each for itself.
+"""Raft's membership changes: the cluster never splits into two independent majorities.
 
-Sections are those of Ongaro, *Consensus: bridging theory and practice*, 2014.
+Section numbers refer to Ongaro, *Consensus: bridging theory and practice*, 2014.
 """
 
 from __future__ import annotations
@@ -53,14 +53,14 @@ from properties.raft.safety import (
 )
 from properties.raft.snapshots import snapshots_of_one_index_are_equal
 
-# What the cluster is to be, one after the other: (voters, learners) each.
+# A sequence of target configurations, each as (voters, learners).
 Targets = tuple[tuple[tuple[str, ...], tuple[str, ...]], ...]
 
 
 def changing(
     size: int, joining: int, *clients: Script, kind: type[RaftNode] = RaftNode, **options: Any
 ) -> World:
-    """Servers n1, n2, ... of which the last few have yet to join; no learners, unless asked for."""
+    """Return `size` servers and `joining` more that have yet to join. Learners are off."""
     faults, network = options.pop("faults", None), options.pop("network", None)
     off = {"learners_first": False, "joint_consensus": False, "heartbeat_seconds": None}
     options = PLAIN | off | options
@@ -79,13 +79,13 @@ def without(names: list[str], name: str) -> tuple[str, ...]:
 
 
 def admin(name: str, server: str, *targets: str) -> Script:
-    """A client that asks `server` for one set of voters after the other: "n1 n2 n3"."""
+    """Return a client that asks `server` for each of `targets`, a set of voters like "n1 n2"."""
     wanted = (ChangeMembership(tuple(voters.split())) for voters in targets)
     return Script(name, send_requests, *((server, change) for change in wanted))
 
 
 def changes(names: tuple[str, ...], targets: Targets) -> Iterator[Any]:
-    """In time: ask every server in turn until a change is made, and then for the next one."""
+    """Request each of `targets` in turn, retrying across the servers `names` until it is made."""
     at = 0
     for serial, (voters, learners) in enumerate(targets, 1):
         while True:
@@ -103,14 +103,14 @@ def changes(names: tuple[str, ...], targets: Targets) -> Iterator[Any]:
 
 @bounded(by=bfs(), within=max_term(2, "n1", "n2"))
 def one_joins(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 leads n1 and n2, and is asked to take in n3; then n2 may lead."""
+    """n1 leads n1 and n2, and is asked to add n3. Then n2 may take over."""
     world = changing(2, 1, admin("a1", "n1", "n1 n2 n3"), kind=kind, no_op=True)
     return elect(world, "n1", "n2").follow("invoke a1")
 
 
 @bounded(by=bfs(), within=max_term(2, "n2", "n3"))
 def the_leader_leaves(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 leads three servers, and is asked to go; its change may be lost."""
+    """n1 leads three servers, and is asked to remove itself. The change may be lost."""
     world = changing(3, 0, admin("a1", "n1", "n2 n3"), kind=kind, no_op=True)
     world = elect(world, "n1", "n2")
     world = world.follow("deliver n1 -> n2 AppendEntries", "deliver n2 -> n1 AppendEntriesReply")
@@ -119,7 +119,7 @@ def the_leader_leaves(kind: type[RaftNode] = RaftNode) -> World:
 
 @bounded(by=bfs(), within=max_term(2, "n2"))
 def two_changes(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 leads three servers, removes n3 and then n2, which may crash, and may stand."""
+    """n1 leads three servers, and removes n3 and then n2, which may crash or start an election."""
     clients = [admin("a1", "n1", "n1 n2", "n1"), client("c1", ("n1", Write(1)))]
     faults = Faults(crashes=1, crashable=("n2",), unsynced_loss=True)
     world = elect(changing(3, 0, *clients, kind=kind, no_op=True, faults=faults), "n1", "n2")
@@ -129,9 +129,9 @@ def two_changes(kind: type[RaftNode] = RaftNode) -> World:
 
 @bounded(by=bfs(), within=max_term(3, "n1"), max_worlds=100_000, unknown_passes=True)
 def two_leaders_change_it(kind: type[RaftNode] = RaftNode, no_op: bool = True) -> World:
-    """n1 was to take in n5, and told n5 alone; n2 leads term 2, and is to let n1 go.
+    """n1 has replicated the addition of n5 only to n5. n2 leads term 2, and is to remove n1.
 
-    This is the case of the correction to section 4.1. Without a no-op n1 had committed nothing.
+    This is the case of the correction to section 4.1. Without `no_op`, n1 has committed nothing.
     """
     clients = [admin("a1", "n1", "n1 n2 n3 n4 n5"), admin("a2", "n2", "n2 n3 n4")]
     world = elect(changing(4, 1, *clients, kind=kind, no_op=no_op), "n1", "n2", "n3")
@@ -147,7 +147,7 @@ def two_leaders_change_it(kind: type[RaftNode] = RaftNode, no_op: bool = True) -
 
 @bounded(by=bfs(), within=max_term(2, "n2"))
 def a_deposed_leader_is_asked(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 does not know that n2 leads term 2, and lets it go; n1 is asked for all three."""
+    """n1 does not know that n2 leads term 2 and removes it. n1 is asked to keep all three."""
     admins = [admin("a1", "n1", "n1 n2 n3"), admin("a2", "n2", "n2 n3")]
     world = elect(changing(3, 0, *admins, kind=kind, no_op=True), "n1", "n2")
     for voter in ("n2", "n3"):
@@ -159,7 +159,7 @@ def a_deposed_leader_is_asked(kind: type[RaftNode] = RaftNode) -> World:
 
 @bounded(by=bfs(), within=max_term(2, "n2"))
 def a_joint_change(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 leads n1, n2 and n3, and is to go on with n4 alone; n2 may stand against it."""
+    """n1 leads n1, n2 and n3, and is to change the voters to n1 and n4. n2 may campaign."""
     admins = admin("a1", "n1", "n1 n4")
     world = changing(3, 1, admins, kind=kind, no_op=True, joint_consensus=True)
     world = elect(world, "n1", "n2")
@@ -169,9 +169,9 @@ def a_joint_change(kind: type[RaftNode] = RaftNode) -> World:
 
 @bounded(by=bfs(), within=max_term(2, "n2"))
 def a_joint_change_and_snapshots(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 is to leave the vote to n3 alone; n2, a learner then, may stand while both have it.
+    """n1 is to make n3 the only voter and n2 a learner. n2 may campaign during joint consensus.
 
-    Each server takes a snapshot of whatever it has applied, and is sent one entry at a time.
+    Each server takes a snapshot after every entry, and receives one entry per message.
     """
     options = {"joint_consensus": True, "snapshot_entries": 1, "max_entries": 1, "no_op": True}
     plan = Script("a1", send_requests, ("n1", ChangeMembership(("n3",), ("n2",))))
@@ -184,7 +184,7 @@ def a_joint_change_and_snapshots(kind: type[RaftNode] = RaftNode) -> World:
 
 @bounded(by=bfs(), within=max_term(2, "n2"))
 def a_newcomer_and_snapshots(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 is a cluster by itself, and is to take in n2. Both take snapshots, and keep one entry."""
+    """n1 is a cluster of one, and is to add n2. Both take snapshots, and keep one entry."""
     options = {"snapshot_entries": 1, "trailing_entries": 1, "no_op": True}
     world = changing(1, 1, admin("a1", "n1", "n1 n2"), kind=kind, **options)
     return world.follow("fire n1 election")
@@ -192,7 +192,7 @@ def a_newcomer_and_snapshots(kind: type[RaftNode] = RaftNode) -> World:
 
 @bounded(by=bfs(), within=max_term(2, "n2"))
 def a_late_order(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 has told n2 to take over, gave that up, and makes a learner of it. The order is slow."""
+    """n1 has aborted a transfer to n2 and makes it a learner, while `TimeoutNow` is in flight."""
     requests = (
         TransferLeadership("n2"),
         ChangeMembership(("n1", "n3"), ("n2",)),
@@ -206,11 +206,11 @@ def a_late_order(kind: type[RaftNode] = RaftNode) -> World:
     return ask(ask(world, "a1").follow("deliver n1 -> a1", "fire n1 transfer"), "a1")
 
 
-# -- the theorems ---------------------------------------------------------------------------------
+# -- safety ---------------------------------------------------------------------------------------
 
 
 def configurations(server: Any, upto: int) -> list[Configuration]:
-    """The configurations of a server, in order, as far as its log goes back."""
+    """Return the configurations in the snapshot and log of `server`, up to the index `upto`."""
     first = server.snapshot.configuration
     if first is None:
         peers = server.peers or ()
@@ -226,7 +226,7 @@ def configurations(server: Any, upto: int) -> list[Configuration]:
 
 @always(two_changes)
 def adjacent_configurations_intersect(world: World) -> bool | str:
-    """Section 4.1: one server's vote at a time, so that old and new majorities share a server."""
+    """Section 4.1: the quorums of consecutive configurations in a log intersect."""
     for server in servers_of(world):
         found = configurations(server, server.log.last_index)
         for one, other in pairwise(found):
@@ -243,8 +243,8 @@ def members(configuration: Configuration) -> str:
 def configurations_in_force_intersect(world: World) -> bool | str:
     """Quorums of the latest leader's configuration and the latest committed one intersect.
 
-    Two configurations that may decide at one time are never further apart than one change. A leader
-    that was deposed decides nothing, however long it takes to hear of it.
+    Two configurations that can decide at the same time are at most one change apart. A deposed
+    leader decides nothing, even if it does not know yet.
     """
     leaders = sorted(leaders_of(world), key=lambda leader: leader.current_term)
     known = [(each.commit_index, each.name) for each in servers_of(world) if each.is_up]
@@ -327,22 +327,22 @@ snapshots_of_a_newcomer_are_like_others = snapshots_of_one_index_are_equal.over(
 safety_of_a_late_order = safety_of_changes.over(a_late_order)
 safety_of_a_joint_change = safety_of_changes.over(a_joint_change)
 leader_append_only_while_one_joins = leader_append_only.over(one_joins)
-# A change of membership is no command: no client sees it.
+# A membership change is not a command, so it is invisible to other clients.
 linearizable_through_changes = linearizable.over(two_changes)
 
 
-# -- nobody is disturbed by those that left --------------------------------------------------------
+# -- removed servers do not disrupt the cluster ----------------------------------------------------
 
 
 def n1_and_n2_work(world: World) -> bool:
-    """n1 leads, n2 hears it, and n3 has not gone on for ever."""
+    """State constraint: n1 leads, n2 hears from it, and no term exceeds 3."""
     works = world["n1"].role is Role.LEADER and bool(world["n2"].hears_leader)
     return works and max_term(3)(world)
 
 
 @bounded(by=bfs(), within=n1_and_n2_work)
 def one_was_removed(kind: type[RaftNode] = RaftNode, pre_vote: bool = False) -> World:
-    """n1 and n2 have removed n3, which does not know, and times out again and again."""
+    """n1 and n2 have removed n3, which does not know and times out repeatedly."""
     options = {"check_quorum": True, "pre_vote": pre_vote, "no_op": True}
     world = elect(
         changing(3, 0, admin("a1", "n1", "n1 n2"), kind=kind, network=duplicating(), **options),
@@ -354,8 +354,8 @@ def one_was_removed(kind: type[RaftNode] = RaftNode, pre_vote: bool = False) -> 
     second = "AppendEntries(term=1, prev_index=1, prev_term=1, entries=(E"
     reply = "deliver n2 -> n1 AppendEntriesReply(term=1, index=2"
     world = world.follow(f"deliver n1 -> n2 {second}", reply)
-    # What n1 sent to n3 before is on its way for ever. Where n3 answers it from a newer term, n1
-    # steps down, once, and that is outside of this scenario.
+    # Earlier messages from n1 to n3 stay in flight. If n3 responds to one from a newer term, n1
+    # steps down once, which is outside this scenario's constraint.
     return world.follow("deliver n1 -> a1")
 
 
@@ -375,11 +375,11 @@ who_was_removed_disrupts_nobody_by_pre_votes = who_was_removed_disrupts_nobody.o
 )
 
 
-# -- what can happen, so that the above has something to judge -------------------------------------
+# -- witnesses: the invariants are not vacuous -----------------------------------------------------
 
 
 def committed(world: World, voters: str) -> bool:
-    """True where some server has committed these voters."""
+    """Return whether some server has committed a configuration with these `voters`."""
     wanted = Configuration(frozenset(voters.split()))
     return any(
         configurations(server, server.commit_index)[-1] == wanted for server in servers_of(world)

@@ -1,4 +1,4 @@
-"""Raft's reads outside of the log: as fresh as those in it.
+"""Raft's reads that bypass the log are linearizable.
 
 Section 6.4 of Ongaro, *Consensus: bridging theory and practice*, 2014.
 """
@@ -32,13 +32,13 @@ WRITE, READ = ClientRequest(Write(1)), ReadRequest(Read())
 
 
 def reads(*servers: str) -> Iterator[Any]:
-    """A client that reads from one server after the other."""
+    """Read from each of `servers` in turn."""
     return send_requests(*((server, READ) for server in servers))
 
 
 @bounded(by=bfs(), within=max_term(2, "n2"))
 def a_deposed_leader_is_asked(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 led term 1, then n2 led term 2 by the vote of n3, of which n1 has not heard.
+    """n1 led term 1, and does not know that n2 has won term 2 with the vote of n3.
 
     One client writes to n2, and then reads from n1.
     """
@@ -50,7 +50,7 @@ def a_deposed_leader_is_asked(kind: type[RaftNode] = RaftNode) -> World:
 
 @bounded(by=bfs(), within=max_term(2, "n2"))
 def a_new_leader_is_asked(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 has answered a write that n2 has and does not know to be committed; n2 may lead next."""
+    """n1 commits a write that n2 has but does not know to be committed. n2 may lead next."""
     reader = Script("c1", send_requests, ("n1", WRITE), ("n2", READ))
     world = elect(cluster(3, reader, kind=kind, no_op=True), "n1", "n2").follow("invoke c1")
     return world.follow("deliver c1 -> n1")

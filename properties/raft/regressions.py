@@ -32,7 +32,7 @@ from properties.support.stories import (
 
 
 class GoesFarBack(RaftNode):
-    """After a refusal it begins with the first entry, so a follower is sent what it has."""
+    """Resends from the first entry after a rejection, so a follower gets entries that it has."""
 
     def take_refusal(self, host: Host, sender: str, refusal: AppendEntriesRefusal) -> None:
         super().take_refusal(host, sender, replace(refusal, conflict_term=0, first_index=1))
@@ -113,7 +113,7 @@ def keeps_its_books(choice: Choice, before: World, after: World) -> Iterator[str
             yield f"{peer} is taken to have entry {index}"
     first = Configuration(frozenset(server_names(3)))
     changes = [each.command for each in new.log.entries if isinstance(each.command, Configuration)]
-    # No change is committed in these stories.
+    # No change is committed in these scenarios.
     if new.configuration != [first, *changes][-1] or new.snapshot.configuration not in (
         None,
         first,

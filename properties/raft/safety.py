@@ -1,11 +1,11 @@
-"""Raft: the theorems of its paper, and what it owes its clients, over small clusters.
+"""Raft: the safety properties of its paper and its guarantees to clients, on small clusters.
 
-The figures named here are those of Ongaro and Ousterhout, *In search of an understandable consensus
-algorithm (extended version)*, 2014. Terms are bounded by the scenarios: the protocol has no bound.
+Figure numbers refer to Ongaro and Ousterhout, *In search of an understandable consensus algorithm
+(extended version)*, 2014. The protocol has no bound on terms, so the scenarios set one.
 
-Heartbeats are on where the network is `duplicating`: there a repeated message is no new world. On a
-multiset network they would be endless, and since a search may wait with any message for as long as
-it likes, they would add no violation.
+Heartbeats are on only if the network is `duplicating`, where a repeated message makes no new state.
+On other networks they would make the state space infinite. They would add no violation there,
+because a search can delay any message arbitrarily.
 """
 
 from __future__ import annotations
@@ -59,10 +59,10 @@ from happysim.suites.protocols.raft import clusters, elect, max_term, replicatio
 from happysim.suites.protocols.raft.replication import differ
 from properties.support.sizes import sized
 
-# -- clusters, clients, and how to get to an interesting world ------------------------------------
+# -- helpers for scenarios ------------------------------------------------------------------------
 
 
-# The extensions of figure 2, switched off: each multiplies the states there are to search.
+# Turns off the extensions of figure 2, each of which multiplies the number of states.
 PLAIN = BASIC_OPTIONS
 
 
@@ -79,14 +79,14 @@ def cluster(
 
 
 def client(name: str, *plan: tuple[str, Any]) -> Script:
-    """A client that gives one command after the other: (server, command) each."""
+    """Return a client that sends one command after another, each given as (server, command)."""
     return Script(
         name, send_requests, *((server, ClientRequest(command)) for server, command in plan)
     )
 
 
 def ask(world: World, name: str) -> World:
-    """The world after a client's next request has arrived."""
+    """Return the state after the next request of the client `name` has arrived."""
     return world.follow(f"invoke {name}", f"deliver {name} -> ")
 
 
@@ -99,7 +99,7 @@ def leaders_of(world: World) -> list[NodeView]:
 
 
 def entries_of(log: Log) -> dict[int, Entry]:
-    """The entries that are kept, by index."""
+    """Return the entries that `log` retains, by index."""
     return dict(enumerate(log.entries, log.offset + 1))
 
 
@@ -108,33 +108,33 @@ def entries_of(log: Log) -> dict[int, Entry]:
 
 @bounded(by=bfs(), within=max_term(2))
 def elections(kind: type[RaftNode] = RaftNode) -> World:
-    """Three servers and no client; messages get lost, reordered and copied."""
+    """Three servers without clients. Messages are lost, reordered and duplicated."""
     return cluster(3, kind=kind, network=duplicating())
 
 
 @bounded(by=bfs(), within=max_term(2))
 def elections_and_a_crash(kind: type[RaftNode] = RaftNode) -> World:
-    """And n3 may crash, losing what it had not synced."""
+    """As `elections`, and n3 may crash and lose unsynced writes."""
     faults = Faults(crashes=1, crashable=("n3",), unsynced_loss=True)
     return cluster(3, kind=kind, faults=faults, network=duplicating())
 
 
 @bounded(by=bfs(), within=max_term(1))
 def four_servers(kind: type[RaftNode] = RaftNode) -> World:
-    """Half of the servers is no majority."""
+    """Four servers, to check that half of them is not a majority."""
     return cluster(4, kind=kind, network=duplicating())
 
 
 @bounded(by=bfs(), within=max_term(1))
 def one_command(kind: type[RaftNode] = RaftNode) -> World:
-    """Any server may lead term 1, and a client asks n1. Nothing is taken back."""
+    """Any server may lead term 1, and a client asks n1. No entry is overwritten."""
     asking = client("c1", ("n1", Write(1)))
     return cluster(3, asking, kind=kind, no_op=True, heartbeats=True, network=duplicating())
 
 
 @bounded(by=bfs(), within=max_term(1))
 def copied_requests(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 leads, and copies of its client's requests arrive at any time, also late."""
+    """n1 leads, and duplicates of its client's requests arrive at any time."""
     plan = [Append("k", "x"), Append("k", "y"), Get("k")]
     asking = client("c1", *[("n1", command) for command in plan])
     map_of_text = KeyValue(default="")
@@ -143,16 +143,16 @@ def copied_requests(kind: type[RaftNode] = RaftNode) -> World:
 
 
 def first_leader(kind: type[RaftNode] = RaftNode, *more: Script, **options: Any) -> World:
-    """n1 leads term 1 by the vote of n2, and has told no one of its client's command."""
+    """Return the state in which n1 leads term 1 with n2's vote, and has an unreplicated command."""
     clients = [client("c1", ("n1", Read())), client("c2", ("n2", Cas(None, 2))), *more]
     return ask(elect(cluster(3, *clients, kind=kind, **options), "n1", "n2"), "c1")
 
 
 @bounded(by=bfs(), within=max_term(2))
 def rivals(kind: type[RaftNode] = RaftNode) -> World:
-    """Then n2 led term 2 by the vote of n3, with a client of its own: one log has to give way.
+    """n1 has a command in term 1, and n2 has won term 2 with n3 and has a conflicting one.
 
-    c3 asks n1, which may not have heard of it.
+    c3 asks n1, which may not know that it is deposed.
     """
     reader = client("c3", ("n1", Read()))
     world = first_leader(kind, reader, heartbeats=True, network=duplicating())
@@ -161,20 +161,20 @@ def rivals(kind: type[RaftNode] = RaftNode) -> World:
 
 @bounded(by=bfs(), within=max_term(2))
 def rivals_and_a_crash(kind: type[RaftNode] = RaftNode) -> World:
-    """And n3, whose vote decides, may crash, losing what it had not synced."""
+    """As `rivals`, but n3, whose vote decides, may crash and lose unsynced writes."""
     faults = Faults(crashes=1, unsynced_loss=True, crashable=("n3",))
     return ask(elect(first_leader(kind, faults=faults), "n2", "n3"), "c2")
 
 
 @bounded(by=bfs(), within=max_term(2, "n2"))
 def in_order(kind: type[RaftNode] = RaftNode) -> World:
-    """n2 may stand against n1, over links that keep the order: there nothing is left lying."""
+    """n2 may challenge the leader n1, over FIFO links, where no message is held back forever."""
     return first_leader(kind, network=ordered())
 
 
 @bounded(by=bfs(), within=max_term(4, "n2"), max_worlds=60_000, unknown_passes=True)
 def figure_8(kind: type[RaftNode] = RaftNode) -> World:
-    """And n1 leads again, in term 3, and has given n3 what term 1 left behind: figure 8 (c)."""
+    """Figure 8 (c): after `rivals`, n1 leads term 3 and has sent n3 its entry from term 1."""
     world = ask(elect(first_leader(kind), "n2", "n3"), "c2")
     world = elect(world.follow("deliver n2 -> n1 RequestVote(term=2,"), "n1", "n3")
     return world.follow(
@@ -187,9 +187,9 @@ def figure_8(kind: type[RaftNode] = RaftNode) -> World:
 
 @bounded(by=bfs(), within=max_term(4, "n2"), max_worlds=60_000, unknown_passes=True)
 def late_reply(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 leads again, in term 3, and what n2 answered to it in term 1 is still on its way.
+    """n1 leads again in term 3, while a reply from n2 in term 1 is still in flight.
 
-    Since then n3 led term 2 and replaced the entries that n2 speaks of, on n1 but not on n2.
+    In between, n3 led term 2 and replaced the acknowledged entries on n1, but not on n2.
     """
     world = cluster(5, client("c1", ("n1", Write(1))), kind=kind, no_op=True)
     world = ask(elect(world, "n1", "n3", "n4"), "c1")
@@ -205,7 +205,7 @@ def late_reply(kind: type[RaftNode] = RaftNode) -> World:
 
 @bounded(by=bfs(), within=max_term(3, "n1"), max_depth=5)
 def early_reply(kind: type[RaftNode] = RaftNode) -> World:
-    """As `late_reply`; but n1 heard in term 1 already what n2 held, and is told by nobody now."""
+    """As `late_reply`, but n1 received the reply of n2 in term 1, and gets none now."""
     world = cluster(5, client("c1", ("n1", Write(1))), kind=kind, no_op=True)
     world = ask(elect(world, "n1", "n3", "n4"), "c1")
     both = f"AppendEntries(term=1, prev_index=0, prev_term=0, entries=({Entry(1)!r}, "
@@ -216,7 +216,7 @@ def early_reply(kind: type[RaftNode] = RaftNode) -> World:
 
 @bounded(by=bfs(), within=max_term(3))
 def cluster_of_one(kind: type[RaftNode] = RaftNode) -> World:
-    """One server, which may crash twice, losing what it had not synced."""
+    """One server, which may crash twice and lose unsynced writes."""
     asking = client("c1", ("n1", Write(1)), ("n1", Cas(1, 2)), ("n1", Read()))
     faults = Faults(crashes=2, unsynced_loss=True)
     return cluster(1, asking, kind=kind, no_op=True, heartbeats=True, faults=faults)
@@ -224,7 +224,7 @@ def cluster_of_one(kind: type[RaftNode] = RaftNode) -> World:
 
 @bounded(by=uniform(seed=1, runs=sized(20, 120), steps=80), within=max_term(4), unknown_passes=True)
 def random_faults(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 leads at first; clients try one server after the other; crashes and a partition."""
+    """Random runs with crashes and a partition. n1 leads first, and clients try each server."""
     clients = [
         Script("c1", try_servers, ClientRequest(Write(1)), "n1", "n2", "n3"),
         Script("c2", try_servers, ClientRequest(Cas(1, 2)), "n2", "n1", "n3"),
@@ -234,7 +234,7 @@ def random_faults(kind: type[RaftNode] = RaftNode) -> World:
     return elect(cluster(3, *clients, kind=kind, no_op=True, faults=faults), "n1", "n2")
 
 
-# -- the theorems (figure 3) ----------------------------------------------------------------------
+# -- the safety properties of figure 3 ------------------------------------------------------------
 
 
 single_leader_per_term = invariants.single_leader_per_term(elections)
@@ -248,7 +248,7 @@ log_matching = replication.log_matching(rivals)
 
 @always(rivals)
 def leader_completeness(world: World) -> bool | str:
-    """What is committed in a term is in the logs of the leaders of all later terms."""
+    """An entry committed in one term is in the log of every leader of a later term."""
     for server in servers_of(world):
         committed = server.commit_index
         for leader in leaders_of(world) if committed else ():
@@ -274,12 +274,12 @@ def state_machine_safety(world: World) -> bool | str:
     return True
 
 
-# -- what the theorems rest on --------------------------------------------------------------------
+# -- supporting invariants ------------------------------------------------------------------------
 
 
 @step_always(elections)
 def terms_monotonic(before: World, after: World) -> bool | str:
-    """Section 5.1, and figure 2: a term survives a crash."""
+    """Section 5.1 and figure 2: a server's term never decreases, even in a crash."""
     for server in servers_of(before):
         if after[server.name].current_term < server.current_term:
             return f"{server.name} went back from term {server.current_term}"
@@ -302,7 +302,7 @@ commit_index_monotonic = replication.commit_index_monotonic(rivals)
 
 @always(rivals)
 def committed_entries_are_on_a_majority(world: World) -> bool | str:
-    """Section 5.3: what is committed is on disk at a majority, and never leaves it again."""
+    """Section 5.3: a committed entry is always on the disks of a majority."""
     servers = servers_of(world)
     for server in servers:
         committed = server.commit_index
@@ -332,15 +332,15 @@ def who_leads_beats(world: World) -> bool | str:
     return True
 
 
-# -- what clients are owed ------------------------------------------------------------------------
+# -- guarantees to clients ------------------------------------------------------------------------
 
 
 @always(rivals)
 def linearizable(world: World) -> bool | str:
     """Section 8: linearizability. Each command takes effect once, between request and response.
 
-    A refusal speaks of one copy of a request. So this is for networks that make no copies, and for
-    servers that lead no more once they have refused.
+    A refusal describes only one copy of a request. So this applies only if the network does not
+    duplicate, or if a server that has refused never leads again.
     """
     return is_linearizable(world, servers_of(world)[0].machine)
 
@@ -364,7 +364,7 @@ def no_command_is_dropped_silently(world: World) -> bool | str:
 
 
 def is_pending(world: World, operation: Operation) -> bool:
-    """True where some server has the command in its log, and none has committed it."""
+    """Return whether some server has `operation` in its log, and none has committed it."""
     found = False
     for server in servers_of(world):
         for index, entry in entries_of(server.log).items():
@@ -381,7 +381,7 @@ def a_cluster_of_one_commits_at_once(world: World) -> bool:
     return all(leader.commit_index == leader.log.last_index for leader in leaders_of(world))
 
 
-# -- all of it, elsewhere -------------------------------------------------------------------------
+# -- the same properties in other scenarios -------------------------------------------------------
 
 THEOREMS = (
     single_leader_per_term,
@@ -417,7 +417,7 @@ no_command_is_dropped_by_one_server = no_command_is_dropped_silently.over(cluste
 no_command_is_dropped_under_random_faults = no_command_is_dropped_silently.over(random_faults)
 
 
-# -- what can happen, so that the above has something to judge ------------------------------------
+# -- witnesses: the invariants are not vacuous ----------------------------------------------------
 
 
 @reachable(one_command)

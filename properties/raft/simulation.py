@@ -1,7 +1,7 @@
-"""Raft in virtual time, with the settings it has by default: real links, crashes, partitions.
+"""Raft with its default settings in virtual time, with latencies, crashes and partitions.
 
-What is promised is that of the other files. Here also: it makes progress once it is left in peace,
-and reads by lease, which rest on clocks, are as fresh as any.
+Besides the guarantees of the other files, it makes progress once faults stop, and its lease reads,
+which depend on clocks, are linearizable.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ NAMES = ("n1", "n2", "n3", "n4", "n5")
 
 
 def writes_on(wait: float, size: int, first: str, *commands: Any) -> Iterator[Any]:
-    """A client that gives one command after the other, and repeats each until it has a result."""
+    """After `wait` seconds, send each of `commands`, retrying it until it has a result."""
     yield sleep(wait)
     server, pause = first, 0.01
     for serial, command in enumerate(commands, 1):
@@ -66,7 +66,7 @@ def writes_on(wait: float, size: int, first: str, *commands: Any) -> Iterator[An
 
 
 def reads_on(wait: float, server: str, times: int) -> Iterator[Any]:
-    """A client that stays with one server, whatever that says."""
+    """After `wait` seconds, read from `server` this many `times`, ignoring redirects."""
     yield sleep(wait)
     for _ in range(times):
         yield call(server, ReadRequest(Read()), timeout=0.1)
@@ -91,7 +91,7 @@ def in_datacenter(servers: list[RaftNode], *clients: Script) -> World:
     unknown_passes=True,
 )
 def five_simulated(kind: type[RaftNode] = RaftNode) -> World:
-    """Five servers whose logs are replaced by snapshots now and then."""
+    """Five servers that compact their logs frequently."""
     servers = [
         kind(name, machine=CasRegister(), snapshot_entries=8, trailing_entries=2) for name in NAMES
     ]
@@ -111,8 +111,8 @@ CUT_OFF = simulated(
     until=3.0,
     faults=[
         at(1.2, Partition(["n1"], ["n2", "n3"]), lasting=1.5),
-        # As far off as `clock_drift` allows: n1 holds its leases the longest, the others wait the
-        # shortest.
+        # The worst drift that `clock_drift` allows: n1's leases are longest, and the others'
+        # timeouts shortest.
         at(0.0, Drift("n1", -0.01)),
         at(0.0, Drift("n2", 0.01)),
         at(0.0, Drift("n3", 0.01)),
@@ -122,7 +122,7 @@ CUT_OFF = simulated(
 
 @bounded(by=CUT_OFF, unknown_passes=True)
 def leases_simulated(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 leads, and is cut off from the others, but not from a client that reads from it."""
+    """The leader n1 is cut off from the other servers, but not from a reading client."""
     return cut_off(kind)
 
 
@@ -139,12 +139,12 @@ def leases_simulated(kind: type[RaftNode] = RaftNode) -> World:
     unknown_passes=True,
 )
 def leases_of_a_clock_that_is_behind(kind: type[RaftNode] = RaftNode) -> World:
-    """The clock of n1 shows a time before its origin: of clocks only the rates are assumed."""
+    """The clock of n1 is negative. Leases assume only the rates of clocks, not their readings."""
     return cut_off(kind)
 
 
 def cut_off(kind: type[RaftNode]) -> World:
-    """n1 is made the leader; a client reads from it, and another writes wherever it can."""
+    """Return a cluster led by n1, with a client that reads there and one that writes anywhere."""
     names = NAMES[:3]
     servers = [kind(name, machine=CasRegister(), lease_reads=True) for name in names]
     clients = [
@@ -156,7 +156,7 @@ def cut_off(kind: type[RaftNode]) -> World:
 
 
 def leads_again(names: tuple[str, ...]) -> Iterator[Any]:
-    """n1 leads and confirms reads, n2 leads, and then n1 again."""
+    """Make n1 lead and confirm reads, then transfer to n2, and then back to n1."""
     yield from makes_lead(0.8, "n1", *names)
     yield from reads_on(0.0, "n1", 40)
     yield from makes_lead(0.1, "n2", *names)
@@ -173,7 +173,7 @@ def leads_again(names: tuple[str, ...]) -> Iterator[Any]:
     unknown_passes=True,
 )
 def a_second_time_in_office(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 leads for the second time when it is cut off from the others, not from who reads."""
+    """In its second term as leader, n1 is cut off from the servers but not from a reader."""
     names = NAMES[:3]
     clients = [
         Script("a1", leads_again, names),
@@ -184,7 +184,7 @@ def a_second_time_in_office(kind: type[RaftNode] = RaftNode) -> World:
 
 
 def writes_at(wait: float, server: str, value: int) -> Iterator[Any]:
-    """A client that stays with one server until that has written a value."""
+    """After `wait` seconds, retry writing `value` at `server` until that succeeds."""
     yield sleep(wait)
     while (yield call(server, ClientRequest(Write(value)), timeout=0.1)) is not None:
         yield sleep(0.002)
@@ -195,7 +195,7 @@ BUSY = simulated(seed=1, runs=4, until=1.0, calm=1.0)
 
 @bounded(by=BUSY, unknown_passes=True)
 def one_takes_in_another(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 is a cluster by itself, which n2 joins, from afar, while clients never rest."""
+    """A distant n2 joins the cluster of n1 while clients write continuously."""
     servers = [
         kind("n1", machine=CasRegister(), peers=()),
         kind("n2", machine=CasRegister(), joins=True),
@@ -209,7 +209,7 @@ def one_takes_in_another(kind: type[RaftNode] = RaftNode) -> World:
 
 
 def writes_for_ever(server: str) -> Iterator[Any]:
-    """A client that writes again as soon as it is answered."""
+    """Write to `server` continuously."""
     while True:
         yield call(server, ClientRequest(Write(1)), timeout=0.1)
 
@@ -227,10 +227,10 @@ LATE_NEWS = simulated(
 
 @bounded(by=LATE_NEWS, unknown_passes=True)
 def leases_and_late_news(kind: type[RaftNode] = RaftNode) -> World:
-    """n3 stands while n1 leads. n2 misses n1, hears it again, and then learns that n3 stands.
+    """n3 campaigns while n1 leads. n2 loses n1, hears it again, and then gets n3's request.
 
-    Only n2 could elect n3, whose request is slow to arrive. n1 still holds a lease by the word of
-    n2 and n5, and a client reads from it.
+    Only n2 could elect n3, whose request is slow. n1 still holds a lease confirmed by n2 and n5,
+    and a client reads from it.
     """
     patience = {
         "n1": (0.15, 0.9),
@@ -267,9 +267,9 @@ LATE_ORDER = simulated(
 
 @bounded(by=LATE_ORDER, unknown_passes=True)
 def leases_and_a_late_order(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 has told n2 to take over, and given that up, when the order comes after all.
+    """n1 has aborted a transfer to n2 when its `TimeoutNow` arrives after all.
 
-    Those that vote for n2 then do not wait for a lease to end, and n1 does not hear of it.
+    The voters for n2 do not wait for the lease to expire, and n1 does not learn of the election.
     """
     names = NAMES[:3]
 
@@ -288,7 +288,7 @@ def leases_and_a_late_order(kind: type[RaftNode] = RaftNode) -> World:
 
 
 def makes_lead(wait: float, to: str, *servers: str) -> Iterator[Any]:
-    """A client that asks every server to hand over to one; the leader does."""
+    """Ask each of `servers` to transfer leadership to `to`. The current leader does."""
     yield sleep(wait)
     for server in servers:
         yield call(server, TransferLeadership(to), timeout=0.05)

@@ -1,7 +1,7 @@
-"""Raft's snapshots: what was discarded is gone from the log, and from nothing else.
+"""Raft's snapshots: compaction removes entries from the log, but loses none of their effects.
 
-Sections are those of Ongaro, *Consensus: bridging theory and practice*, 2014. The machine is a
-journal, so that a state shows every command that was applied, in order.
+Section numbers refer to Ongaro, *Consensus: bridging theory and practice*, 2014. The state machine
+is a `Journal`, so a state lists every applied command in order.
 """
 
 from __future__ import annotations
@@ -39,39 +39,39 @@ from properties.raft.safety import (
 def snapshots(
     size: int, *clients: Script, kind: type[RaftNode] = RaftNode, **options: Any
 ) -> World:
-    """Servers that take a snapshot whenever they have applied an entry."""
+    """Return servers that take a snapshot after every applied entry."""
     options = {"snapshot_entries": 1} | options
     return cluster(size, *clients, kind=kind, machine=Journal(), **options)
 
 
 def asking(*commands: str) -> list[Script]:
-    """For each command a client that gives it to n1."""
+    """Return one client for each of `commands`, which sends it to n1."""
     return [client(f"c{number}", ("n1", each)) for number, each in enumerate(commands, 1)]
 
 
 @bounded(by=bfs(), within=max_term(2, "n2"))
 def left_behind(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 leads term 1 and has a command; n2 may lead term 2, and then has a no-op behind it."""
+    """n1 leads term 1 and has a command. n2 may lead term 2, and append a no-op after it."""
     return ask(elect(snapshots(3, *asking("a"), kind=kind, no_op=True), "n1", "n2"), "c1")
 
 
 @bounded(by=bfs(), within=max_term(1), max_depth=7)
 def a_change_is_under_way(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 leads, and is asked to let n3 go; servers take snapshots before that is committed."""
+    """n1 leads, and is asked to remove n3. Servers take snapshots before that is committed."""
     asking = Script("a1", send_requests, ("n1", ChangeMembership(("n1", "n2"))))
     return elect(snapshots(3, asking, kind=kind, no_op=True), "n1", "n2")
 
 
 @bounded(by=bfs(reduce=True), within=max_term(1))
 def late_snapshots(kind: type[RaftNode] = RaftNode, commands: str = "abc") -> World:
-    """n1 leads; snapshots and entries overtake each other on their way to n2 and n3."""
+    """n1 leads, and its snapshots and entries are reordered on their way to n2 and n3."""
     world = elect(snapshots(3, *asking(*commands), kind=kind), "n1", "n2")
     return ask(ask(world, "c1"), "c2")
 
 
 @bounded(by=bfs(), within=max_term(2))
 def one_server_and_a_crash(kind: type[RaftNode] = RaftNode) -> World:
-    """One server that may crash, and a network that copies the requests of its client."""
+    """One server that may crash, and a network that duplicates its client's requests."""
     faults = Faults(crashes=1, unsynced_loss=True)
     plan = client("c1", ("n1", "a"), ("n1", "b"))
     return snapshots(1, plan, kind=kind, no_op=True, faults=faults, network=duplicating())
@@ -94,7 +94,7 @@ def a_snapshot_is_the_applied_prefix(world: World) -> bool | str:
 
 @always(left_behind)
 def snapshots_of_one_index_are_equal(world: World) -> bool | str:
-    """Section 5: servers take them independently, and may use each other's."""
+    """Section 5: snapshots at the same index are equal, so servers can use each other's."""
     for one, other in combinations(servers_of(world), 2):
         if one.snapshot.index == other.snapshot.index and one.snapshot != other.snapshot:
             return f"{one.name} and {other.name} have different snapshots at {one.snapshot.index}"

@@ -1,4 +1,4 @@
-"""Raft's leadership transfer: a hint to hold an election, and never more than that.
+"""Raft's leadership transfer only triggers an ordinary election, so it preserves safety.
 
 Section 3.10 of Ongaro, *Consensus: bridging theory and practice*, 2014.
 """
@@ -25,21 +25,21 @@ from properties.raft.safety import (
 
 
 def hands_over(server: str, *successors: str) -> Iterator[Any]:
-    """A client that asks `server` to hand over to one after the other."""
+    """Ask `server` to transfer leadership to each of `successors` in turn."""
     for to in successors:
         yield call(server, TransferLeadership(to))
 
 
 @bounded(by=bfs(), within=max_term(2, "n2"))
 def handing_over(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 leads and is asked to hand over to n2, which lacks the no-op that n1 has."""
+    """n1 leads and is asked to transfer to n2, which lacks n1's no-op."""
     clients = [Script("a1", hands_over, "n1", "n2")]
     return ask(elect(cluster(3, *clients, kind=kind, no_op=True), "n1", "n2"), "a1")
 
 
 @bounded(by=bfs(), within=max_term(3, "n2", "n3"), max_worlds=60_000, unknown_passes=True)
 def late_orders(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 is asked for two transfers; the first order may arrive when it is long forgotten."""
+    """n1 is asked for two transfers. The first `TimeoutNow` may arrive long after its abort."""
     clients = [Script("a1", hands_over, "n1", "n2", "n3"), client("c1", ("n1", Write(1)))]
     return ask(elect(cluster(3, *clients, kind=kind, check_quorum=True), "n1", "n2"), "a1")
 

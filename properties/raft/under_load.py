@@ -1,11 +1,11 @@
-"""Raft under load, in virtual time: what stays true at every step, and what must come true.
+"""Raft under load, in virtual time: safety at every step, and liveness.
 
-Clients ask, are refused, wait, give up, and ask another server, while servers crash and messages
-get lost, copied and delayed. The theorems are those of `properties/raft/safety.py`; here each is a
-monitor of one run. It looks at what is new, so it costs little where logs are long, and it
-remembers: two leaders of one term are two even if the first has crashed meanwhile.
+Clients send requests, are refused, time out and try other servers, while servers crash and messages
+are lost, duplicated and delayed. The properties are those of `properties/raft/safety.py`, written
+as monitors of one run. A monitor examines only the changes, so it is cheap on long logs. It also
+keeps history, so it detects two leaders of one term even if the first has crashed.
 
-When the faults have stopped, a majority of servers has to serve every client.
+Once the faults have stopped, a majority of servers must serve every client.
 """
 
 from __future__ import annotations
@@ -26,17 +26,17 @@ from happysim.protocols.raft import (
 from properties.raft.safety import PLAIN, who_does_not_lead_will_stand, who_leads_beats
 from properties.support.sizes import sized
 
-# Faults befall the first seconds of a run.
+# Faults are injected during this many seconds at the start of a run.
 ROUGH_SECONDS = 10.0
 
 # -- clients, and the cluster that serves them ----------------------------------------------------
 
 
 def patience(name: str, servers: tuple[str, ...], timeout: float, every: float) -> Iterator[Any]:
-    """Ask for one command after the other; where nobody has answered, more patiently.
+    """Send commands forever, following redirects and doubling the timeout after a failure.
 
-    Commands are numbered as calls are, so that each call has a command of its own: whether one that
-    timed out was done nobody knows, and asking for it again is another command.
+    Each call has a distinct command. The outcome of a call that timed out is indeterminate, and the
+    next call is a new command, not a retry.
     """
     at, tries, number = int(name[1:]), 1, 0
     while True:
@@ -54,7 +54,7 @@ def patience(name: str, servers: tuple[str, ...], timeout: float, every: float) 
 
 
 def census(servers: tuple[str, ...]) -> Iterator[Any]:
-    """Once the faults have stopped, ask every server in turn, whoever leads."""
+    """Once the faults have stopped, send a request to each of `servers` in turn, forever."""
     yield sleep(ROUGH_SECONDS)
     number = 0
     while True:
@@ -91,13 +91,13 @@ def cluster_under_load(
     no_op: bool = True,
     plain: bool = True,
 ) -> World:
-    """Servers n1, n2, ... with heartbeats, and clients c1, c2, ... of which each starts elsewhere.
+    """Servers n1, n2, ... with heartbeats, and clients c1, c2, ... that start at different ones.
 
-    A client asks `every` so many seconds at the most, and waits `timeout` seconds for an answer.
+    A client pauses for `every` seconds on average, and waits `timeout` seconds for a response.
 
-    `plain` servers are the paper's; others vote before they vote, and so on. No log is so long that
-    it is discarded. The state machine is a journal: its answer to a command is that command's place
-    among all.
+    `plain` servers follow the paper; the others have pre-vote and the other extensions. No log
+    grows long enough to be compacted. The state machine is a `Journal`, whose result is the
+    command's position.
     """
     names = tuple(f"n{number}" for number in range(1, size + 1))
     options = PLAIN if plain else {}
@@ -118,18 +118,18 @@ def is_client(name: str) -> bool:
     return name.startswith("c") and name != "census"
 
 
-# -- memories of a run ----------------------------------------------------------------------------
+# -- the history that monitors keep ---------------------------------------------------------------
 
 
 class Growth:
-    """What is new in the log of a server since it was last looked at."""
+    """Tracks the changes in one server's log between steps."""
 
     def __init__(self) -> None:
         self.seen: list[Entry] = []
-        self.is_cut = False  # the last look missed some of what had been seen
+        self.is_cut = False  # whether the last change removed entries
 
     def news(self, log: Any) -> range:
-        """The indices, from 1, of entries that are new; all that follow one that is new are."""
+        """Return the indices, from 1, of the first changed entry of `log` and all after it."""
         seen, end = self.seen, len(log)
         same = min(len(seen), end)
         while same and seen[same - 1] != log[same - 1]:
@@ -141,7 +141,7 @@ class Growth:
 
 
 class Chosen:
-    """The entries that were committed, in order, each with the term in which that was known."""
+    """The committed entries in order, each with the term in which its commit was first seen."""
 
     def __init__(self) -> None:
         self.entries: list[Entry] = []
@@ -149,9 +149,9 @@ class Chosen:
         self.known: dict[str, int] = {}
 
     def look(self, server: Any) -> Iterator[tuple[int, Entry, bool]]:
-        """What a server has committed since the last look: index, entry, and whether it is first.
+        """Yield (index, entry, is first commit) for each new commit of `server`.
 
-        A server that restarts commits anew.
+        A server that restarts commits its entries again.
         """
         begin, end = min(self.known.get(server.name, 0), server.commit_index), server.commit_index
         self.known[server.name] = end
@@ -164,7 +164,7 @@ class Chosen:
             yield index, entry, first
 
 
-# -- the theorems (figure 3) ----------------------------------------------------------------------
+# -- the safety properties of figure 3 ------------------------------------------------------------
 
 
 @monitor(cluster_under_load)
@@ -188,7 +188,7 @@ class log_matching:
 
     def __init__(self) -> None:
         self.growth: dict[str, Growth] = {}
-        # By index and term: the entry there, and the term of the one before.
+        # By (index, term): the entry, and the term of the previous one.
         self.known: dict[tuple[int, int], tuple[Entry, int]] = {}
 
     def __call__(self, world: World, name: str) -> bool | str:
@@ -220,7 +220,7 @@ class state_machine_safety:
 
 @monitor(cluster_under_load)
 class leader_completeness:
-    """What is committed in a term is in the logs of the leaders of all later terms."""
+    """An entry committed in one term is in the log of every leader of a later term."""
 
     def __init__(self) -> None:
         self.chosen = Chosen()
@@ -258,7 +258,7 @@ class leader_completeness:
 
 @monitor(cluster_under_load)
 class committed_entries_are_on_a_majority:
-    """Section 5.3: what is committed is on disk at a majority, and never leaves it again."""
+    """Section 5.3: a committed entry is always on the disks of a majority."""
 
     def __init__(self) -> None:
         self.chosen = Chosen()
@@ -281,23 +281,23 @@ class committed_entries_are_on_a_majority:
         return True
 
 
-# -- what clients are owed ------------------------------------------------------------------------
+# -- guarantees to clients ------------------------------------------------------------------------
 
 
 @monitor(cluster_under_load)
 class answers_come_from_the_log:
-    """Section 8: linearizable, and the log is the witness.
+    """Section 8: the history is linearizable, in the order of the log.
 
-    A command's answer is its place among all commands committed; it is committed by then; it is
-    there once; and it comes behind every command that was answered before its client asked. One
-    that is older than a later one of its client is not applied (dissertation, section 6.3).
+    A command's result is its position among the committed commands. It is committed exactly once,
+    before the response, and after every command that completed before its request. A command that
+    commits after a later one of the same client is not applied (dissertation, section 6.3).
     """
 
     def __init__(self) -> None:
         self.chosen = Chosen()
-        # By client: the last of its commands that was applied.
+        # The number of each client's last applied command.
         self.applied: dict[str, int] = {}
-        # By command: its place among all, and the newest place answered when it was asked for.
+        # By command: its position, and the highest position returned before it was requested.
         self.places: dict[Any, int] = {}
         self.floors: dict[Any, int] = {}
         self.newest = 0
@@ -339,22 +339,22 @@ who_does_not_lead_will_stand_simulated = who_does_not_lead_will_stand.over(
 )
 who_leads_beats_simulated = who_leads_beats.over(cluster_under_load, "who_leads_beats_simulated")
 
-# -- what must come true, once the faults have stopped --------------------------------------------
+# -- liveness, once the faults have stopped -------------------------------------------------------
 
 
 @eventually(cluster_under_load)
 def every_client_is_served(world: World) -> bool | str:
     """Each client gets a response to a command that it sent after the faults stopped.
 
-    Not demanded of several plain servers: the paper's Raft has leaders that are heard and hear
-    nobody, because of a cut that is one-way, and nothing ever deposes them (dissertation, 6.2).
+    This is not required of several `plain` servers. In the paper's Raft, a one-way partition can
+    leave a leader that sends but cannot receive, and is never deposed (dissertation, 6.2).
     """
     servers = world.nodes(RaftNode)
     if len(servers) > 1 and not servers[0].check_quorum:
         return True
     waiting = []
     for name, calls in world.history.lanes:
-        # The lane of a call that timed out is named after it. The census begins with the calm.
+        # Timed-out calls have lanes of their own, with "~". The census starts when faults stop.
         if is_client(name) and "~" not in name:
             served = (each for each in reversed(calls) if isinstance(each.result, int))
             last = next(served, None)

@@ -1,4 +1,4 @@
-"""A fault that befalls all nodes at once, for what has to outlive it by its disks alone."""
+"""A fault that crashes all nodes at once, to test that state survives on disk alone."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from happysim.sim.faults import End, Fault, FaultTarget
 
 @dataclass(frozen=True)
 class Blackout:
-    """All nodes that are up crash in one moment; the end restarts those of them that are down."""
+    """Crashes all live nodes at once. When it ends, those that are still down restart."""
 
     def check(self, simulation: FaultTarget) -> None:
-        """It names nobody."""
+        """Do nothing, because this fault names no node that could be missing."""
 
     def drawn(self, simulation: FaultTarget, random: Random) -> Fault | None:
         return self if any(each.is_up for each in simulation.nodes) else None

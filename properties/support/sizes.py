@@ -1,8 +1,8 @@
-"""Two sizes of a sample or a bound: `make test` takes the small one, and all else the full one.
+"""Small and full sizes of samples and bounds. Only `make test` uses the small ones.
 
-The property is the same at both. The small sample of a scenario still reaches all that is
-`reachable` in it, and catches each variant that must break in it. Some exhaustive searches of SWIM,
-leader election and Paxos have a tighter bound in the small one.
+A property is the same at both sizes. The small sample of a scenario still reaches every `reachable`
+goal, and catches every buggy variant. Some exhaustive searches of SWIM, leader election and Paxos
+have a tighter bound in the small one.
 """
 
 import os
@@ -13,7 +13,7 @@ _T = TypeVar("_T")
 
 
 def sized(small: _T, full: _T) -> _T:
-    """`small` where the environment has HAPPYSIM_SAMPLES=small."""
+    """Return `small` if the environment has HAPPYSIM_SAMPLES=small, or else `full`."""
     return small if os.environ.get("HAPPYSIM_SAMPLES") == "small" else full
 
 

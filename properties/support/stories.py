@@ -1,9 +1,9 @@
-"""Stories: one long run that is written down, and every single step that could leave it.
+"""Scripted regression scenarios: one long run, and every single step that could leave it.
 
-A search from the start seldom gets to a second term in office, and a random run seldom delivers an
-old message at the one moment at which it would count. A story leads there. Its network is
-`duplicating`, so at each of its moments every message ever sent may arrive; and each moment is a
-first world of the scenario.
+A search from the initial state seldom reaches a leader's second term, and a random run seldom
+delivers an old message at the one moment when it matters. A script leads there. Its network is
+`duplicating`, so every message ever sent may arrive in each state of the run, and each of those
+states is an initial state of the scenario.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from happysim.protocols.raft import PreVoteGranted
 from happysim.suites.clients import send_requests
 
 Story = dict[str, World]
-# Of a step, by its choice and the worlds before and after it: what is wrong with it.
+# Takes a choice and the states before and after it, and yields a message for each violation.
 Rule = Callable[[Choice, World, World], Iterator[str]]
 
 CRASHES = 3
@@ -36,20 +36,22 @@ story = bounded(by=bfs(), max_depth=1)
 
 
 def cast(*nodes: Node, **clients: tuple[str, Any]) -> World:
-    """Nodes that may crash, and clients with one request each: (server, request)."""
+    """Return `nodes` that may crash, and `clients` with one (server, request) each."""
     scripts = [Script(name, send_requests, plan) for name, plan in clients.items()]
     faults = Faults(crashes=CRASHES, unsynced_loss=True)
     return World.of(*nodes, *scripts, faults=faults, network=duplicating())
 
 
 def tell(world: World, plot: str) -> Story:
-    """The worlds on the way. Acts stand between semicolons or on lines of their own:
+    """Run `plot` from `world`, and return each state on the way, by name.
 
-    fire n1 election    the first choice that begins so; also `act`, `crash`, `restart`, `deliver`
-    ask a               the request of that client arrives
-    n1 > n2             what the one has sent arrives at the other
-    n1 n2 n3            these talk until nothing is new
-    lose                what has been sent so far arrives no more, but by `deliver`
+    Semicolons or newlines separate its commands:
+
+    fire n1 election    take the first choice with this prefix; also act, crash, restart, deliver
+    ask a               deliver the request of client a
+    n1 > n2             deliver the messages from n1 to n2
+    n1 n2 n3            deliver messages among these nodes until nothing changes
+    lose                stop delivering the messages sent so far, except by `deliver`
     """
     worlds, lost = [world], set()
     for act in filter(None, map(str.strip, plot.replace("\n", ";").split(";"))):
@@ -88,11 +90,11 @@ def _talk(worlds: list[World], sources: list[str], targets: list[str], done: set
             return
 
 
-# -- judges ---------------------------------------------------------------------------------------
+# -- rules for single steps -----------------------------------------------------------------------
 
 
 def every_step(world: World, *rules: Rule) -> bool | str:
-    """No step from here that changes a node is against a rule."""
+    """Check `rules` on every step from `world` that changes a node."""
     nodes = {each.name for each in world.nodes()}
     for choice, after in world.steps():
         if choice.node in nodes and after[choice.node] != world[choice.node]:
@@ -103,7 +105,7 @@ def every_step(world: World, *rules: Rule) -> bool | str:
 
 
 def arriving(choice: Choice, world: World) -> Any:
-    """The message that a choice delivers; None for another choice."""
+    """Return the message that `choice` delivers, or None if it is not a delivery."""
     if choice.kind is Kind.DELIVER:
         for each in world.in_flight:
             is_theirs = (each.source, each.target) == (choice.source, choice.node)
@@ -113,7 +115,7 @@ def arriving(choice: Choice, world: World) -> Any:
 
 
 def ignores(is_old: Callable[[Any, Any], bool]) -> Rule:
-    """A message of which `is_old(node, message)` leaves its receiver as it was."""
+    """Return the rule that a message with `is_old(node, message)` does not change its receiver."""
 
     def rule(choice: Choice, before: World, after: World) -> Iterator[str]:
         message, old, new = arriving(choice, before), before[choice.node], after[choice.node]
@@ -126,7 +128,7 @@ def ignores(is_old: Callable[[Any, Any], bool]) -> Rule:
 
 
 def has_synced(fields: str) -> Rule:
-    """No crash takes back these fields, of the nodes that have them."""
+    """Return the rule that a crash does not change `fields`, on the nodes that have them."""
 
     def rule(choice: Choice, before: World, after: World) -> Iterator[str]:
         for field in fields.split() if choice.kind is Kind.CRASH else ():
@@ -137,7 +139,7 @@ def has_synced(fields: str) -> Rule:
 
 
 def keeps(*invariants: Callable[[World], bool | str]) -> Rule:
-    """They hold after the step."""
+    """Return the rule that `invariants` hold after each step other than a crash."""
 
     def rule(choice: Choice, before: World, after: World) -> Iterator[str]:
         for invariant in invariants if not choice.is_crash else ():
@@ -148,7 +150,7 @@ def keeps(*invariants: Callable[[World], bool | str]) -> Rule:
 
 
 def writers(**servers: str) -> dict[str, tuple[str, ClientRequest]]:
-    """Each client writes its name at its server."""
+    """Return, for each client in `servers`, a request that writes its name at its server."""
     return {client: (server, ClientRequest(client)) for client, server in servers.items()}
 
 
@@ -173,7 +175,7 @@ def never_goes_back(choice: Choice, before: World, after: World) -> Iterator[str
 
 
 def written_thrice(timer: str, *stores: Any) -> Story:
-    """The stores agree after each write; before they do, the writer restarts once, then again."""
+    """Return a run of three writes and two restarts of the writer, each followed by repair."""
     agree = f"fire n1 {timer}; n1 > n2; n2 > n1; n1 > n2; n1 n2"
     again = "crash n1; restart n1"
     plot = f"ask a; {agree}; {again}; {agree}; ask b; {agree}; ask c; {again}; {agree}"

@@ -8,5 +8,5 @@ from happysim import Property, must_break
 
 
 def breaks(prop: Property, **variant: Any) -> Property:
-    """The property over its own scenario, with the variant in it."""
+    """Return `prop` over its own scenario with the arguments `variant`, marked `must_break`."""
     return must_break(prop.over(prop.scenario, **variant))

@@ -1,4 +1,4 @@
-"""How scenarios get to an interesting world, and what several of them share."""
+"""Helpers that several scenarios use to build and advance their states."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ from happysim import (
 )
 from happysim.worlds.rows import is_ignored
 
-# By the name that an argument of a scenario may have in a trace.
+# Keyed by the names that scenario arguments have in traces.
 NETWORKS = {"unordered": unordered, "ordered": ordered, "duplicating": duplicating}
 
 
 def after_first(world: World, fits: Callable[[Choice], bool]) -> World | None:
-    """The world after the first of its choices that fits, if any.
+    """Return the state after the first choice of `world` that `fits`, or None.
 
-    For properties that do not read its history: `World.step` would note that they may.
+    This is for properties that do not read the history. `World.step` would record that they may.
     """
     for choice, slot, move in world.enabled():
         if fits(choice) and not is_ignored(move) and not choice.crashing:
@@ -33,18 +33,18 @@ def after_first(world: World, fits: Callable[[Choice], bool]) -> World | None:
 
 
 def ask(name: str, server: str) -> tuple[str, str]:
-    """How a client's next request arrives, for `World.follow`."""
+    """Return the steps, for `World.follow`, that deliver the next request of the client `name`."""
     return f"invoke {name}", f"deliver {name} -> {server}"
 
 
 def no_copy_in_flight(world: World) -> bool:
-    """A bound: a message that is repeated is not in flight twice."""
+    """State constraint: no retransmitted message is in flight twice."""
     copies = Counter(map(repr, world.in_flight))
     return all(number == 1 for number in copies.values())
 
 
 def lan_without(*cut: str) -> Network:
-    """A quick network on which the two nodes of each pair, such as "n1 n2", never meet."""
+    """Return a fast network in which each link of `cut`, such as "n1 n2", loses every message."""
     network = Network("lan", default=Link(constant(0.001)))
     for pair in cut:
         network.add_bidirectional_link(*pair.split(), Link(constant(0.001), loss=1.0))

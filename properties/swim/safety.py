@@ -55,7 +55,7 @@ def group(
     faults: Faults | None = None,
     network: Delivery | None = None,
 ) -> World:
-    """Members m1, m2, ..., with short suspicions; `kind` may be a broken variant."""
+    """Return members m1, m2, ..., with short suspicions. `kind` may be a buggy variant."""
     members = [
         kind(f"m{number}", delegates=1, suspicion_factor=1, gossip_factor=2, updates_max=2)
         for number in range(1, size + 1)
@@ -68,19 +68,19 @@ def leaver(name: str) -> Iterator[object]:
 
 
 def probes(*highest: int) -> Callable[[World], bool]:
-    """A bound: so many probes by m1, m2, ...; the protocol has none."""
+    """Return a state constraint: m1, m2, ... make at most the numbers of probes in `highest`."""
     return lambda world: all(
         member.sequence <= most for member, most in zip(members_of(world), highest, strict=True)
     )
 
 
-# -- calm rounds: everyone's periods keep time, and messages arrive within them --------------------
+# -- synchronous rounds, in which every message arrives within its period --------------------------
 
 
 def rounds(world: World, count: int, cut: frozenset[tuple[str, str]] = frozenset()) -> World:
-    """The world after so many protocol periods. What is sent from a to b, both in `cut`, is lost.
+    """Return the state after `count` periods, in which the (source, target) links of `cut` fail.
 
-    Where the world has no losses left it is late instead.
+    If no drops are left in the fault budget, their messages are delayed instead.
     """
     for _ in range(count):
         for member in active(world):
@@ -93,13 +93,13 @@ def rounds(world: World, count: int, cut: frozenset[tuple[str, str]] = frozenset
 
 
 def ring(world: World, name: str, timer: str) -> World:
-    """A member's timer fires, where it is set; of what it may choose, it takes the first."""
+    """Fire `timer` of the member `name` if it is set, taking the first of any random choices."""
     wanted = (Kind.FIRE, name, timer)
     return after_first(world, lambda c: (c.kind, c.node, c.what) == wanted) or world
 
 
 def all_heard(world: World, cut: frozenset[tuple[str, str]]) -> World:
-    """Everything has arrived, in order of the choices, or is lost on a cut link."""
+    """Return the state after every message is delivered, or dropped if its link is in `cut`."""
     drop, deliver = Kind.DROP, Kind.DELIVER
 
     def is_due(choice: Choice) -> bool:
@@ -120,13 +120,13 @@ def both_ways(ones: tuple[str, ...], others: tuple[str, ...]) -> frozenset[tuple
 
 @bounded(by=bfs(), within=probes(4, 0, 0), max_depth=sized(9, 11))
 def one_prober(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
-    """m1 probes m2 and m3, which answer, late or never, and are suspected, and may be buried."""
+    """m1 probes m2 and m3, which respond late or never, and may be suspected and declared dead."""
     return group(3, kind, network=duplicating())
 
 
 @bounded(by=bfs(), within=probes(4, 0, 0), max_depth=sized(8, 9))
 def one_prober_and_a_crash(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
-    """m2 may crash, losing what it had not synced, and may come back."""
+    """As `one_prober`, and m2 may crash, lose unsynced writes, and restart."""
     faults = Faults(crashes=1, crashable=("m2",), unsynced_loss=True)
     return group(3, kind, faults=faults, network=duplicating())
 
@@ -139,7 +139,7 @@ def a_member_leaves(kind: type[MembershipProtocol] = MembershipProtocol) -> Worl
 
 @bounded(by=bfs(), max_depth=3)
 def one_has_left(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
-    """m2 has, and that is no news any more. m1 may come back from a crash, its disk even wiped."""
+    """m2 has left, and the gossip about it has ended. m1 may restart, even with a wiped disk."""
     faults = Faults(crashes=1, crashable=("m1",), wipes=1)
     world = group(3, kind, Script("c", leaver, "m2"), faults=faults)
     return rounds(world.follow("invoke c", "deliver c"), 8)
@@ -156,13 +156,13 @@ def back_from_the_dead(kind: type[MembershipProtocol] = MembershipProtocol) -> W
 
 @bounded(by=bfs(), max_depth=3)
 def first_steps(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
-    """Any two things happen to three members, a crash and a loss among them."""
+    """The first two steps of three members, which may include a crash and a lost message."""
     return group(3, kind, faults=Faults(crashes=1, drops=1))
 
 
 @bounded(by=bfs(), max_depth=2)
 def four_members(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
-    """At the start, or one step from it. Messages get lost where a calm round cuts a link."""
+    """Four members, at most one step from the start, with unlimited drops for cut links."""
     return group(4, kind, faults=Faults(drops=unlimited))
 
 
@@ -178,7 +178,7 @@ IN_TIME = simulated(
 
 @bounded(by=IN_TIME, unknown_passes=True)
 def simulated_run(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
-    """Five members in virtual time; some die, some are cut off, then a majority is left alone."""
+    """Five members in virtual time, with crashes and partitions and then a fault-free period."""
     network = Network(default=datacenter_network())
     for number in range(1, 6):
         kind(f"m{number}", network=network)
@@ -187,7 +187,7 @@ def simulated_run(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
 
 @bounded(by=bfs(), max_depth=2)
 def the_first_comes_back(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
-    """m1, whom the others joined through, had left for long. It has no seeds to ask."""
+    """m1, the others' seed, restarts long after it has left. It has no seeds of its own."""
     seeds: dict[str, tuple[str, ...]] = {"m1": (), "m2": ("m1",), "m3": ("m1",)}
     members = [kind(name, known, delegates=1) for name, known in seeds.items()]
     faults = Faults(crashes=1, drops=unlimited, crashable=("m1",))
@@ -198,25 +198,25 @@ def the_first_comes_back(kind: type[MembershipProtocol] = MembershipProtocol) ->
 
 
 class Silent(Node):
-    """Follows no protocol."""
+    """A node without any protocol."""
 
 
 @bounded(by=bfs(), max_depth=3)
 def hosts_are_watched(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
-    """m1 watches n1 and n2, which are no members; each may crash, and messages get lost."""
+    """m1 monitors the non-members n1 and n2. One may crash, and one message may be lost."""
     nodes = [Silent("n1"), Silent("n2")]
     faults = Faults(crashes=1, drops=1, crashable=("n1", "n2"))
     return World.of(*nodes, kind("m1", nodes=nodes, suspicion_factor=1), faults=faults)
 
 
 def strangers(kind: type[MembershipProtocol], *seeds: tuple[str, ...]) -> World:
-    """m1, m2, ... with these seeds, which have met. All may crash, and messages get lost."""
+    """Return members m1, m2, ... that have joined through `seeds`. All may crash."""
     members = [kind(f"m{number}", known, delegates=1) for number, known in enumerate(seeds, 1)]
     return rounds(World.of(*members, faults=Faults(crashes=len(seeds), drops=unlimited)), 8)
 
 
 def restarted(world: World, *names: str) -> World:
-    """The members were down for so long that nothing that was sent before is under way."""
+    """Restart the members `names` after an outage in which all messages in flight were lost."""
     world = world.follow(*(f"crash {name}" for name in names if world[name].is_up))
     while lost := [choice for choice in world.choices() if choice.kind is Kind.DROP]:
         world = world.step(lost[0])
@@ -225,9 +225,9 @@ def restarted(world: World, *names: str) -> World:
 
 @bounded(by=bfs(), max_depth=1)
 def the_first_was_away(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
-    """While m1, whom the others joined through, was down, both were restarted, one by one.
+    """While their seed m1 was down, m2 and m3 restarted, one after the other.
 
-    By then its death was no news any more.
+    By then the gossip about its death had ended.
     """
     unheard = frozenset({("m2", "m1"), ("m3", "m1")})
     world = rounds(strangers(kind, (), ("m1",), ("m1",)).follow("crash m1"), 20, unheard)
@@ -238,13 +238,13 @@ def the_first_was_away(kind: type[MembershipProtocol] = MembershipProtocol) -> W
 
 @bounded(by=bfs(), max_depth=sized(1, 2))
 def the_seed_is_gone(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
-    """m3 joined through m2, which is down for good. m1 and m3 were restarted at the same time."""
+    """m3 joined through m2, which is down permanently. m1 and m3 restarted at the same time."""
     return restarted(strangers(kind, (), ("m1",), ("m2",)).follow("crash m2"), "m1", "m3")
 
 
 @bounded(by=bfs(), max_depth=2)
 def a_start_while_cut_off(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
-    """m3 and m4 started while a partition kept them from m1, and found each other alone."""
+    """m3 and m4 started while partitioned from m1, and found only each other."""
     seeds: tuple[tuple[str, ...], ...] = ((), ("m1",), ("m1",), ("m1", "m3"))
     members = [kind(f"m{number}", known, delegates=1) for number, known in enumerate(seeds, 1)]
     world = World.of(*members, faults=Faults(drops=unlimited))
@@ -253,13 +253,13 @@ def a_start_while_cut_off(kind: type[MembershipProtocol] = MembershipProtocol) -
 
 @bounded(by=bfs(), max_depth=sized(1, 2))
 def four_at_the_start() -> World:
-    """`four_members`, with a bound that the broken variants do not share."""
+    """`four_members`, with a bound that the buggy variants do not share."""
     return four_members()
 
 
 @bounded(by=bfs(), max_depth=sized(2, 3))
 def soon_after_a_leave() -> World:
-    """`one_has_left`, likewise."""
+    """`one_has_left`, with a bound that the buggy variants do not share."""
     return one_has_left()
 
 
@@ -311,7 +311,7 @@ def a_suspicion_heard_of_is_refuted(world: World) -> bool | str:
     return True
 
 
-# -- in calm rounds -------------------------------------------------------------------------------
+# -- in synchronous rounds ------------------------------------------------------------------------
 
 
 @always(first_steps)
@@ -332,7 +332,7 @@ def calm_rounds_suspect_nobody(world: World) -> bool | str:
 
 @always(four_at_the_start)
 def a_cut_link_condemns_nobody(world: World) -> bool | str:
-    """m1 and m2 cannot reach each other, and both can reach the others: nobody is suspected."""
+    """If m1 and m2 cannot reach each other but both reach the rest, no member is suspected."""
     return wrong_views(rounds(world, 12, both_ways(("m1",), ("m2",)))) or True
 
 

@@ -1,4 +1,4 @@
-"""CRAQ with one mistake each. Every class overrides the method that carries it."""
+"""Buggy variants of CRAQ. Each class overrides the method that contains its one bug."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from properties.chain import safety as chain
 
 
 class KeepsDirtyKeys(ChainServer):
-    """Dirty is a set of keys, not of versions: the first commit cleans a key."""
+    """Tracks dirty keys instead of dirty versions, so the first commit cleans a key."""
 
     dirty: set[Any] = set()
 
@@ -31,7 +31,7 @@ class KeepsDirtyKeys(ChainServer):
 
 
 class LooksForOneKey(ChainServer):
-    """Only a version of the very key makes it dirty, and not one of all keys."""
+    """Ignores uncommitted commands that affect all keys when it checks whether a key is dirty."""
 
     def is_dirty(self, command: Any) -> bool:
         key = self.machine.key(command)
@@ -39,7 +39,7 @@ class LooksForOneKey(ChainServer):
 
 
 class ChecksThenReads(ChainServer):
-    """A key is found clean; then time passes, and then its newest version is read."""
+    """Checks that a key is clean in one step, and reads its latest version in a later one."""
 
     def answer_clean(self, host: Host, asked: Operation, command: Any) -> None:
         self.asking[asked] = command
@@ -50,14 +50,14 @@ class ChecksThenReads(ChainServer):
 
 
 class AsksTheTailAndReadsItsOwn(ChainServer):
-    """The tail is asked for its version, and the newest one here is answered."""
+    """Asks the tail for the committed version, but responds with its own latest one."""
 
     def state_at(self, number: int) -> Any:
         return self.state
 
 
 class SaysWhatItHasHeard(ChainServer):
-    """Any server tells others what is committed, by what it has taken on itself."""
+    """Asks its successor instead of the tail, and any server reports its latest as committed."""
 
     def tell_version(self, host: Host, server: str, request: AskVersion) -> None:
         host.reply(Version(self.last, request.command, request.operation))
@@ -72,7 +72,7 @@ class SaysWhatItHasHeard(ChainServer):
 
 
 class AsksOnce(ChainServer):
-    """A query whose question to the tail is lost waits for ever."""
+    """Never resends `AskVersion`, so a query blocks forever if that message is lost."""
 
     def resend(self, host: Host) -> None:
         if self.acked < self.last or self.stable < self.last:
@@ -81,7 +81,7 @@ class AsksOnce(ChainServer):
 
 
 class AnswersByTheLeaseOfTheTail(ChainServer):
-    """The tail says what is committed, so it seems to matter no more who is asked."""
+    """Serves a query from the tail's version without checking its own lease."""
 
     def answer_version(self, host: Host, tail: str, version: Version) -> None:
         if self.asking.pop(version.operation, None) is not None:
@@ -91,7 +91,7 @@ class AnswersByTheLeaseOfTheTail(ChainServer):
 
 
 class AnswersWhenTakenOut(ChainServer):
-    """A server that is in the chain no more still answers the queries that waited for the tail."""
+    """Still serves its pending queries after it has been removed from the chain."""
 
     def send_away(self, host: Host) -> None:
         pass

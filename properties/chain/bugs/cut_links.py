@@ -1,4 +1,4 @@
-"""Servers that wait for ever for one that they do not reach, or have it put back."""
+"""Buggy variants of chain replication that mishandle a cut link between two servers."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from properties.support.variants import breaks
 
 
 class TriesNoLink(ChainServer):
-    """Asked whether it reaches the other again, it says so."""
+    """Reports that a link has healed without testing it."""
 
     def try_link(self, host: Host, master: str, request: TryLink) -> None:
         host.reply(Reached(request.server))

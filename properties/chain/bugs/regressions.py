@@ -1,4 +1,4 @@
-"""Broken variants of chain replication that act on late messages or stale state."""
+"""Buggy variants of chain replication that act on late messages or stale state."""
 
 from __future__ import annotations
 
@@ -20,21 +20,21 @@ from properties.support.variants import breaks
 
 
 class TakesAnyJoining(ChainMaster):
-    """That a server got the state when it was added before counts now."""
+    """Accepts a `Joined` from an earlier time that the server was added."""
 
     def take_joined(self, host: Host, server: str, news: Any) -> None:
         super().take_joined(host, server, replace(news, since=self.chain.since(server)))
 
 
 class IgnoresEpochs(ChainServer):
-    """A neighbour is believed, whenever it spoke."""
+    """Accepts a neighbour's messages from any epoch."""
 
     def is_from(self, sender: str, neighbour: str | None, epoch: int) -> bool:
         return sender == neighbour
 
 
 class ForgetsLeases(ChainServer):
-    """After a restart it answers without one, until it is pinged."""
+    """Serves reads without a lease after a restart, until it is pinged."""
 
     def on_start(self, host: Host) -> None:
         self.has_leases = False
@@ -47,14 +47,14 @@ a_restart_ends_the_need_of_leases = breaks(it_still_needs_leases, kind=ForgetsLe
 
 
 class TakesAnyGreeting(ChainServer):
-    """Any answer to a Hello makes it sure of its chain."""
+    """Trusts the response to a `Hello` from before its last restart."""
 
     def take_chain(self, host: Host, master: str, news: CurrentChain) -> None:
         super().take_chain(host, master, replace(news, life=news.life and self.life))
 
 
 class GrantsByItsOwnClock(ChainMaster):
-    """A lease counts from when the answer arrives here."""
+    """Starts a lease when the response arrives, by the master's clock."""
 
     def grant(self, host: Host, server: str, answer: Alive) -> None:
         super().grant(host, server, Alive(host.now))

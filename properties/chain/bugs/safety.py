@@ -1,4 +1,4 @@
-"""Chains with one mistake each. Every class overrides the method that carries it."""
+"""Buggy variants of chain replication. Each class overrides the method with its one bug."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ from properties.chain import simulation as chain_simulation
 
 
 class AppliesInOrderOfArrival(ChainServer):
-    """A server takes updates on as they come."""
+    """Applies updates in order of arrival instead of by number."""
 
     def next_of(self, request: Forward) -> tuple[Entry, ...]:
         return tuple(entry for entry in request.entries if entry not in self.sent)
 
 
 class PassesOnWhatACrashCanTake(ChainServer):
-    """An update is passed on, or acknowledged, before it is on disk."""
+    """Forwards or acknowledges an update before syncing it."""
 
     def persist(self, host: Host) -> None:
         pass
@@ -48,14 +48,14 @@ a_crash_puts_a_server_behind_its_successor = must_break(
 
 
 class AnyoneAnswers(ChainServer):
-    """Queries are answered wherever they arrive, with the newest that is there."""
+    """Serves queries at any server, from its latest state."""
 
     def query(self, host: Host, client: str, request: Query) -> None:
         host.respond(self.machine.apply(self.state, request.command)[1])
 
 
 class AnswersBeforeItHasJoined(ChainServer):
-    """A new tail answers though it has not got the state."""
+    """Serves as the new tail before it has received the state."""
 
     @property
     def is_full(self) -> bool:
@@ -63,7 +63,7 @@ class AnswersBeforeItHasJoined(ChainServer):
 
 
 class TrustsItsDisk(ChainServer):
-    """A tail that was taken out while it was down goes on as if nothing had happened."""
+    """Trusts its stored chain after a restart, although it may have been removed."""
 
     def trusts_its_disk(self) -> bool:
         return True
@@ -89,7 +89,7 @@ a_restarted_tail_answers_from_the_past = must_break(
 
 
 class TakesItsSuccessorToHaveAll(ChainServer):
-    """New neighbours meet, and what the server between them was to pass on is forgotten."""
+    """Assumes that a new successor is up to date, so updates in the failed server are lost."""
 
     def link(self, host: Host) -> None:
         self.acked = self.last
@@ -97,49 +97,49 @@ class TakesItsSuccessorToHaveAll(ChainServer):
 
 
 class SendsOnce(ChainServer):
-    """What is lost is not sent again."""
+    """Never retransmits."""
 
     def resend(self, host: Host) -> None:
         pass
 
 
 class DropsUpdatesInSilence(ChainServer):
-    """A server that comes back takes the chain's state, and tells nobody what goes with its own."""
+    """Does not notify the clients whose updates it discards when it rejoins."""
 
     def refuse_undone(self, host: Host, kept: dict[str, Session]) -> None:
         pass
 
 
 class AnswersWithoutALease(ChainServer):
-    """Who was taken out, and does not know, goes on answering queries."""
+    """Serves queries without a lease, even after it has been removed."""
 
     def has_lease(self, host: Host) -> bool:
         return True
 
 
 class PingsOnce(ChainMaster):
-    """One ping a round: a lost answer takes a server out."""
+    """Pings once per round, so one lost response removes a server."""
 
     def ping(self, host: Host) -> None:
         pass
 
 
 class TakesAnyLease(ChainServer):
-    """A lease is a lease, though it may be one of a chain that the server has not heard of."""
+    """Accepts a lease for a newer chain that it has not seen."""
 
     def take_lease(self, host: Host, master: str, lease: Lease) -> None:
         super().take_lease(host, master, Lease(self.chain.epoch, lease.until))
 
 
 class NeverComplains(ChainServer):
-    """A successor that does not answer is the master's affair, which reaches it."""
+    """Never reports an unreachable successor, which the master can still reach."""
 
     def lose_patience(self, host: Host) -> None:
         pass
 
 
 class TellsOnlyNews(ChainMaster):
-    """A server that is reported again is in no chain, so there seems to be nothing to tell."""
+    """Ignores a repeated failure report instead of rebroadcasting the chain."""
 
     def take_report(self, host: Host, sender: str, report: Failed) -> None:
         if report.server in self.chain.servers:
@@ -147,7 +147,7 @@ class TellsOnlyNews(ChainMaster):
 
 
 class DoesNotWaitForLeases(ChainMaster):
-    """Who is to go is taken out at once, and still answers queries by its lease."""
+    """Removes a server immediately, while its lease still lets it serve queries."""
 
     def hear_complaint(self, host: Host, sender: str, complaint: Unreachable) -> None:
         super().hear_complaint(host, sender, complaint)
@@ -155,7 +155,7 @@ class DoesNotWaitForLeases(ChainMaster):
 
 
 class LeavesNobodyWithTheState(ChainMaster):
-    """The last server that has all of the state is taken out like any other."""
+    """Removes even the last server that has the full state."""
 
     def is_safe(self, server: str) -> bool:
         return True

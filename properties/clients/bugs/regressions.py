@@ -1,4 +1,4 @@
-"""Broken variants of clients and roll calls that act on late messages or stale state."""
+"""Buggy variants of clients and roll calls that act on late messages or stale state."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from properties.support.variants import breaks
 
 
 class TakesAnyAnswer(leader_churn.Writer):
-    """The result of the command before is taken for that of this one."""
+    """Takes the result of the previous command for that of the current one."""
 
     def take_answer(self, host: Host, server: str, answer: Any) -> None:
         super().take_answer(host, server, replace(answer, serial=self.serial))
@@ -26,7 +26,7 @@ an_old_result_is_taken = breaks(no_step_gives_a_serial_to_two_commands, kind=Tak
 
 @dataclass(frozen=True)
 class DatesAnswersOnArrival(RollCall):
-    """A late answer counts for the round under way."""
+    """Counts a late response for the current round."""
 
     def with_answer(self, server: str, number: int) -> RollCall:
         return super().with_answer(server, self.number)

@@ -1,4 +1,4 @@
-"""Clients of a cluster, and a store, with one mistake each."""
+"""Buggy variants of cluster clients and of a store, with one bug each."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from properties.clients.retries import (
 
 
 class ForgetsToNumber(ClusterClient):
-    """A command that is asked for again is another command."""
+    """Sends no serial, so a retry counts as a new command."""
 
     def numbered(self, command: Any) -> ClientRequest:
         return ClientRequest(command)
@@ -30,7 +30,7 @@ class ForgetsToNumber(ClusterClient):
 def counting_until_it_goes_wrong(
     client: type[ClusterClient] = ForgetsToNumber, size: int = 3
 ) -> World:
-    """A command has to take effect while its answer gets lost."""
+    """Enough runs for a command to take effect while its response is lost."""
     return counting_up(client=client, size=size)
 
 
@@ -40,7 +40,7 @@ a_repeated_command_counts_twice = must_break(
 
 
 class GoesWhereItIsSent(ClusterClient):
-    """However often that was in vain."""
+    """Follows redirects forever, however often they fail."""
 
     def next_after(self, answer: Any) -> str:
         return next_server(self.servers, self.leader, answer)
@@ -52,7 +52,7 @@ two_servers_are_asked_for_ever = must_break(
 
 
 class GoesByTheCall(CRDTStore):
-    """Knows a copy of a request, and not a repetition."""
+    """Recognizes a duplicated request, but not a retry."""
 
     def serve_numbered(self, host: Host, client: str, request: ClientRequest) -> None:
         super().serve_numbered(host, client, ClientRequest(request.command))

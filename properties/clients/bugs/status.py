@@ -1,4 +1,4 @@
-"""A roll call with one mistake."""
+"""A buggy variant of `RollCall`."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from properties.clients.status import one_is_down, who_is_down_is_not_alive
 
 @dataclass(frozen=True)
 class StrikesNobodyOff(RollCall):
-    """Who has answered once is alive for ever."""
+    """Reports a peer as alive forever once it has responded."""
 
     def next_round(self) -> RollCall:
         return replace(self, number=self.number + 1)

@@ -1,4 +1,4 @@
-"""Broken variants of the CRDT store that act on late messages or stale state."""
+"""Buggy variants of the CRDT store that act on late messages or stale state."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from properties.support.variants import breaks
 
 
 class TakesAnyAck(CRDTStore):
-    """The ack of an older state stands for the newest."""
+    """Treats the ack of an older state as one of the latest."""
 
     def hear_ack(self, host: Host, sender: str, ack: Any) -> None:
         super().hear_ack(host, sender, ack)

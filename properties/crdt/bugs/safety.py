@@ -1,4 +1,4 @@
-"""Wrong replicated types and stores, each with one mistake, and the properties that catch it."""
+"""Buggy CRDTs and stores, with one bug each, and the properties that catch them."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from happysim.protocols.crdt.store import Digests, Key
 from properties.crdt import safety as crdt
 from properties.crdt.safety import ONE, store_world
 
-# -- wrong types ---------------------------------------------------------------------------------
+# -- buggy types ---------------------------------------------------------------------------------
 
 
 class ForgetsRemoves(ORSet):
-    """What was removed is no part of what is merged: elements come back."""
+    """Ignores removals when it merges, so removed elements come back."""
 
     def _join(self, other: Self) -> None:
         self._dots |= other._dots
@@ -27,7 +27,7 @@ class ForgetsRemoves(ORSet):
 
 
 class WritesStrings(ORSet):
-    """Elements become strings on their way through JSON."""
+    """Converts its elements to strings in the JSON round trip."""
 
     def to_dict(self) -> dict[str, Any]:
         as_text = type(self)(self.replica)
@@ -37,7 +37,7 @@ class WritesStrings(ORSet):
 
 
 class KeepsItsOwnOfEqualTimestamps(LWWRegister):
-    """Of two writes with one timestamp each replica keeps the one that it met first."""
+    """Does not break ties, so each replica keeps the first write with a given timestamp."""
 
     def _keep_newest(self, timestamp: int, writer: str, tagged: Tagged) -> None:
         if self._timestamp < timestamp:
@@ -48,7 +48,7 @@ class KeepsItsOwnOfEqualTimestamps(LWWRegister):
 
 
 class KeepsTheLatestWriter(MVRegister):
-    """A write replaces all that it meets in a merge, seen or not."""
+    """Keeps only one of several concurrent writes when it merges."""
 
     def _join(self, other: Self) -> None:
         newer = dots.join(self._dots, self._seen, other._dots, other._seen)
@@ -60,7 +60,7 @@ Types = Mapping[str, type[Replica]]
 
 
 def with_type(kind: str, replica: type[Replica]) -> Types:
-    """The types of a correct store, but for one."""
+    """Return the types of a correct store, with `replica` as the type of `kind`."""
     return MappingProxyType({**CRDTStore.KINDS, kind: replica})
 
 
@@ -80,31 +80,31 @@ class StoreOfTiedRegisters(CRDTStore):
     KINDS: ClassVar[Types] = with_type("register", KeepsItsOwnOfEqualTimestamps)
 
 
-# -- wrong stores --------------------------------------------------------------------------------
+# -- buggy stores --------------------------------------------------------------------------------
 
 
 class CopiesReplicaIds(CRDTStore):
-    """A key first heard of by gossip keeps the id of its sender: two writers count as one."""
+    """Keeps the sender's replica id for a key learnt by gossip, so two writers share an id."""
 
     def _first_heard(self, key: Key, state: State, sender: str) -> Replica:
         return self.KINDS[key[0]].from_state(sender, state)
 
 
 class ForgetsItsCounts(CRDTStore):
-    """Replicas are in memory only: a restarted store counts anew under its old id."""
+    """Keeps replicas in memory only, so after a restart it counts from zero under its old id."""
 
     entries: dict[Key, Replica] = {}
 
 
 class CountsEveryCopy(CRDTStore):
-    """Nobody keeps which requests were served: a copy of an increment counts once more."""
+    """Does not deduplicate requests, so a duplicated increment counts twice."""
 
     def _is_served(self, asked: Any) -> bool:
         return False
 
 
 class GossipsOnce(CRDTStore):
-    """A peer that was told something is taken to know it: one lost message, and it never will."""
+    """Gossips each update once, so a peer never gets it if that message is lost."""
 
     def gossip(self, host: Host) -> None:
         super().gossip(host)
@@ -113,14 +113,14 @@ class GossipsOnce(CRDTStore):
 
 
 class ThrowsEmptySetsAway(CRDTStore):
-    """Takes a set without elements for none at all, and forgets what was removed from it."""
+    """Treats an empty set as absent, and so forgets its removals."""
 
     def _entry(self, kind: str, key: str) -> Replica:
         return self.entries.get((kind, key)) or self.KINDS[kind](self.replica_id)
 
 
 class ComparesValues(CRDTStore):
-    """The digest of a key is that of its value: 1 here and 1 there are taken for the same 1."""
+    """Hashes values instead of states, so two different increments look the same."""
 
     def _digests(self, keys: Iterable[Key]) -> Digests:
         return tuple((key, digest(repr(self.value(*key)))) for key in keys)

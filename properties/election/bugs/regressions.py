@@ -1,4 +1,4 @@
-"""Broken variants of leader election that act on late messages or stale state."""
+"""Buggy variants of leader election that act on late messages or stale state."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from properties.support.variants import breaks
 
 
 class FollowsAnyLeader(LeaderElection):
-    """Also one of an earlier term."""
+    """Follows a leader of an older term too."""
 
     def is_stale(self, term: int) -> bool:
         return False

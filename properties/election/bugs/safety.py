@@ -1,4 +1,4 @@
-"""Wrong leader elections, each with one mistake, and the properties that catch it."""
+"""Buggy variants of leader election, with one bug each, and the properties that catch them."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from happysim.suites.protocols.election.cases import max_term
 from properties.election import safety as right
 from properties.election.safety import first_days, group, simulated_run, votes_left_to_others
 
-# -- the member's mistakes ------------------------------------------------------------------------
+# -- bugs in the member ---------------------------------------------------------------------------
 
 
 class TrustsItsLeader(LeaderElection):
-    """There is no failure detection: who has a leader waits for it for ever."""
+    """Has no failure detection, so it waits for its leader forever."""
 
     def follow(self, host: Host, leader: str) -> None:
         super().follow(host, leader)
@@ -35,7 +35,7 @@ a_dead_leader_on_the_ring_is_never_missed = must_break(
 
 
 class LeavesItToItsStrategy(LeaderElection):
-    """Where the strategy does nothing, nothing happens any more."""
+    """Sets no fallback timer, so it blocks if the strategy does nothing."""
 
     def stay_awake(self, host: Host) -> None:
         pass
@@ -65,7 +65,7 @@ a_dead_leader_on_the_ring_is_never_replaced = must_break(
 
 
 class KeepsItsVote(LeaderElection):
-    """A vote is for ever: once each has voted for itself, nobody is elected in any term."""
+    """Keeps its vote across terms, so no member is elected once each has voted for itself."""
 
     def enter(self, host: Host, term: int) -> None:
         kept = self.voted_for
@@ -89,7 +89,7 @@ nobody_is_elected_in_time = must_break(
 
 
 class TakesAnyVictory(LeaderElection):
-    """A victory counts whatever its term: a late one replaces the leader of a later term."""
+    """Accepts a victory of any term, so a late one replaces the leader of a later term."""
 
     def is_stale(self, term: int) -> bool:
         return False
@@ -101,7 +101,7 @@ an_old_victory_replaces_a_newer_leader = must_break(
 
 
 class AnnouncesTheNextTerm(LeaderElection):
-    """The victory is of a term that the winner is not in, and its heartbeats are stale at once."""
+    """Announces the term after its own, so its heartbeats are immediately stale."""
 
     def announce(self, host: Host) -> None:
         host.broadcast(Victory(self.current_term + 1), to=self.others(host))
@@ -116,7 +116,7 @@ elections_without_end = must_break(
 
 
 class ForgetsItsTerm(LeaderElection):
-    """The term is in memory only: a member that was down begins with 1 again."""
+    """Keeps its term in memory only, and so starts again at 1 after a crash."""
 
     current_term: int = 0
 
@@ -127,7 +127,7 @@ a_term_is_forgotten = must_break(
 
 
 class VotesBeforeItIsOnDisk(LeaderElection):
-    """Terms and votes leave before they are synced."""
+    """Sends terms and votes before syncing them."""
 
     def persist(self, host: Host) -> None:
         pass
@@ -137,32 +137,32 @@ a_vote_is_lost_in_a_crash = must_break(
     right.single_leader_per_term.over(right.votes_and_a_crash, kind=VotesBeforeItIsOnDisk)
 )
 
-# -- the strategies' mistakes ---------------------------------------------------------------------
+# -- bugs in the strategies -----------------------------------------------------------------------
 
 
 class CountsTermsUp(BullyStrategy):
-    """The next term is the next number: two that take each other for dead win the same one."""
+    """Simply increments the term, so two members that suspect each other win the same one."""
 
     def next_term(self, member: LeaderElection, host: Host) -> int:
         return member.current_term + 1
 
 
 class NeverTakesOver(BullyStrategy):
-    """A senior member that comes back follows the junior that has led since."""
+    """Follows a lower-ranked leader after it recovers."""
 
     def accepts(self, member: LeaderElection, leader: str) -> bool:
         return True
 
 
 class IsContentWithHalf(RandomizedStrategy):
-    """Half of the members elect; so can the other half."""
+    """Accepts half of the votes as a majority, so both halves can elect a leader."""
 
     def is_majority(self, votes: int, members: int) -> bool:
         return 2 * votes >= members
 
 
 class CountsOldVotes(RandomizedStrategy):
-    """A vote counts whatever term it was cast in."""
+    """Counts votes from older terms."""
 
     def heed(self, member: LeaderElection, host: Host, sender: str, campaign: Campaign) -> None:
         now = Campaign(max(campaign.term, member.current_term), campaign.step)
@@ -170,7 +170,7 @@ class CountsOldVotes(RandomizedStrategy):
 
 
 class WaitsForTheDead(RingStrategy):
-    """The ring is not repaired: a token waits at a member that is down."""
+    """Never skips a dead member, so the token blocks there."""
 
     def expire(self, member: LeaderElection, host: Host) -> None:
         pass

@@ -1,9 +1,8 @@
-"""Leases in time: clients that trust their clock, and are wrong in a search, which knows no time.
+"""Lock clients that trust their clock. A search has no time, so it finds them unsafe.
 
 The lock service of `properties/lock/single_server.py` trusts no clock, and a store that checks
-tokens needs none. Here is what a client may conclude without such a store: that the lock is its own
-for some seconds of its clock. How far clocks may drift before that is wrong is told by `margin`, in
-docs/leases.md.
+tokens needs none. Without such a store, a client can only assume that it holds the lock for some
+seconds of its own clock. `margin` computes how much clock drift that tolerates; see docs/leases.md.
 """
 
 from __future__ import annotations
@@ -13,12 +12,12 @@ from happysim.protocols.lock import Acquire, LockGrant, LockServer
 
 
 class TrustingClient(Node):
-    """Takes the lock once, and believes that it has it until its timer rings."""
+    """Acquires the lock once, and believes that it holds it until its timer fires."""
 
     hold_seconds: float = 9.0
     has_asked: bool = False
-    is_late: bool = False  # its timer has rung
-    believes: bool = False  # that the lock is its own
+    is_late: bool = False  # whether its timer has fired
+    believes: bool = False  # whether it believes that it holds the lock
 
     @action(when=lambda self: not self.has_asked)
     def ask(self, host: Host) -> None:
@@ -27,7 +26,7 @@ class TrustingClient(Node):
         self.asked(host)
 
     def asked(self, host: Host) -> None:
-        """The lease cannot have begun before the request for it (Gray and Cheriton 1989)."""
+        """Start the timer, since a lease cannot precede its request (Gray and Cheriton 1989)."""
         host.set_timer("hold", self.hold_seconds)
 
     @on(LockGrant)
@@ -37,7 +36,7 @@ class TrustingClient(Node):
             self.believes = True
 
     def granted(self, host: Host) -> None:
-        """The timer runs already."""
+        """Do nothing, because the timer is already running."""
 
     @on.timer("hold")
     def let_go(self, host: Host) -> None:
@@ -45,7 +44,7 @@ class TrustingClient(Node):
 
 
 class CountsFromTheGrant(TrustingClient):
-    """Its timer starts when the grant arrives: a slow message makes the lease seem longer."""
+    """Starts its timer when the grant arrives, so a slow message extends its belief."""
 
     def asked(self, host: Host) -> None:
         pass

@@ -1,4 +1,4 @@
-"""Broken variants of the lock services that act on late messages or stale state."""
+"""Buggy variants of the lock services that act on late messages or stale state."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from properties.support.variants import breaks
 
 
 class OnlySaysRenewed(LockServer):
-    """A renewal is answered, and renews nothing."""
+    """Confirms a renewal without renewing the lease."""
 
     def renew(self, host: Host, sender: str, request: Any) -> None:
         if self._lease(sender, request.lock, request.token):

@@ -1,4 +1,4 @@
-"""Wrong locks kept by consensus, each with one mistake, and the properties that catch it."""
+"""Buggy variants of the replicated lock, with one bug each, and the properties that catch them."""
 
 from __future__ import annotations
 
@@ -23,32 +23,32 @@ from happysim.protocols.machine import Addressed, Answers
 from happysim.protocols.raft import RaftNode
 from properties.lock import safety as lock
 
-# -- hazards 23 to 25 ----------------------------------------------------------------------------
+# -- expiry, nested holds and fencing ------------------------------------------------------------
 
 
 class NeverExpires(LockTable):
-    """No round changes anything: a holder that dies keeps its lock."""
+    """Never ends a round, so a crashed holder keeps its lock."""
 
     def round_over(self, state: Locks) -> None:
         return None
 
 
 class ForgetsOuterHolds(LockTable):
-    """Holds are not counted: letting go of the inner one frees the lock."""
+    """Does not count holds, so releasing the inner one frees the lock."""
 
     def without(self, state: Locks, held: Held, hold: int) -> tuple[Locks, Answers]:
         return self.free(state, held.lock)
 
 
 class TrustsStaleWriters(FencedStore):
-    """Writes whatever it is sent, as a store without fencing does."""
+    """Accepts every write, like a store without fencing."""
 
     def _is_stale(self, token: int) -> bool:
         return False
 
 
 class CountsTokensAlone(RaftNode):
-    """Tokens are counted by whoever leads, and not in the log: the next leader begins anew."""
+    """Counts tokens on the leader instead of in the log, so the next leader starts again at 1."""
 
     tokens: int = 0
 
@@ -99,7 +99,7 @@ tokens_begin_anew = must_break(
 
 
 class TrustsItsOwnClock(RaftNode):
-    """Each server ends leases by its own clock, and not by what the log says."""
+    """Expires leases by its own clock instead of through the log."""
 
     @on.timer("round")
     def end_round(self, host: Host) -> None:
@@ -110,7 +110,7 @@ class TrustsItsOwnClock(RaftNode):
 
 
 class AgesAtOnce(LockTable):
-    """One round is enough: a lease that began just before its end is over."""
+    """Expires a lease after one round, even if it began just before the round ended."""
 
     def expire(self, state: Locks) -> tuple[Locks, Answers]:
         return super().expire(replace(state, held=tuple(map(_aged, state.held))))
@@ -121,7 +121,7 @@ def _aged(held: Held) -> Held:
 
 
 class RenewsAllHolds(LockTable):
-    """A holder that asks again renews whatever it has, and what it does not know that it has."""
+    """Renews all of a client's holds on each acquire, including those that it has forgotten."""
 
     def acquire(self, state: Locks, asking: Waiting) -> tuple[Locks, Answers]:
         held = state.holding(asking.lock)
@@ -131,7 +131,7 @@ class RenewsAllHolds(LockTable):
 
 
 class RenewsThemTogether(LockTable):
-    """To renew one hold renews all of the grant, and so one whose release was lost."""
+    """Renews all holds of a grant together, including one whose release was lost."""
 
     def renew(self, state: Locks, command: RenewLock) -> tuple[Locks, Renewed | LockLost]:
         state, answer = super().renew(state, command)
@@ -142,7 +142,7 @@ class RenewsThemTogether(LockTable):
 
 
 class CountsOldRounds(LockTable):
-    """A round that an earlier leader proposed counts, however many have gone by since."""
+    """Counts an `Expire` from an earlier leader, however many rounds have passed since."""
 
     def is_next(self, state: Locks, rounds: int) -> bool:
         return True
@@ -165,11 +165,11 @@ a_lease_ends_with_an_old_round = must_break(
 )
 
 
-# -- who is next, and whose release counts -------------------------------------------------------
+# -- the queue, and stale releases ---------------------------------------------------------------
 
 
 class LeavesWaitersInTheQueue(LockTable):
-    """Who is granted the lock waits on, and is granted it again."""
+    """Leaves a client in the queue after granting it the lock, and so grants it again."""
 
     def free(self, state: Locks, lock: str) -> tuple[Locks, Answers]:
         freed, answers = super().free(state, lock)
@@ -177,7 +177,7 @@ class LeavesWaitersInTheQueue(LockTable):
 
 
 class LastComeFirstServed(LockTable):
-    """The newest waiter is next."""
+    """Grants the lock to the last waiter instead of the first."""
 
     def free(self, state: Locks, lock: str) -> tuple[Locks, Answers]:
         turned = replace(state, waiting=state.waiting[::-1])
@@ -186,7 +186,7 @@ class LastComeFirstServed(LockTable):
 
 
 class TakesAnyRelease(LockTable):
-    """A release counts whatever its token: that of an old grant frees the next holder's lock."""
+    """Ignores the token of a release, so a stale one frees the next holder's lock."""
 
     def current(self, state: Locks, lock: str, token: int) -> Held | None:
         return state.holding(lock)
@@ -196,7 +196,7 @@ class TakesAnyRelease(LockTable):
 
 
 class WaitsForEver(LockTable):
-    """Who has given up, and asks for something else, still stands in the queue."""
+    """Keeps a client in the queue after it has abandoned its request."""
 
     def given_up(self, state: Locks, asked: Addressed) -> Locks:
         return state
@@ -217,7 +217,7 @@ a_client_waits_that_has_gone = must_break(
 
 
 class RenewsInWordsAlone(LockTable):
-    """The holder is told that its lease begins anew, and it does not."""
+    """Confirms a renewal without renewing the lease."""
 
     def renew(self, state: Locks, command: RenewLock) -> tuple[Locks, Renewed | LockLost]:
         return state, super().renew(state, command)[1]

@@ -1,4 +1,4 @@
-"""Wrong lock services and stores of `single_server.py`, caught by runs in time."""
+"""The buggy lock servers and stores of `single_server.py`, caught by simulation."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from properties.lock.simulation import (
     the_store_is_written_in_order_of_tokens,
 )
 
-# A wrong variant is looked at as the right one is.
+# A buggy variant gets the same runs as the correct one.
 like_the_right_one = bounded(by=lock_under_load.happysim_bounds.by)
 
 

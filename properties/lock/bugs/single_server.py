@@ -1,4 +1,4 @@
-"""Wrong lock services and stores, each with one mistake, and the properties that catch it."""
+"""Buggy lock servers and stores, with one bug each, and the properties that catch them."""
 
 from __future__ import annotations
 
@@ -8,28 +8,28 @@ from properties.lock import single_server as lock
 
 
 class NeverExpires(LockServer):
-    """Leases have no timer: a holder that dies keeps its lock."""
+    """Sets no lease timer, so a crashed holder keeps its lock."""
 
     def _start_round(self, host: Host) -> None:
         pass
 
 
 class ForgetsOuterHolds(LockServer):
-    """Holds are not counted: letting go of the inner one frees the lock."""
+    """Does not count holds, so releasing the inner one frees the lock."""
 
     def _let_go(self, lease: Lease, hold: int) -> bool:
         return True
 
 
 class TakesAnyRelease(LockServer):
-    """A release counts whatever its token: a late one frees the lock of the next holder."""
+    """Ignores the token of a release, so a stale one frees the next holder's lock."""
 
     def _lease(self, client: str, lock: str, token: int) -> Lease | None:
         return self.leases.get(lock)
 
 
 class RenewsAllHolds(LockServer):
-    """Who asks again renews whatever it has, and what it does not know that it has."""
+    """Renews all of a client's holds on each acquire, including those that it has forgotten."""
 
     @on(Acquire)
     def acquire(self, host: Host, sender: str, request: Acquire) -> None:
@@ -40,13 +40,13 @@ class RenewsAllHolds(LockServer):
 
 
 class RepeatsTokens(LockServer):
-    """The counter of tokens is in memory only."""
+    """Keeps the token counter in memory only."""
 
     token: int = 0
 
 
 class GrantsBeforeSync(LockServer):
-    """A token leaves before it is on disk."""
+    """Sends a token before syncing it."""
 
     def _next_token(self, host: Host) -> int:
         self.token += 1
@@ -54,7 +54,7 @@ class GrantsBeforeSync(LockServer):
 
 
 class HandsTheLeaseOn(LockServer):
-    """Who is next gets the rest of the lease before."""
+    """Gives the next holder only the rest of the previous lease."""
 
     def _grant_next(self, host: Host, lock: str) -> None:
         super()._grant_next(host, lock)
@@ -63,14 +63,14 @@ class HandsTheLeaseOn(LockServer):
 
 
 class TrustsStaleWriters(FencedStore):
-    """Writes whatever it is sent, as a store without fencing does."""
+    """Accepts every write, like a store without fencing."""
 
     def _is_stale(self, token: int) -> bool:
         return False
 
 
 class ForgetsTheNewestToken(FencedStore):
-    """The newest token seen is in memory only: after a restart any writer will do."""
+    """Keeps the highest token in memory only, so it accepts any writer after a restart."""
 
     token: int = 0
 

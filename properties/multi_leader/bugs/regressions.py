@@ -1,4 +1,4 @@
-"""Broken variants of multi-leader replication that act on late messages or stale state."""
+"""Buggy variants of multi-leader replication that act on late messages or stale state."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from properties.support.variants import breaks
 
 
 class TakesAnyEqual(MultiLeaderNode):
-    """Who was equal before the last write is taken to be so now."""
+    """Trusts an `Equal` for a root from before its last write."""
 
     def rest(self, host: Host, sender: str, answer: Any) -> None:
         self.trust(host, sender)

@@ -1,4 +1,4 @@
-"""Leaders and resolvers with one mistake each. Every class overrides the method that carries it."""
+"""Buggy variants of multi-leader replication. Each class overrides the method with its one bug."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from properties.multi_leader import safety as multi_leader
 
 
 class ReadsBeforeADelay(MultiLeaderNode):
-    """What is there is read when a push comes, and written later, over what came since."""
+    """Merges a push in one step and stores it in a later one, overwriting writes in between."""
 
     late: dict[str, Record] = {}
 
@@ -39,14 +39,14 @@ class ReadsBeforeADelay(MultiLeaderNode):
 
 
 class OverwritesWhatItHasNotRead(MultiLeaderNode):
-    """A write replaces all that the leader has, whatever its writer had read."""
+    """Lets a write replace all versions, whatever its context."""
 
     def overwrite(self, record: Record, version: Version, context: Context) -> Record:
         return Record(union(record.seen, (version.dot,)), (version,))
 
 
 class ShowsTheWriteAlone(MultiLeaderNode):
-    """A write is answered with a context that has seen siblings, and its writer sees none."""
+    """Responds to a write with a context that covers siblings, but hides their values."""
 
     def answer(self, host: Host, record: Record) -> None:
         newest = max(record.versions, key=lambda each: each.timestamp)
@@ -54,7 +54,7 @@ class ShowsTheWriteAlone(MultiLeaderNode):
 
 
 class ForgetsWhatItDeleted(MultiLeaderNode):
-    """A deleted key leaves nothing behind: an old copy of it is news again."""
+    """Keeps no tombstones, so an old copy resurrects a deleted key."""
 
     def store(self, key: str, record: Record) -> None:
         super().store(key, record)
@@ -73,7 +73,7 @@ class ForgetsWhatItDeleted(MultiLeaderNode):
 
 
 class WritesInMemory(MultiLeaderNode):
-    """A write is answered and told before it is on disk."""
+    """Acknowledges and replicates a write before syncing it."""
 
     def persist(self, host: Host) -> None:
         pass
@@ -106,7 +106,7 @@ a_write_is_lost_in_a_crash = must_break(
 
 
 class KeepsItsOwnOfEqualTimestamps(MultiLeaderNode):
-    """Of two writes of one timestamp each leader keeps its own."""
+    """Breaks timestamp ties in favour of its own write."""
 
     def store(self, key: str, record: Record) -> None:
         newest = max((each.timestamp for each in record.versions), default=0)
@@ -116,14 +116,14 @@ class KeepsItsOwnOfEqualTimestamps(MultiLeaderNode):
 
 
 class ForgetsWhenItsWriterRead(MultiLeaderNode):
-    """A write is newer than what its leader has heard of, and perhaps not than what it replaces."""
+    """Ignores the writer's context in the timestamp, so a write may predate what it replaces."""
 
     def tick(self, host: Host, read: Context) -> None:
         super().tick(host, ())
 
 
 class AnswersFromThePast(MultiLeaderNode):
-    """A leader answers a client that has seen more than it has."""
+    """Serves a read even if the client has seen newer writes than it has."""
 
     def is_behind(self, record: Record, context: Context) -> bool:
         return False
@@ -150,14 +150,14 @@ a_client_does_not_read_its_write = must_break(
 
 
 class ComparesKeysOnly(MultiLeaderNode):
-    """The digest of a record says that it is there, and not what is in it."""
+    """Hashes only the presence of a record, not its contents."""
 
     def content(self, record: Record) -> str:
         return "something" if record.seen else "nothing"
 
 
 class ComparesOnce(MultiLeaderNode):
-    """A peer that was written to is taken to have what was sent."""
+    """Never runs anti-entropy, and so assumes that every push arrives."""
 
     def doubt(self, host: Host, peers: Iterable[str]) -> None:
         pass
@@ -175,7 +175,7 @@ a_leader_does_not_know_that_another_differs = must_break(
 
 
 class ForgetsWhoLacksWhat(MultiLeaderNode):
-    """After a restart a leader takes the others to have all that is on its disk."""
+    """Assumes after a restart that its peers have everything on its disk."""
 
     def on_start(self, host: Host) -> None:
         self.lives += 1

@@ -1,4 +1,4 @@
-"""Broken variants of Multi-Paxos that act on late messages or stale state."""
+"""Buggy variants of Multi-Paxos that act on late messages or stale state."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from properties.support.variants import breaks
 
 
 class KnowsBallotsByName(MultiPaxosNode):
-    """What the leader proposed under an earlier ballot is taken for what it has had chosen."""
+    """Compares ballots by name only, so it commits the leader's entry from an older ballot."""
 
     def is_of(self, slot: int, ballot: Any) -> bool:
         entry = self.at(slot)
@@ -24,7 +24,7 @@ an_overtaken_entry_is_applied = breaks(no_step_misleads_multi_paxos, kind=KnowsB
 
 
 class ComparesRounds(MultiPaxosNode):
-    """Of two proposals of one round it keeps the one that was reported first."""
+    """Compares ballots by round only, so it keeps the first reported proposal of a round."""
 
     def take_promise(self, host: Host, sender: str, promise: Promise) -> None:
         rounds = {slot: entry.ballot.round for slot, entry in self.reported.items()}
@@ -33,7 +33,7 @@ class ComparesRounds(MultiPaxosNode):
 
 
 class KeepsPromises(MultiPaxosNode):
-    """Who has promised its last ballot counts for the next."""
+    """Counts promises for its previous ballot towards the next one."""
 
     def stand(self, host: Host) -> None:
         before = self.promised_by

@@ -1,7 +1,6 @@
-"""Multi-Paxos with one mistake each. Every class overrides the method that carries the mistake.
+"""Buggy variants of Multi-Paxos. Each class overrides the method that contains its one bug.
 
-Some searches start from a later world of `properties/multi_paxos/safety.py`, where the interesting
-part begins.
+Some searches start from a scripted state of `properties/multi_paxos/safety.py`.
 """
 
 from __future__ import annotations
@@ -58,7 +57,7 @@ from properties.multi_paxos.safety import (
 
 
 class CountsAnswers(MultiPaxosNode):
-    """Answers are counted, per slot, without ballot and sender: one server may answer twice."""
+    """Counts responses per slot regardless of ballot and sender, so one server can count twice."""
 
     def take_accepted(self, host: Host, sender: str, accepted: Accepted) -> None:
         waiting = self.accepted_by.get(accepted.slot)
@@ -69,7 +68,7 @@ class CountsAnswers(MultiPaxosNode):
 
 @bounded(by=bfs(), within=rounds(1, "n1"))
 def leaders_that_count_answers() -> World:
-    """The leader repeats what is not answered yet, so there are two answers without any fault."""
+    """The leader retransmits open proposals, so duplicate responses occur without any fault."""
     asking = client("c1", ("n1", Write(1)))
     world = cluster(4, asking, kind=CountsAnswers, heartbeats=True, network=duplicating())
     return ask(elect(world, "n1", "n2", "n3"), "c1")
@@ -91,7 +90,7 @@ reports_ignored_and_overwritten = must_break(replicas_agree.over(successor, kind
 
 
 class TrustsTheFirstReport(MultiPaxosNode):
-    """Of two entries reported for a slot, the one that was reported first is proposed again."""
+    """Adopts the first entry reported for a slot instead of the one with the highest ballot."""
 
     def take_promise(self, host: Host, sender: str, promise: Promise) -> None:
         news = tuple(each for each in promise.entries if each[0] not in self.reported)
@@ -107,7 +106,7 @@ lower_report_adopted = must_break(leader_completeness.over(leaders_that_trust_th
 
 
 class CountsLatePromises(MultiPaxosNode):
-    """A late promise re-elects a deposed server, under the other's ballot."""
+    """Counts a late promise after being deposed, and so leads under its rival's ballot."""
 
     def take_promise(self, host: Host, sender: str, promise: Promise) -> None:
         if self.role is not Role.LEADER:
@@ -120,7 +119,7 @@ anothers_ballot = must_break(single_leader_per_ballot.over(elections, kind=Count
 
 
 class FillsTheNextSlot(MultiPaxosNode):
-    """An Accept for slot 2 that arrives first is stored in slot 1."""
+    """Stores an Accept for slot 2 in slot 1 if it arrives first."""
 
     def accept(self, host: Host, sender: str, request: Accept) -> None:
         slot = min(request.slot, len(self.log) + 1)
@@ -131,7 +130,7 @@ stored_in_the_wrong_slot = must_break(replicas_agree.over(two_slots, kind=FillsT
 
 
 class IgnoresTheSlotOfAnAnswer(MultiPaxosNode):
-    """An Accepted of one slot counts for another."""
+    """Counts an Accepted for the first open slot, whichever slot it names."""
 
     def take_accepted(self, host: Host, sender: str, accepted: Accepted) -> None:
         super().take_accepted(host, sender, replace(accepted, slot=self.chosen + 1))
@@ -143,7 +142,7 @@ answer_counted_for_another_slot = must_break(
 
 
 class TrustsWhatItHolds(MultiPaxosNode):
-    """A heartbeat's index commits whatever stale entry the follower holds there."""
+    """Commits whatever entry it holds in a chosen slot, even a stale one."""
 
     def is_of(self, slot: int, ballot: Ballot) -> bool:
         return self.at(slot) is not None
@@ -153,7 +152,7 @@ stale_entry_committed = must_break(replicas_agree.over(rivals, kind=TrustsWhatIt
 
 
 class DeposesItself(MultiPaxosNode):
-    """A leader's election timer goes on, and there is nobody who would set it anew."""
+    """Keeps its election timer running as the leader, and nothing resets it."""
 
     def lead(self, host: Host) -> None:
         super().lead(host)
@@ -164,7 +163,7 @@ leader_deposes_itself = must_break(timers_match_role.over(elections, kind=Depose
 
 
 class KeepsItToItself(MultiPaxosNode):
-    """A stable leader's commands are never replicated: only what a new one finds is."""
+    """Never replicates new commands, but only those recovered in an election."""
 
     def serve(self, host: Host, client: str, request: ClientRequest) -> None:
         if self.role is not Role.LEADER or host.operation is None:
@@ -181,7 +180,7 @@ command_never_replicated = must_break(
 
 
 class TrustsItsLeader(MultiPaxosNode):
-    """Who has heard of a leader never stands again, even when it dies."""
+    """Never starts an election once it has a leader, even if that leader crashes."""
 
     def obey(self, host: Host, sender: str, ballot: Ballot) -> bool:
         obeys = super().obey(host, sender, ballot)
@@ -194,7 +193,7 @@ nobody_stands_again = must_break(timers_match_role.over(successor, kind=TrustsIt
 
 
 class SaysNothing(MultiPaxosNode):
-    """A command given to a server that does not lead is neither forwarded nor refused."""
+    """Neither forwards nor rejects a command if it is not the leader."""
 
     def refuse(self, host: Host, operation: Operation) -> None:
         pass
@@ -204,7 +203,7 @@ command_dropped = must_break(no_command_is_dropped_silently.over(in_order, kind=
 
 
 class ChoosesOnAnswersOnly(MultiPaxosNode):
-    """What is chosen is looked at when an answer arrives; a cluster of one gets none."""
+    """Checks for a quorum only when a response arrives, which never happens in a cluster of one."""
 
     def propose(self, host: Host, slot: int, entry: Entry) -> None:
         self.keep(host, slot, entry)
@@ -218,7 +217,7 @@ one_server_never_chooses = must_break(
 
 
 class LeavesGaps(MultiPaxosNode):
-    """A new leader proposes again what was reported, and nothing for the slots between."""
+    """Proposes the reported entries as a new leader, but no no-ops for the gaps."""
 
     def propose(self, host: Host, slot: int, entry: Entry) -> None:
         if entry.operation is not None:
@@ -229,7 +228,7 @@ gap_never_filled = must_break(leaders_fill_gaps.over(gap, kind=LeavesGaps))
 
 
 class AcceptsAnything(MultiPaxosNode):
-    """A server accepts below what it has promised."""
+    """Accepts ballots below its promise."""
 
     def obey(self, host: Host, sender: str, ballot: Ballot) -> bool:
         super().obey(host, sender, ballot)
@@ -241,7 +240,7 @@ lower_ballot_accepted = must_break(replicas_agree.over(successor, kind=AcceptsAn
 
 
 class AnswersBeforeItIsOnDisk(MultiPaxosNode):
-    """Answers leave before ballot and log are on disk."""
+    """Responds before syncing its ballot and log."""
 
     def persist(self, host: Host) -> None:
         pass
@@ -256,7 +255,7 @@ entry_lost_in_a_crash = must_break(
 
 
 class ForgetsItsPromise(MultiPaxosNode):
-    """The ballot is in memory only: a restarted server stands in a round that it used before."""
+    """Keeps its ballot in memory only, and so reuses a round after a restart."""
 
     ballot: Ballot = NO_BALLOT
 
@@ -272,7 +271,7 @@ promise_forgotten = must_break(replicas_agree.over(servers_that_forget_their_pro
 
 
 class TakesOverAnything(MultiPaxosNode):
-    """What others say was chosen is put into the next slot, whichever it was chosen for."""
+    """Stores chosen entries in its next slot, whichever slot they were chosen for."""
 
     def catch_up(self, host: Host, sender: str, news: Chosen) -> None:
         super().catch_up(host, sender, replace(news, first=self.chosen + 1))
@@ -289,9 +288,9 @@ news_of_another_slot = must_break(replicas_agree.over(followers_that_take_over_a
 
 
 class LeadsOnAfterBeingOvertaken(MultiPaxosNode):
-    """It learns what was chosen under a higher ballot, and goes on to lead its own.
+    """Keeps leading after it learns of an entry chosen under a higher ballot.
 
-    So it tells its followers that a slot is chosen, in which they hold what it proposed itself.
+    It then reports that slot as chosen, and its followers commit its own proposal for the slot.
     """
 
     def catch_up(self, host: Host, sender: str, news: Chosen) -> None:
@@ -304,7 +303,7 @@ overtaken_entry_committed = must_break(
 
 
 class AppliesAgain(MultiPaxosNode):
-    """A command that its client repeats is a new one."""
+    """Treats a retried command as a new one."""
 
     def serve(self, host: Host, client: str, request: ClientRequest) -> None:
         self.sessions.pop(client, None)
@@ -317,7 +316,7 @@ command_applied_twice = must_break(
 
 
 class RestartsEmpty(MultiPaxosNode):
-    """What was known to be chosen is remembered as a number, and not applied again."""
+    """Does not replay the chosen entries after a restart."""
 
     def on_start(self, host: Host) -> None:
         self.state = self.machine.initial
@@ -328,7 +327,7 @@ chosen_not_applied_again = must_break(linearizable.over(cluster_of_one, kind=Res
 
 
 class ForgetsInACrash(MultiPaxosNode):
-    """The log is in memory only."""
+    """Keeps its log in memory only."""
 
     log: list[Any] = []
     chosen: int = 0
@@ -340,7 +339,7 @@ accepted_entry_forgotten = must_break(
 
 
 class CountsAnswersOfAnyBallot(MultiPaxosNode):
-    """Who has accepted something for a slot counts as having accepted what is proposed now."""
+    """Counts an Accepted from any ballot for its current proposal."""
 
     def take_accepted(self, host: Host, sender: str, accepted: Accepted) -> None:
         super().take_accepted(host, sender, replace(accepted, ballot=self.ballot))
@@ -352,7 +351,7 @@ an_answer_of_the_first_time_in_office_counts = must_break(
 
 
 class KeepsItsCounts(MultiPaxosNode):
-    """Who has accepted what a leader proposed counts when it leads again, and proposes anew."""
+    """Keeps the acceptances from its previous ballot when it leads again."""
 
     def become_follower(self, host: Host) -> None:
         accepted_by = self.accepted_by

@@ -1,4 +1,4 @@
-"""Broken variants of Paxos that act on late messages or stale state."""
+"""Buggy variants of Paxos that act on late messages or stale state."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from properties.support.variants import breaks
 
 
 class TakesAnyPromise(PaxosNode):
-    """One for an earlier attempt counts."""
+    """Counts a promise for an earlier attempt."""
 
     def take_promise(self, host: Host, sender: str, promise: Any) -> None:
         if self.promised_by:

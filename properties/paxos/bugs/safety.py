@@ -1,7 +1,7 @@
-"""Paxos with one mistake each. Every class overrides the method that carries the mistake.
+"""Buggy variants of Paxos. Each class overrides the method that contains its one bug.
 
-Where a search starts from a later world of `properties/paxos/safety.py`, "in all" says how many
-choices lead from the start of the nodes to the violation.
+Some searches start from a scripted state of `properties/paxos/safety.py`. The comments then give
+the total number of steps from the initial state to the violation.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from properties.paxos.safety import (
 
 
 class ProposesAgain(PaxosNode):
-    """A promise beyond the quorum starts phase 2 again: same ballot, other value."""
+    """Restarts phase 2 on a promise beyond the quorum, with the same ballot and another value."""
 
     def take_promise(self, host: Host, sender: str, promise: Promise) -> None:
         self.value = None
@@ -49,7 +49,7 @@ class ProposesAgain(PaxosNode):
 
 @bounded(by=bfs(), within=max_round(1, n1=2, n3=3))
 def a_proposer_that_proposed_again() -> World:
-    """Of n1's second ballot there is one value from before n2's report, and one from after it."""
+    """n1's second ballot has one value from before n2's promise, and another from after it."""
     return second_attempt(ProposesAgain).follow(
         "fire n1 retry",
         "deliver n1 -> n3 Prepare(ballot=Ballot(2,",
@@ -60,12 +60,13 @@ def a_proposer_that_proposed_again() -> World:
 
 
 two_values_in_a_ballot = must_break(one_value_per_ballot.over(second_attempt, kind=ProposesAgain))
-# In all 15. The last seven: n3 accepts the one value, n1 counts it for the other, and n3 goes on.
+# 15 steps in total. In the last seven, n3 accepts one value, n1 counts that for the other, and n3
+# continues.
 two_values_of_a_ballot_chosen = must_break(agreement.over(a_proposer_that_proposed_again))
 
 
 class CountsLateAnswers(PaxosNode):
-    """An Accepted of an earlier ballot completes the present one, which has no value yet: None."""
+    """Counts an Accepted from an earlier ballot, and so decides None before it has a value."""
 
     def take_accepted(self, host: Host, sender: str, accepted: Accepted) -> None:
         self.accepted_by.add(sender)
@@ -82,7 +83,7 @@ nothing_is_decided = must_break(validity.over(proposers_that_count_late_answers)
 
 
 class KeepsItToItself(PaxosNode):
-    """A proposer that learns the decision from another never answers its client."""
+    """Never responds to its client if it learns the decision from another node."""
 
     def take_decision(self, host: Host, sender: str, decided: Decided) -> None:
         waiting, self.waiting = self.waiting, []
@@ -94,7 +95,7 @@ client_never_answered = must_break(learners_respond.over(two_clients, kind=Keeps
 
 
 class WaitsForOthers(PaxosNode):
-    """Answers are counted as they arrive; a node alone gets none, and never decides."""
+    """Checks for a quorum only on a message from another node, so a single node never decides."""
 
     def take_promise(self, host: Host, sender: str, promise: Promise) -> None:
         if sender == self.name:
@@ -112,7 +113,7 @@ one_node_never_decides = must_break(quorum_suffices.over(one_node_that_waits_for
 
 
 class TriesOnce(PaxosNode):
-    """A lost message is never made up for."""
+    """Never retries after a lost message."""
 
     def set_retry_timer(self, host: Host) -> None:
         pass
@@ -122,7 +123,7 @@ attempt_never_repeated = must_break(retry_is_scheduled.over(duel, kind=TriesOnce
 
 
 class CountsAnswers(PaxosNode):
-    """Answers are counted instead of answerers: own and one other, twice, make three of four."""
+    """Counts responses instead of acceptors, so a duplicate makes three votes out of two."""
 
     answers: int = 0
 
@@ -146,7 +147,7 @@ one_answer_counted_twice = must_break(learned_is_chosen.over(proposers_that_coun
 
 
 class ForgetsInACrash(PaxosNode):
-    """What an acceptor has promised and accepted is in memory only."""
+    """Keeps its promise and its accepted proposal in memory only."""
 
     promised: Ballot = Ballot(0, "")
     accepted: Proposal | None = None
@@ -157,7 +158,7 @@ accepted_value_forgotten = must_break(agreement.over(acceptor_crashes, kind=Forg
 
 
 class AnswersBeforeItIsOnDisk(PaxosNode):
-    """Answers leave before promise and proposal are on disk."""
+    """Responds before syncing its promise and its accepted proposal."""
 
     def persist(self, host: Host) -> None:
         pass
@@ -169,7 +170,7 @@ accepted_value_lost_in_a_crash = must_break(
 
 
 class ForgetsWhatWasDecided(PaxosNode):
-    """Once it knows the decision, an acceptor drops its proposal; and the decision is not durable.
+    """Drops its accepted proposal once it learns the decision, which it keeps in memory only.
 
     After a restart it promises as if nothing had happened.
     """
@@ -185,7 +186,7 @@ decision_forgotten = must_break(agreement.over(acceptor_crashes, kind=ForgetsWha
 
 
 class SharesBallots(PaxosNode):
-    """Ballots are plain numbers: two proposers use the same one, and both get promises for it."""
+    """Omits its name from ballots, so two proposers get promises for the same one."""
 
     def next_ballot(self) -> Ballot:
         return super().next_ballot()._replace(name="")
@@ -195,7 +196,7 @@ equal_ballot_promised = must_break(agreement.over(duel, kind=SharesBallots))
 
 
 class AcceptsAnything(PaxosNode):
-    """An acceptor accepts below what it has promised."""
+    """Accepts ballots below its promise."""
 
     def may_accept(self, ballot: Ballot) -> bool:
         return True
@@ -206,7 +207,7 @@ lower_ballot_accepted = must_break(agreement.over(duel, kind=AcceptsAnything))
 
 
 class AcceptsWithoutPromising(PaxosNode):
-    """To accept a ballot does not promise it, so a lower one is accepted afterwards."""
+    """Does not promise a ballot when it accepts it, and so accepts a lower one afterwards."""
 
     def accept(self, host: Host, sender: str, request: Accept) -> None:
         promised = self.promised
@@ -223,7 +224,7 @@ accepted_value_overwritten = must_break(agreement.over(acceptors_that_accept_wit
 
 
 class InsistsOnItsValue(PaxosNode):
-    """What promises report is ignored."""
+    """Ignores the proposals that promises report."""
 
     def higher(self, best: Proposal | None, other: Proposal) -> Proposal | None:
         return best
@@ -233,7 +234,7 @@ reports_ignored = must_break(agreement.over(duel, kind=InsistsOnItsValue))
 
 
 class TrustsTheLastReport(PaxosNode):
-    """Of two proposals reported, the one that was reported last is adopted."""
+    """Adopts the last reported proposal instead of the highest."""
 
     def higher(self, best: Proposal | None, other: Proposal) -> Proposal | None:
         return other
@@ -248,7 +249,7 @@ lower_report_adopted = must_break(agreement.over(proposers_that_trust_the_last_r
 
 
 class HalfIsEnough(PaxosNode):
-    """Half of an even number of acceptors is taken for a majority."""
+    """Accepts exactly half of the acceptors as a majority."""
 
     def is_quorum(self, host: Host, acceptors: Collection[str]) -> bool:
         return 2 * len(acceptors) >= len(self.others(host)) + 1
@@ -264,7 +265,7 @@ two_halves_decide = must_break(agreement.over(half_of_four_nodes))
 
 @bounded(by=bfs(), within=max_round(1))
 def a_node_of_the_old_configuration() -> World:
-    """n1 has not heard that n3, n4 and n5 have joined, and takes two of two for a majority."""
+    """n1 does not know that n3, n4 and n5 have joined, so it treats n1 and n2 as a majority."""
     others = {
         name: tuple(f"n{k}" for k in range(1, 6) if f"n{k}" != name)
         for name in ("n2", "n3", "n4", "n5")
@@ -283,7 +284,7 @@ old_configuration_decides = must_break(agreement.over(a_node_of_the_old_configur
 
 
 class CountsItsFirstAttempt(PaxosNode):
-    """Who has accepted a proposal of an earlier attempt counts for the present one."""
+    """Counts the acceptances of an earlier attempt for the current one."""
 
     def prepare(self, host: Host) -> None:
         accepted_by = self.accepted_by

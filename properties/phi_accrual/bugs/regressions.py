@@ -1,4 +1,4 @@
-"""Broken variants of phi accrual detectors that act on late messages or stale state."""
+"""Buggy variants of phi accrual detectors that act on late messages or stale state."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Wrong accrual detectors, each with one mistake, and the properties that catch it."""
+"""Buggy phi accrual detectors, with one bug each, and the properties that catch them."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from properties.phi_accrual.safety import a_process_and_a_watcher
 
 
 class GoesBack(PhiAccrualDetector):
-    """Whatever heartbeat arrives last is the last heard, though it was overtaken."""
+    """Sets `last_heard` from a reordered heartbeat too."""
 
     def heartbeat(self, timestamp: Time) -> None:
         super().heartbeat(timestamp)
@@ -19,14 +19,14 @@ class GoesBack(PhiAccrualDetector):
 
 
 class NeedsAnInterval(PhiAccrualDetector):
-    """There is nothing to estimate from before the second heartbeat, so there is no suspicion."""
+    """Never suspects a process before its second heartbeat."""
 
     def phi(self, now: Time) -> float:
         return super().phi(now) if len(self.intervals) > 2 else 0.0
 
 
 class RunsOutOfDigits(PhiAccrualDetector):
-    """1 minus the distribution function is 0 far out, and its logarithm is infinite."""
+    """Computes 1 - CDF directly, which rounds to 0 in the far tail and makes phi infinite."""
 
     def phi(self, now: Time) -> float:
         if self.last_heard is None:
@@ -38,7 +38,7 @@ class RunsOutOfDigits(PhiAccrualDetector):
 
 
 class CountsFromNow(PhiAccrualDetector):
-    """The silence so far goes into the estimate: the later it gets, the later is expected."""
+    """Includes the current silence in the estimate, so the expected interval keeps growing."""
 
     def phi(self, now: Time) -> float:
         if self.last_heard is None:
@@ -51,7 +51,7 @@ class CountsFromNow(PhiAccrualDetector):
 
 
 class CountsCopies(PhiAccrualDetector):
-    """A copy of the last heartbeat is an interval of length zero: the next one seems overdue."""
+    """Records a duplicated heartbeat as an interval of zero, so the next one seems overdue."""
 
     def heartbeat(self, timestamp: Time) -> None:
         if timestamp == self.last_heard:
@@ -60,7 +60,7 @@ class CountsCopies(PhiAccrualDetector):
 
 
 class CountsOutages(PhiAccrualDetector):
-    """The silence that a suspicion was right about is an interval like any other."""
+    """Records a whole outage as an ordinary interval."""
 
     def _interval_until(self, timestamp: Time) -> Time:
         return timestamp - (self.last_heard or 0)

@@ -1,4 +1,4 @@
-"""Broken variants of primary-backup that act on late messages or stale state."""
+"""Buggy variants of primary-backup that act on late messages or stale state."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ the_primary_stalls = breaks(cut_links.also_by_a_primary, kind=primary_backup.Nev
 
 
 class SettlesAnyView(ViewService):
-    """News of an earlier view settles the newest."""
+    """Settles the current view on a `Settled` from an earlier one."""
 
     def settle(self, host: Host, primary: str, news: Any) -> None:
         super().settle(host, primary, replace(news, epoch=self.view.epoch))
 
 
 class KeepsConfirmations(PrimaryBackupServer):
-    """What backups have confirmed counts in the next epoch."""
+    """Keeps its backups' confirmations in the next epoch."""
 
     def observe(self, host: Host, epoch: int) -> None:
         confirmed = self.confirmed
@@ -32,10 +32,10 @@ class KeepsConfirmations(PrimaryBackupServer):
 
 
 class SendsNoSnapshot(PrimaryBackupServer):
-    """A backup that was left out for long never catches up."""
+    """Never sends a snapshot, so a backup that lags far behind never catches up."""
 
     def send_snapshot(self, host: Host, backup: str) -> None:
-        """Nothing."""
+        """Do nothing."""
 
 
 a_view_is_settled_early = breaks(

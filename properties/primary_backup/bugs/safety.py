@@ -1,4 +1,4 @@
-"""Primary and backups with one mistake each. Every class overrides the method that carries it."""
+"""Buggy variants of primary-backup. Each class overrides the method that contains its one bug."""
 
 from __future__ import annotations
 
@@ -41,21 +41,21 @@ from properties.primary_backup.safety import (
 
 
 class AppliesInOrderOfArrival(PrimaryBackupServer):
-    """A backup applies whatever comes, as it comes."""
+    """Applies entries in order of arrival."""
 
     def next_of(self, request: Replicate) -> tuple[Entry, ...]:
         return tuple(entry for entry in request.entries if entry not in self.log)
 
 
 class SendsWhatIsLeftOfItsLog(PrimaryBackupServer):
-    """A backup that lags by more than the log keeps gets what is left, with a gap before it."""
+    """Sends the rest of its log, with a gap, to a backup that needs a snapshot."""
 
     def holds(self, place: Any) -> bool:
         return place[0] <= self.epoch
 
 
 class TakesLateSnapshots(PrimaryBackupServer):
-    """A snapshot counts whenever it comes, and takes away what was confirmed since."""
+    """Installs a late snapshot, which undoes the entries confirmed since."""
 
     def is_late(self, snapshot: Snapshot) -> bool:
         return False
@@ -74,25 +74,25 @@ a_confirmed_entry_is_taken_back = must_break(
     primary_backup.replication_quorum.over(a_short_log, kind=TakesLateSnapshots, mode="sync")
 )
 
-# -- what an answer promises ----------------------------------------------------------------------
+# -- durability of acknowledged commands ----------------------------------------------------------
 
 
 class AnswersAtOnce(PrimaryBackupServer):
-    """A write is answered without an answer from the backup, whatever the mode."""
+    """Acknowledges a write without waiting for any backup, whatever the mode."""
 
     def is_on_enough(self, number: int) -> bool:
         return True
 
 
 class AnswersCopiesAtOnce(PrimaryBackupServer):
-    """A request that comes again is answered with the result, though no backup has it yet."""
+    """Responds to a duplicated request before any backup has the command."""
 
     def may_answer(self, session: Session) -> bool:
         return True
 
 
 class AnswersBeforeItIsOnDisk(PrimaryBackupServer):
-    """Entries are confirmed, and offered to backups, before they are durable."""
+    """Confirms and replicates entries before syncing them."""
 
     def persist(self, host: Host) -> None:
         pass
@@ -114,7 +114,7 @@ a_confirmed_entry_is_lost_in_a_crash = must_break(
 
 
 class SendsOnce(PrimaryBackupServer):
-    """What is lost is not sent again."""
+    """Never retransmits."""
 
     def keep_resending(self, host: Host) -> None:
         pass
@@ -131,49 +131,49 @@ one_lost_message_hangs_the_client = must_break(
 
 
 class ObeysDeposedPrimaries(PrimaryBackupServer):
-    """There is no epoch in what a backup obeys: a deposed primary still gets confirmed."""
+    """Ignores epochs, and so still confirms entries from a deposed primary."""
 
     def is_stale(self, host: Host, primary: str, epoch: int) -> bool:
         return False
 
 
 class ServesBeforeItsViewIsSettled(PrimaryBackupServer):
-    """A new primary answers at once; the service would start the next view without it."""
+    """Responds before its view is settled, so the next view may start without its commands."""
 
     def may_serve(self) -> bool:
         return True
 
 
 class CountsLogsThatHaveNotJoined(PrimaryBackupServer):
-    """A backup counts that has the entry, though its log is still taken for an old one."""
+    """Counts a backup that has the entry but has not joined the current epoch."""
 
     def is_counted(self, confirm: Confirm) -> bool:
         return True
 
 
 class TakesAnySealForEnough(ViewService):
-    """One server of the settled view will do, in every mode."""
+    """Accepts one sealed server of the settled view as enough, in every mode."""
 
     def is_enough(self) -> bool:
         return any(server in self.sealed for server in self.settled.members)
 
 
 class TakesTheFirstToAnswer(ViewService):
-    """How new a log is does not matter."""
+    """Picks the first candidate as the primary, however old its log is."""
 
     def next_primary(self, candidates: list[str]) -> str:
         return candidates[0]
 
 
 class TakesTheNewestEntry(ViewService):
-    """The log leads that ends with the newest entry, though it may be a deposed primary's."""
+    """Ranks logs by their last entry, which may come from a deposed primary."""
 
     def next_primary(self, candidates: list[str]) -> str:
         return max(candidates, key=lambda server: self.sealed[server].last)
 
 
 class SettlesByOldNews(ViewService):
-    """Whatever primary says so, the newest view has begun to answer."""
+    """Settles the current view on a `Settled` from any epoch."""
 
     def settle(self, host: Host, primary: str, news: Settled) -> None:
         super().settle(host, primary, Settled(self.view.epoch))
@@ -212,7 +212,7 @@ an_answer_is_lost_to_a_view_that_was_not_settled = must_break(
 
 
 class NeverComplains(PrimaryBackupServer):
-    """A backup that does not answer is the affair of the view service, which reaches it."""
+    """Never reports an unreachable backup, which the view service can still reach."""
 
     def lose_patience(self, host: Host, backup: str) -> None:
         pass

@@ -1,4 +1,4 @@
-"""Wrong servers of Raft whose members, leaders and logs change: under load they are caught soon."""
+"""Bugs in Raft's membership changes and snapshots, which a simulation under load finds quickly."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Raft with one mistake each, in pre-vote and in who may disturb a leader."""
+"""Buggy variants of Raft's pre-vote, and of its protection against disruptive servers."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from properties.raft.elections import (
 
 
 class BeginsTheTermItAsksFor(RaftNode):
-    """A server moves to the next term before it asks who would vote for it there."""
+    """Increments its term before the pre-vote."""
 
     def ask_around(self, host: Host) -> None:
         self.current_term += 1
@@ -28,7 +28,7 @@ pre_vote_begins_a_term = must_break(
 
 
 class AdvisesAgainstItsLeader(RaftNode):
-    """A server tells who would win by its log, whether it hears from a leader or not."""
+    """Grants votes and pre-votes even while it hears from a leader."""
 
     def has_leader(self) -> bool:
         return False
@@ -47,7 +47,7 @@ another_is_elected_beside_a_leader_that_works = must_break(
 
 
 class TrustsTheTermItIsIn(RaftNode):
-    """Who hears a leader ignores requests of newer terms, but not of a term it was told of."""
+    """Ignores candidates of newer terms while it has a leader, but not those of its own term."""
 
     def vote(self, host: Host, sender: str, request: RequestVote) -> None:
         if request.term <= self.current_term or not self.has_leader():

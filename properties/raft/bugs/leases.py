@@ -1,8 +1,8 @@
-"""Raft's reads by lease in a search, which knows no time: there no lease is safe.
+"""Raft's lease reads in a search. A search has no time, so no lease is safe in it.
 
-Section 6.4.1 of Ongaro, *Consensus: bridging theory and practice*, 2014. What `RaftNode` does by
-its clock (`happysim/protocols/raft/reads.py`) is done by a timer here, so that a search can ask for
-all orders, and `realise` which clocks and messages those need.
+See section 6.4.1 of Ongaro, *Consensus: bridging theory and practice*, 2014. `RaftNode` measures a
+lease on its clock (`happysim/protocols/raft/reads.py`). Here a timer does that, so that a search
+can explore all orders, and `realise` can compute the clocks and latencies that each needs.
 """
 
 from __future__ import annotations
@@ -24,10 +24,9 @@ from properties.raft.safety import cluster, linearizable, servers_of
 
 
 class LeaseByTimer(RaftNode):
-    """A question whether it still leads starts a timer; once a quorum has answered, reads need no
-    other question until that rings.
+    """Starts a timer with a probe. Once that is confirmed, reads need no other until it fires.
 
-    `lease_round` is the round of that question, None while the timer does not run.
+    `lease_round` is the round of that probe, or None if the timer is not running.
     """
 
     lease_round: int | None = None
@@ -54,14 +53,14 @@ class LeaseByTimer(RaftNode):
 
 
 class ForgetsThatClocksDrift(LeaseByTimer):
-    """Its lease lasts for the shortest election timeout, as if all clocks ran alike."""
+    """Holds its lease for the whole shortest election timeout, with no margin for clock drift."""
 
     def lease_seconds(self) -> float:
         return self.election_seconds[0]
 
 
 def leaders_are_far_apart(world: World) -> bool:
-    """n1 hears nothing of term 2, n3 nothing of n1; there are no more questions than reads."""
+    """State constraint: n1 stays in term 1, n3 never follows n1, and there are at most 2 probes."""
     first, _, third = servers_of(world)
     asked = max(server.round for server in servers_of(world))
     apart = first.current_term == 1 and third.leader != "n1"
@@ -70,9 +69,9 @@ def leaders_are_far_apart(world: World) -> bool:
 
 @bounded(by=bfs(), within=leaders_are_far_apart)
 def reads_by_lease(kind: type[RaftNode] = LeaseByTimer) -> World:
-    """n1 leads term 1, and has committed; n2 may lead term 2.
+    """n1 leads term 1 and has committed its no-op. n2 may lead term 2.
 
-    A client reads from n1, writes to n2, and reads from n1 again. It waits for nothing but answers.
+    A client reads from n1, writes to n2, and reads from n1 again, without pauses.
     """
     reader = Script("c1", send_requests, ("n1", READ), ("n2", WRITE), ("n1", READ))
     world = cluster(3, reader, kind=kind, no_op=True, check_quorum=True)

@@ -1,4 +1,4 @@
-"""Raft with one mistake each, in its changes of membership."""
+"""Buggy variants of Raft's membership changes."""
 
 from __future__ import annotations
 
@@ -40,9 +40,9 @@ from properties.raft.safety import ask, leader_completeness
 
 
 class ChangesAtOnce(RaftNode):
-    """A new leader changes the configuration before it has committed anything in its term.
+    """Changes the configuration before committing an entry of its own term.
 
-    So the dissertation had it, until its author found the mistake.
+    The dissertation allowed this until Ongaro found the bug.
     """
 
     def has_committed_in_term(self) -> bool:
@@ -61,7 +61,7 @@ a_committed_change_is_lost = must_break(leader_completeness.over(leaders_that_ch
 
 
 class WaitsForTheCommit(RaftNode):
-    """A configuration is used when it is committed, and not when it is in the log."""
+    """Uses a configuration only once it is committed, instead of once it is in the log."""
 
     def configure(self, host: Host) -> None:
         adopt(self, *configuration_at(self, host, self.commit_index))
@@ -77,7 +77,7 @@ an_old_majority_elects_a_leader = must_break(
 
 
 class ChangesManyVotes(RaftNode):
-    """Any set of voters may follow any other."""
+    """Switches directly to any set of voters, without joint consensus."""
 
     def next_step(self, target: Configuration) -> Configuration:
         return target
@@ -85,7 +85,7 @@ class ChangesManyVotes(RaftNode):
 
 @bounded(by=bfs(), within=max_term(2, "n2"))
 def leaders_that_change_many_votes() -> World:
-    """n1 lets two of three go at once."""
+    """n1 removes two of three servers at once."""
     options = {"no_op": True, "joint_consensus": True}
     world = changing(3, 0, admin("a1", "n1", "n1"), kind=ChangesManyVotes, **options)
     world = elect(world, "n1", "n2")
@@ -99,7 +99,7 @@ two_clusters_decide = must_break(
 
 
 class ListensToAnybody(RaftNode):
-    """A server that hears a leader votes against it all the same."""
+    """Votes for a candidate even while it hears from a leader."""
 
     def has_leader(self) -> bool:
         return False
@@ -111,7 +111,7 @@ who_was_removed_deposes_the_leader = must_break(
 
 
 class ForgetsWhoAsked(RaftNode):
-    """A leader that finishes a joint change of another does it for itself: it answers nobody."""
+    """Does not respond to the client when it finishes another leader's joint change."""
 
     def append(self, host: Host, entry: Entry) -> None:
         if isinstance(entry.command, Configuration) and self.configuration.is_joint:
@@ -126,7 +126,7 @@ who_asked_for_a_change_waits_for_ever = must_break(
 
 
 class AnswersAtOnce(RaftNode):
-    """A leader that is asked for the configuration that it uses already has nothing to do."""
+    """Responds without a commit if the requested configuration seems to be in force already."""
 
     @on(ChangeMembership)
     def serve(self, host: Host, client: str, request: ChangeMembership) -> None:
@@ -143,7 +143,7 @@ a_change_is_answered_that_another_took_back = must_break(
 
 
 class CountsTheNewHalf(RaftNode):
-    """On the way from old voters to new ones the new ones alone decide."""
+    """Needs only a majority of the new voters during joint consensus."""
 
     def electorates(self) -> tuple[frozenset[str], ...]:
         return super().electorates()[:1]
@@ -155,7 +155,7 @@ the_old_half_elects_another = must_break(
 
 
 class CountsTheOldHalf(RaftNode):
-    """On the way from old voters to new ones the old ones alone decide."""
+    """Needs only a majority of the old voters during joint consensus."""
 
     def electorates(self) -> tuple[frozenset[str], ...]:
         return super().electorates()[-1:]
@@ -167,7 +167,7 @@ the_new_half_goes_on_alone = must_break(
 
 
 class ObeysAnyOrder(RaftNode):
-    """A server that is told to take over does so, whether it still has a vote or not."""
+    """Obeys `TimeoutNow` even if it is no longer a voter."""
 
     def take_over(self, host: Host, sender: str, order: TimeoutNow) -> None:
         if self.role is Role.FOLLOWER and order.term == self.current_term:
@@ -180,7 +180,7 @@ a_learner_leads = must_break(
 
 
 class ClingsToItsLeader(RaftNode):
-    """A server without a vote that hears no leader any more still names the last one."""
+    """As a non-voter, keeps naming its last leader after that has gone silent."""
 
     def miss_leader(self, host: Host) -> None:
         leader = self.leader
@@ -195,7 +195,7 @@ clients_are_sent_to_who_is_gone = must_break(
 
 
 class SnapshotsBeforeItBelongs(RaftNode):
-    """A server that joins takes a snapshot before it knows who the members are."""
+    """Takes a snapshot while joining, before it knows the membership."""
 
     def commit(self, host: Host, index: int) -> None:
         super().commit(host, index)

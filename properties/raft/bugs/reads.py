@@ -1,4 +1,4 @@
-"""Raft with one mistake each, in its reads."""
+"""Buggy variants of Raft's reads."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from properties.raft.safety import linearizable
 
 
 class TrustsItself(RaftNode):
-    """A leader answers a read at once, and asks nobody whether it still leads."""
+    """Serves a read without confirming that it is still the leader."""
 
     def is_confirmed(self, number: int) -> bool:
         return True
@@ -22,7 +22,7 @@ a_deposed_leader_answers = must_break(
 
 
 class CountsAnyAnswer(RaftNode):
-    """Answers to what was sent before the read came are counted as well."""
+    """Counts responses to messages sent before the read as confirmations."""
 
     def note_progress(self, host: Host, peer: str, index: int) -> None:
         super().note_progress(host, peer, index)
@@ -36,7 +36,7 @@ an_old_answer_confirms_a_read = must_break(
 
 
 class KnowsNothingYet(RaftNode):
-    """A new leader answers reads before it has committed anything in its term."""
+    """Serves reads before committing an entry of its own term."""
 
     def has_committed_in_term(self) -> bool:
         return True

@@ -1,4 +1,4 @@
-"""Broken variants of Raft that act on late messages or stale state."""
+"""Buggy variants of Raft that act on late messages or stale state."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from properties.support.variants import breaks
 
 
 class TakesAnyConfirmation(RaftNode):
-    """That it led an earlier term counts for a read of this one."""
+    """Counts a confirmation from an earlier term for a read in this one."""
 
     def take_confirmation(self, host: Host, sender: str, reply: Any) -> None:
         super().take_confirmation(host, sender, replace(reply, term=self.current_term))
 
 
 class HearsForEver(RaftNode):
-    """Who has answered once in this term counts at each check of the quorum."""
+    """Counts one response from a follower in every later quorum check of the term."""
 
     def count_heard(self, host: Host) -> None:
         heard = self.heard
@@ -30,14 +30,14 @@ class HearsForEver(RaftNode):
 
 
 class ConfirmsOneTooMany(raft_regressions.GoesFarBack):
-    """Also the entry behind those that it was sent."""
+    """Also acknowledges the entry after those that it was sent."""
 
     def matched_index(self, request: Any) -> int:
         return min(super().matched_index(request) + 1, self.log.last_index)
 
 
 class UsesWhatIsCommitted(RaftNode):
-    """A configuration is not used before it is committed."""
+    """Uses a configuration only once it is committed."""
 
     def configure(self, host: Host) -> None:
         membership.adopt(self, *membership.configuration_at(self, host, self.commit_index))

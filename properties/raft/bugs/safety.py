@@ -1,7 +1,7 @@
-"""Raft with one mistake each. Every class overrides the method that carries the mistake.
+"""Buggy variants of Raft. Each class overrides the method that contains its one bug.
 
-Some searches start from a world of `properties/raft/safety.py` where the interesting part begins.
-Where that is so, "in all" says how many choices lead from the servers' start to the violation.
+Some searches start from a scripted state of `properties/raft/safety.py`. The comments then give the
+total number of steps from the initial state to the violation.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ from properties.raft.safety import (
 
 
 class ForgetsItsVote(RaftNode):
-    """AppendEntries of the *same* term clears voted_for, so a second vote is cast in that term."""
+    """Clears voted_for on an AppendEntries of the *same* term, and so votes twice in it."""
 
     def follow(self, host: Host, leader: str) -> None:
         super().follow(host, leader)
@@ -57,7 +57,7 @@ same_term_double_vote = must_break(single_leader_per_term.over(servers_that_forg
 
 
 class ConfirmsItsWholeLog(RaftNode):
-    """A follower answers with its last index, where the leader knows less of its log."""
+    """Acknowledges its last index instead of the last index that the request covers."""
 
     def matched_index(self, request: AppendEntries) -> int:
         return self.log.last_index
@@ -73,7 +73,7 @@ def followers_that_confirmed_too_much() -> World:
     return rivals(ConfirmsItsWholeLog)
 
 
-# In all 12: 8 steps of the protocol, and two commands asked and delivered. Then a third election.
+# 12 steps in total: 8 of the protocol, and two commands sent and delivered. Then a third election.
 stale_tail_counted = must_break(
     committed_entries_are_on_a_majority.over(followers_that_confirm_too_much)
 )
@@ -83,7 +83,7 @@ stale_tail_counted_and_lost = must_break(
 
 
 class CountsLateReplies(RaftNode):
-    """A response of an older term is counted; the follower has another entry there by now."""
+    """Counts a response from an older term, although that entry may have been replaced."""
 
     def take_reply(self, host: Host, sender: str, reply: AppendEntriesReply) -> None:
         self.observe_term(host, reply.term)
@@ -96,12 +96,12 @@ def leaders_that_count_late_replies() -> World:
     return late_reply(CountsLateReplies)
 
 
-# In all 28: 27 steps of the protocol, and a command asked.
+# 28 steps in total: 27 of the protocol, and one command sent.
 late_reply_counted = must_break(leader_completeness.over(leaders_that_count_late_replies))
 
 
 class AnswersByIndex(RaftNode):
-    """Who waits for an answer is kept by index, even when another leader's entry lands there."""
+    """Tracks waiting clients by log index, even if another leader's entry replaces theirs."""
 
     asking: dict[int, Operation] = {}
 
@@ -124,7 +124,7 @@ anothers_result = must_break(linearizable.over(servers_that_answer_by_index))
 
 
 class SaysNothing(RaftNode):
-    """A command given to a follower is neither forwarded, redirected nor refused."""
+    """Neither forwards, redirects nor rejects a command as a follower."""
 
     def refuse(self, host: Host, operation: Operation) -> None:
         pass
@@ -140,7 +140,7 @@ command_dropped = must_break(no_command_is_dropped_silently.over(followers_that_
 
 
 class StepsDownForGood(RaftNode):
-    """The election timer is set where a vote is granted, and not where a leader steps down."""
+    """Does not set its election timer when it steps down."""
 
     def become_follower(self, host: Host) -> None:
         self.role, self.leader = Role.FOLLOWER, None
@@ -161,7 +161,7 @@ no_timer_after_stepping_down = must_break(
 
 
 class WaitsAfterARestart(RaftNode):
-    """The election timer is set when the server first starts, and not when it restarts."""
+    """Sets its election timer on the first start, but not on a restart."""
 
     def on_start(self, host: Host) -> None:
         snapshots.restore(self, host)
@@ -176,7 +176,7 @@ no_timer_after_a_restart = must_break(
 
 
 class CommitsOnRepliesOnly(RaftNode):
-    """The commit index moves when a follower replies; a cluster of one has no followers."""
+    """Advances the commit index only on a reply, which never comes in a cluster of one."""
 
     def append(self, host: Host, entry: Entry) -> None:
         self.record(host, entry)
@@ -195,7 +195,7 @@ one_server_never_commits = must_break(
 
 
 class AnswersBeforeItIsOnDisk(RaftNode):
-    """Replies leave before term, vote and log are durable."""
+    """Replies before syncing its term, vote and log."""
 
     def persist(self, host: Host) -> None:
         pass
@@ -214,7 +214,7 @@ entry_lost_in_a_crash = must_break(
 
 
 class CommitsByCountingAlone(RaftNode):
-    """An entry of an older term is committed because a majority of servers holds it: figure 8."""
+    """Commits an entry of an older term by counting replicas, as in figure 8."""
 
     def may_commit(self, index: int) -> bool:
         return True
@@ -225,13 +225,13 @@ def leaders_that_count_alone() -> World:
     return figure_8(CommitsByCountingAlone)
 
 
-# In all 22, and then n2 brings back its own entry and counts that, too.
+# 22 steps in total. Then n2 restores its own entry and counts that too.
 old_entry_committed = must_break(leader_completeness.over(leaders_that_count_alone))
 old_entry_applied = must_break(state_machine_safety.over(leaders_that_count_alone))
 
 
 class RemembersWhatWasHeld(RaftNode):
-    """Who leads again goes on from what followers held in its last term; they may not any more."""
+    """Reuses match_index from its previous term as leader, although followers' logs may change."""
 
     held: dict[str, int] = {}
 

@@ -1,4 +1,4 @@
-"""Raft with one mistake each, that takes clocks to show."""
+"""Buggy variants of Raft that only show in virtual time."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ from properties.raft.simulation import (
 
 
 class HoldsItsLeaseTooLong(RaftNode):
-    """A lease outlasts the time for which those that granted it elect nobody."""
+    """Holds a lease for longer than its followers refrain from elections."""
 
     def lease_seconds(self) -> float:
         return 4 * self.election_seconds[1]
 
 
 class KeepsOldConfirmations(RaftNode):
-    """Who leads again takes what confirmed the reads of its first term for news."""
+    """Counts read confirmations from its previous term as leader."""
 
     def become_follower(self, host: Host) -> None:
         rounds = self.rounds
@@ -47,7 +47,7 @@ a_read_by_lease_misses_a_write = must_break(
 
 
 class TrustsItsLeaseAgain(RaftNode):
-    """Once a transfer is given up, all seems to be as before."""
+    """Resumes lease reads after an aborted transfer, although `TimeoutNow` may still arrive."""
 
     def keep_leading(self, host: Host) -> None:
         super().keep_leading(host)
@@ -60,7 +60,7 @@ a_read_by_lease_misses_who_took_over_late = must_break(
 
 
 class WaitsForSilence(RaftNode):
-    """A server gets a vote when it holds all that is committed: under load that is never."""
+    """Promotes a learner only if it has every committed entry, which never happens under load."""
 
     def has_caught_up(self, server: str) -> bool:
         has_vote = self.configuration.has_vote(server)

@@ -1,4 +1,4 @@
-"""Raft with one mistake each, in its snapshots."""
+"""Buggy variants of Raft's snapshots."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from properties.raft.snapshots import (
 
 
 class ForgetsWhatItAnswered(RaftNode):
-    """A snapshot has the machine's state, and not which commands led to it."""
+    """Omits the client sessions from a snapshot."""
 
     def make_snapshot(self, host: Host) -> Snapshot:
         return replace(super().make_snapshot(host), sessions=())
@@ -29,7 +29,7 @@ a_command_is_applied_twice = must_break(
 
 
 class ThrowsAwayItsLog(RaftNode):
-    """A snapshot replaces the whole log, even where entries follow it that were confirmed."""
+    """Discards its whole log on a snapshot, including later entries that it has acknowledged."""
 
     def keeps_suffix(self, snapshot: Snapshot) -> bool:
         return False
@@ -41,7 +41,7 @@ confirmed_entries_are_thrown_away = must_break(
 
 
 class TakesAnySnapshot(RaftNode):
-    """A snapshot that comes late takes its receiver back to what it was then."""
+    """Installs a late snapshot, which rolls its state back."""
 
     def is_new(self, snapshot: Snapshot) -> bool:
         return True
@@ -53,7 +53,7 @@ an_older_snapshot_is_taken = must_break(
 
 
 class KnowsMembersTooEarly(RaftNode):
-    """A snapshot has the newest configuration, which may yet be taken back."""
+    """Puts the latest configuration in a snapshot, even if it is not committed."""
 
     def make_snapshot(self, host: Host) -> Snapshot:
         return replace(super().make_snapshot(host), configuration=self.configuration)

@@ -1,4 +1,4 @@
-"""Raft with one mistake each, in leadership transfer."""
+"""A buggy variant of Raft's leadership transfer."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from properties.raft.transfer import late_orders
 
 
 class LeadsByDecree(RaftNode):
-    """A server that is told to take over leads the next term without any vote but its own."""
+    """Becomes the leader on `TimeoutNow` without collecting any votes."""
 
     def take_over(self, host: Host, sender: str, order: TimeoutNow) -> None:
         if order.term == self.current_term:

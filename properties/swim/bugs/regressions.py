@@ -1,4 +1,4 @@
-"""Broken variants of SWIM that act on late messages or stale state."""
+"""Buggy variants of SWIM that act on late messages or stale state."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from properties.swim import regressions as swim_regressions
 
 
 class TakesAnyAckOfItsTarget(MembershipProtocol):
-    """Also one of an earlier period."""
+    """Accepts an ack from an earlier period too."""
 
     def is_answered(self, ack: Any) -> bool:
         return self.probe is not None and self.probe.target == ack.member

@@ -1,4 +1,4 @@
-"""Wrong members of a SWIM group, each with one mistake, and the properties that catch it."""
+"""Buggy variants of SWIM, with one bug each, and the properties that catch them."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from properties.swim.safety import (
 
 
 class SuspectsForEver(MembershipProtocol):
-    """A suspicion needs more members than there are to run out: small groups bury nobody."""
+    """Starts no suspicion timeout in a small group, and so never declares a member dead."""
 
     def watch_suspect(self, name: str) -> None:
         if self.bits() > 2:
@@ -35,7 +35,7 @@ class SuspectsForEver(MembershipProtocol):
 
 
 class ProbesWhomItHasHeard(MembershipProtocol):
-    """Only members that have been heard of are probed: one that died before stays ALIVE."""
+    """Probes only members that it has heard from, so one that crashed earlier stays ALIVE."""
 
     heard: set[str] = set()
 
@@ -50,21 +50,21 @@ class ProbesWhomItHasHeard(MembershipProtocol):
 
 
 class PingsTheDelegate(MembershipProtocol):
-    """The "indirect" ping is a plain ping of the delegate, which says nothing of the target."""
+    """Pings the delegate itself instead of asking it to ping the target."""
 
     def ask_delegate(self, host: Host, delegate: str, probe: Probe) -> None:
         host.send(delegate, Ping(probe.sequence, self.name, self.updates_for(delegate)))
 
 
 class NeverRaises(MembershipProtocol):
-    """A suspect says that it is alive, under the incarnation that it is suspected of."""
+    """Refutes a suspicion without incrementing its incarnation."""
 
     def raise_incarnation(self, to: int) -> None:
         pass
 
 
 class MissesItsAcks(MembershipProtocol):
-    """The number is raised once more after the ping: every ack looks like one of before."""
+    """Compares sequence numbers off by one, so every ack looks stale."""
 
     def is_answered(self, ack: Ack) -> bool:
         later = Ack(ack.sequence - 1, ack.origin, ack.member)
@@ -72,7 +72,7 @@ class MissesItsAcks(MembershipProtocol):
 
 
 class TellsOnce(MembershipProtocol):
-    """An update rides on one message only."""
+    """Piggybacks each update on only one message."""
 
     def updates_for(self, to: str) -> tuple[Update, ...]:
         updates = super().updates_for(to)
@@ -81,7 +81,7 @@ class TellsOnce(MembershipProtocol):
 
 
 class KeepsItToItself(MembershipProtocol):
-    """What another tells is learnt, and not passed on."""
+    """Adopts updates from others, but does not gossip them."""
 
     def take(self, host: Host, sender: str, updates: tuple[Update, ...]) -> bool:
         own = dict(self.gossip)
@@ -91,7 +91,7 @@ class KeepsItToItself(MembershipProtocol):
 
 
 class BuriesAtOnce(MembershipProtocol):
-    """Who does not answer is dead: there is no suspicion."""
+    """Declares a silent member dead without suspecting it first."""
 
     def judge(self, host: Host) -> None:
         if self.probe is not None:
@@ -101,14 +101,14 @@ class BuriesAtOnce(MembershipProtocol):
 
 
 class JudgesTooEarly(MembershipProtocol):
-    """Whoever has not answered when the period ends is suspected, delegates or not."""
+    """Suspects a silent member when the period ends, even without an indirect probe."""
 
     def is_undecided(self) -> bool:
         return False
 
 
 class VouchesForTheTarget(MembershipProtocol):
-    """A delegate that takes the target to be alive says so, and does not ask it."""
+    """As a delegate, acknowledges for the target without pinging it."""
 
     def probe_for(self, host: Host, sender: str, request: PingRequest) -> None:
         if self.take(host, sender, request.updates):
@@ -116,7 +116,7 @@ class VouchesForTheTarget(MembershipProtocol):
 
 
 class RefutesForOthers(MembershipProtocol):
-    """Who hears an ack of a suspect refutes the suspicion in its name."""
+    """Refutes a suspicion on the suspect's behalf when it receives its ack."""
 
     def take_ack(self, host: Host, sender: str, ack: Ack) -> None:
         super().take_ack(host, sender, ack)
@@ -126,27 +126,27 @@ class RefutesForOthers(MembershipProtocol):
 
 
 class TakesTheLastWord(MembershipProtocol):
-    """Whatever is heard last stands: an old ALIVE clears a suspicion that it does not answer."""
+    """Lets the last claim of an incarnation win, so an old ALIVE clears a suspicion."""
 
     def overrides(self, known: Claim | None, heard: Claim) -> bool:
         return known is None or known.incarnation <= heard.incarnation
 
 
 class ForgetsItsIncarnation(MembershipProtocol):
-    """The incarnation is in memory only: what was said of the last life is said of this one."""
+    """Keeps its incarnation in memory only, so claims from before a restart still apply."""
 
     incarnation: int = -1
 
 
 class LeavesTheDeadAlone(MembershipProtocol):
-    """The dead are never pinged: after a partition nobody begins to talk to the other side."""
+    """Never pings dead members, so the sides of a healed partition never reconnect."""
 
     def knock(self, host: Host) -> None:
         pass
 
 
 class AsksWhileAlone(MembershipProtocol):
-    """Who knows anybody asks its seeds no more, though they may know of others."""
+    """Stops contacting its seeds once it knows any member, although they may know others."""
 
     def ask_to_join(self, host: Host) -> None:
         if not self.others():
@@ -154,25 +154,25 @@ class AsksWhileAlone(MembershipProtocol):
 
 
 class ForgetsWhomItMet(MembershipProtocol):
-    """After a restart there are the seeds alone, of which the first member has none."""
+    """Knows only its seeds after a restart, and the first member has none."""
 
     def meet(self, name: str) -> None:
         pass
 
 
 class KnowsItsSeedsAlone(AsksWhileAlone, ForgetsWhomItMet):
-    """Both: nobody remembers a first member that was away while the others were restarted."""
+    """Has both bugs, so a first member that was down while the others restarted is lost."""
 
 
 class WaitsForARefutation(MembershipProtocol):
-    """A node that is no member, and is watched, never comes back: it refutes nothing."""
+    """Waits for a monitored node to refute a suspicion, which it cannot do."""
 
     def clear(self, host: Host, ack: Ack) -> None:
         pass
 
 
 class LeavesWhoLeftAlone(ForgetsWhomItMet):
-    """Only the dead are pinged: who has left, and comes back with an empty disk, stays alone."""
+    """Pings only dead members, so one that left and returns with an empty disk stays isolated."""
 
     def knock(self, host: Host) -> None:
         if self.dead_members:
@@ -180,7 +180,7 @@ class LeavesWhoLeftAlone(ForgetsWhomItMet):
 
 
 class RefutesOnce(MembershipProtocol):
-    """A claim that was refuted before is passed over: who has missed the answer never gets it."""
+    """Ignores a claim that it has refuted before, so a member that missed that never learns."""
 
     def answer_claim(self, host: Host, update: Update) -> None:
         if update.incarnation >= self.incarnation:
@@ -188,13 +188,13 @@ class RefutesOnce(MembershipProtocol):
 
 
 class LeavesItToWhoLeft(MembershipProtocol):
-    """Nobody answers for a member that has left: who has forgotten it takes it for dead."""
+    """Does not repeat that a member has left, so one that forgot it declares it dead."""
 
     def speak_for_who_left(self, update: Update) -> None:
         pass
 
 
-# -- where it is seen ------------------------------------------------------------------------------
+# -- the properties that catch them ----------------------------------------------------------------
 
 
 suspects_are_never_buried = must_break(
