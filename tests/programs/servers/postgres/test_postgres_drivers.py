@@ -16,7 +16,8 @@ import pytest
 from happysim import Faults, World, always, check, no_deadlock, program, show
 from happysim.programs.errors import ProgramError
 from properties.support.sizes import sized
-from tests.support.postgres import URL, needs_postgres, outcomes, world_of
+from tests.support.approximations import approximations_in
+from tests.support.postgres import URL, explored, needs_postgres, outcomes, world_of
 
 asyncpg = pytest.importorskip("asyncpg")
 psycopg = pytest.importorskip("psycopg")
@@ -403,3 +404,25 @@ def test_sqlalchemys_first_queries_are_no_steps(faults):
     verdict = check(always(lambda: world_of(asks, faults=faults))(lambda world: True))
     assert "select 7 => (7)" in show(verdict)
     assert "version()" not in show(verdict)
+
+
+async def by_asyncpg_pool():
+    """asyncpg asks the server about a type that it does not know."""
+    async with asyncpg.create_pool(URL, min_size=1, max_size=1) as pool:
+        await pool.fetchval("select array_agg(wallet) from wallet")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "worker",
+    [
+        *((each, URL, "") for each in DRIVERS),
+        *((*each, "") for each in WITH_ENGINES),
+        by_asyncpg_pool,
+        by_async_pool,
+    ],
+)
+def test_no_driver_uses_an_approximation_by_itself(worker):
+    verdict, _ = explored(worker, read=lambda world: None)
+    assert verdict.holds
+    assert not approximations_in(verdict)
