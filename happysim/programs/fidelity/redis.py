@@ -82,7 +82,7 @@ ORDER = TABLE.approximated(
     "the members in a reply to Redis's {} came in only two of their possible orders",
 )
 PAGES = TABLE.approximated(
-    "A scan of at least `COUNT` members",
+    "A scan of a hash table with at least `COUNT` members",
     "{} in two pages",
     "Redis's {} took at most two pages, and returned no member twice",
 )

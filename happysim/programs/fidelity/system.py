@@ -107,7 +107,7 @@ SHARED = FILES.approximated(
 TIMES = FILES.approximated(
     "The times of a file that was written, in code that reads them",
     "exact file times",
-    "files got the exact virtual time; the kernel's clock for files lags by some milliseconds",
+    "files got the exact virtual time; the kernel's clock for files may lag by some milliseconds",
 )
 INODES = FILES.approximated(
     "The inode of a new file, in code that reads `st_ino`",
