@@ -139,8 +139,8 @@ def _of_sequences(path: str, before: Sequence[Any], after: Sequence[Any]) -> Ite
 
 def _spans(before: Sequence[Any], after: Sequence[Any]) -> list[tuple[range, range]]:
     """Return the ranges of indices that differ, each in `before` and in `after`."""
-    head = _common(before, after)
-    tail = _common(before[head:][::-1], after[head:][::-1])
+    head = common_length(before, after)
+    tail = common_length(before[head:][::-1], after[head:][::-1])
     was, now = range(head, len(before) - tail), range(head, len(after) - tail)
     if not (was and now) or len(was) + len(now) > _ALIGNED_MAX:
         return [(was, now)]
@@ -158,7 +158,8 @@ def _spans(before: Sequence[Any], after: Sequence[Any]) -> list[tuple[range, ran
     return [(was, now)] if is_in_place else aligned
 
 
-def _common(one: Sequence[Any], other: Sequence[Any]) -> int:
+def common_length(one: Sequence[Any], other: Sequence[Any]) -> int:
+    """Return how many elements two sequences have in common at their start."""
     pairs = enumerate(zip(one, other, strict=False))
     return next((at for at, (mine, theirs) in pairs if mine != theirs), min(len(one), len(other)))
 
@@ -169,8 +170,8 @@ def _listed(elements: Iterable[Hashable]) -> str:
 
 def _differing(before: str, after: str, dots: str) -> tuple[str, str]:
     """Leave out the long beginning and end that two texts have in common."""
-    head = _common(before, after)
-    tail = _common(before[head:][::-1], after[head:][::-1])
+    head = common_length(before, after)
+    tail = common_length(before[head:][::-1], after[head:][::-1])
     head, tail = (each - _CONTEXT if each > 3 * _CONTEXT else 0 for each in (head, tail))
     left, right = dots * bool(head), dots * bool(tail)
     was, now = (f"{left}{each[head : len(each) - tail]}{right}" for each in (before, after))

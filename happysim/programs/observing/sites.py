@@ -29,6 +29,8 @@ _FILES_OF_COMMANDS = tuple(
 _COMPREHENSION = re.compile(r"(\.<locals>)?(\.<(listcomp|setcomp|dictcomp|genexpr)>)+$")
 # The functions in which libraries shake hands with a server.
 _CONNECTS = re.compile(r"_*(on_|first_)?(connect|handshake|start_tls)(_check_health)?")
+# In this, asyncpg prepares a statement and asks for its types.
+_PREPARES = "_get_statement"
 
 
 def site_of(inner_first: Sequence[FrameType], ownership: Ownership) -> Site:
@@ -44,18 +46,26 @@ def site_of(inner_first: Sequence[FrameType], ownership: Ownership) -> Site:
     if named and not library:
         # The driver is the library. Its logic is in the file that was called, as that of a lock is.
         library = [e for e in named if e.f_code.co_filename == named[0].f_code.co_filename]
+    # What a library sends through a driver may be the bug, even in a function called `connect`.
+    setting_up = [
+        each for each in installed if package_of(each) in DRIVERS - {"anyio"}
+    ] or installed
     is_driver = bool(library) and package_of(library[0]) in DRIVERS
     return Site(
         own,
         tuple(line_of(each, is_own=False) for each in library),
         is_driver and library[0].f_code.co_filename.endswith(_FILES_OF_COMMANDS),
-        any(_CONNECTS.fullmatch(each.f_code.co_name) for each in installed),
+        any(map(_sets_up, setting_up)),
     )
 
 
 def is_library(frame: FrameType, owner: Owner) -> bool:
     """Return whether `frame` of `owner` runs a library that is not for tests or logs."""
     return owner is Owner.LIBRARY and package_of(frame) not in APART
+
+
+def _sets_up(frame: FrameType) -> bool:
+    return frame.f_code.co_name == _PREPARES or bool(_CONNECTS.fullmatch(frame.f_code.co_name))
 
 
 def _is_driver(frame: FrameType) -> bool:

@@ -135,7 +135,9 @@ class _Programs:
             for number, step in self.steps.items()
             if number in activities
         )
-        self._narrator = Narrator([*self._observed.values()], look.becomes, look.dots)
+        self._narrator = Narrator(
+            [*self._observed.values()], look.becomes, look.dots, look.detail is Detail.FOLDED
+        )
         self._programs = programs_in(run.worlds[0])
         self._servers = ServerEdits(run.worlds[0], look.becomes, look.dots)
         self._group: list[Observed] = []

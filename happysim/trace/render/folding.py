@@ -6,7 +6,7 @@ from collections import defaultdict, deque
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from happysim.model.program_step import Activity, Actor, ProgramStep, Sent, Site, StepKind
+from happysim.model.program_step import Activity, Actor, Ending, ProgramStep, Sent, Site, StepKind
 
 # After these the same program cannot merely continue.
 _STOPS = (StepKind.CRASH, StepKind.PAUSE, StepKind.DROP, StepKind.REQUEST)
@@ -69,7 +69,8 @@ def with_origins(steps: Iterable[Observed]) -> dict[int, Observed]:
 def is_setup(first: Observed) -> bool:
     """Return whether a step opens a connection, or is part of a driver's handshake."""
     is_handshake = first.step.kind in _PACKETS and first.origin and first.origin.site.is_connecting
-    return first.step.kind is StepKind.CONNECT or bool(is_handshake)
+    has_failed = any(each.ending is Ending.RAISES for each in first.activity.slices)
+    return first.step.kind is StepKind.CONNECT or (bool(is_handshake) and not has_failed)
 
 
 def continues(group: Sequence[Observed], following: Observed) -> bool:

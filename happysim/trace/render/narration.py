@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from itertools import dropwhile, groupby, islice
 from typing import NamedTuple
 
+from happysim.content.edits import common_length
 from happysim.content.painted_text import Span
 from happysim.model.program_step import (
     Actor,
@@ -26,7 +27,9 @@ from happysim.trace.render.slices import Selection, has_place
 
 _CALLS_MAX, _EDITS_MAX, _OUTPUT_LINES_MAX, _SLICES_MAX = 5, 8, 20, 24
 # A command of more characters than these is only written out the first time.
-_LONG_COMMAND = 300
+_LONG_COMMAND = 150
+# So many characters of it are repeated before the first difference.
+_CONTEXT = 8
 # Where a task is cancelled is often the bug, so more of its stack is shown.
 _CANCEL_DEPTH = 3
 
@@ -44,9 +47,13 @@ class Narrated(NamedTuple):
 
 
 class Narrator:
-    """Describes the groups of steps of one run, in order. It does not repeat what it has said."""
+    """Describes the groups of steps of one run, in order. It does not repeat what it has said.
 
-    def __init__(self, steps: Sequence[Observed], becomes: str, dots: str) -> None:
+    Unless it `folds`, it spells out each request.
+    """
+
+    def __init__(self, steps: Sequence[Observed], becomes: str, dots: str, folds: bool) -> None:
+        self._folds = folds
         slices = [each for step in steps for each in step.activity.slices]
         self._signs = becomes, dots
         self._names = Names((each.actor for each in slices), dots)
@@ -61,7 +68,7 @@ class Narrator:
         first, cause = group[0], group[0].activity.cause
         step = first.step
         self._home = (step.program, step.peer) if step.commands else (step.program,)
-        event, notes = self._event(group), [] if is_setup(first) else self._origin(first)
+        event, notes = self._event(group), [] if self._is_setup(first) else self._origin(first)
         details = self._interrupted(step.program) if step.kind is StepKind.CRASH else []
         slices = self._selection.of(group)
         paths = tuple(edit.path for part in slices for edit in part.edits)
@@ -118,8 +125,8 @@ class Narrator:
 
     def _event(self, group: Sequence[Observed]) -> str:
         number, step, activity, *_ = group[0]
-        if is_setup(group[0]) and any(each.step.kind is not StepKind.CONNECT for each in group):
-            return "connection set-up"
+        if self._is_setup(group[0]) and any(e.step.kind is not StepKind.CONNECT for e in group):
+            return "set-up by the driver" if step.commands else "connection set-up"
         if step.kind is StepKind.REQUEST:
             commands = "; ".join(self._command(each, number) for each in step.commands)
             is_echo = step.commands[-1].partition(" ")[0] == step.reply  # as "COMMIT" is
@@ -136,11 +143,20 @@ class Narrator:
             return self._cancellation(activity.cause)
         return self._timer(activity.cause)
 
+    def _is_setup(self, first: Observed) -> bool:
+        return self._folds and is_setup(first)
+
     def _command(self, text: str, number: int) -> str:
-        earlier = self._commands.setdefault(text, number)
-        if earlier == number or len(text) <= _LONG_COMMAND:
+        """Return `text`, or if most of it repeats a long command, only what is different."""
+        if len(text) < _LONG_COMMAND or not self._folds:
             return text
-        return f"{text[: _LONG_COMMAND // 5]}{self._signs[1]} (as in step {earlier})"
+        shared = ((common_length(text, each), -step) for each, step in self._commands.items())
+        length, earlier = max(shared, default=(0, 0))
+        if length < _LONG_COMMAND or len(text) - length > length // 2 or -earlier == number:
+            self._commands.setdefault(text, number)
+            return text
+        rest = "" if length == len(text) else text[max(text.rfind(" ", 0, length - _CONTEXT), 0) :]
+        return f"{text[: _LONG_COMMAND // 3]}{self._signs[1]} (as in step {-earlier}){rest}"
 
     def _cancellation(self, cause: Cause) -> str:
         actor = self._actor(cause.actor)

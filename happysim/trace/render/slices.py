@@ -81,11 +81,12 @@ class Selection:
         actor = part.actor
         if part.ending is Ending.RAISES and actor.is_own:
             return []  # They are its clean-up.
-        shows_all = has_room and (actor in self._cancelled or actor.program not in self._clients)
+        if actor.program in self._clients and actor not in self._cancelled:
+            return []
         return [
             edit
             for path, edit in part.library_edits
-            if shows_all or len(self._writers[actor.program, actor.restarts, path]) > 1
+            if has_room or len(self._writers[actor.program, actor.restarts, path]) > 1
         ][:_LIBRARY_EDITS_MAX]
 
 

@@ -257,6 +257,18 @@ def test_long_sql_is_shown_whole_with_the_column_that_it_changes():
     assert "jobs[7]['state']: 'pending' → 'running'" in text
 
 
+@needs_redis
+def test_a_long_command_that_recurs_shows_only_its_difference():
+    def main():
+        for last in ("first", "second"):
+            connect().rpush("numbers", *range(100, 150), last)
+        raise ValueError
+
+    verdict = verdict_of(redis_server("cache"), program("app", main))
+    assert re.search(r"\(as in step 2\)( 14\d)+ second", steps_in(verdict, width=1000))
+    assert "as in step" not in steps_in(verdict, width=1000, fold=False)
+
+
 def test_the_middle_of_a_long_cycle_is_left_out():
     keys = ["start", *["ping", "pong"] * 100, "end"]
     assert [*repetitions(keys)] == [range(6, 200)]
