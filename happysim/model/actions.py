@@ -181,13 +181,14 @@ def _accepts(function: Callable[..., object], count: int) -> bool:
 
 def _rows(values: Any, arity: int) -> list[tuple[Any, ...]]:
     """Return the arguments for each of `values`. Those of a set come in canonical order."""
-    if isinstance(values, str | bytes) or not isinstance(values, Iterable):
+    is_list = type(values) is list  # A search by fields spends its time here.
+    if not is_list and (isinstance(values, str | bytes) or not isinstance(values, Iterable)):
         raise TypeError(f"over= gave {values!r:.60}; give a collection of values, such as a list")
     if arity == 1:
         return [(value,) for value in listed(values)]
-    rows = listed(values)
+    rows = values if is_list else listed(values)
     for row in rows:
-        if not isinstance(row, tuple | list) or len(row) != arity:
+        if not isinstance(row, (tuple, list)) or len(row) != arity:
             raise TypeError(
                 f"over= gave the value {row!r:.60}, but the method takes {arity}; give tuples of "
                 f"{arity}, as itertools.product does"

@@ -12,7 +12,7 @@ from happysim.content.codec import native_part
 from happysim.content.value_table import ValueTable
 from happysim.errors import NothingToChoose
 from happysim.model.host import listed
-from happysim.step.tracked_node import fields_of
+from happysim.step.tracked_node import TrackedField, fields_of
 
 _T = TypeVar("_T")
 
@@ -37,7 +37,7 @@ class ActionRunner:
 
     def field(self, name: str, column: int) -> object:
         """Return the descriptor of a field, for `tracked_class`."""
-        return _TrackedField(self, self._values, name, column)
+        return TrackedField(self, self._values.value, name, column)
 
     def choose(self, options: Iterable[_T]) -> _T:
         """Do what `Host.choose` does, for the current run."""
@@ -84,20 +84,6 @@ class ActionRunner:
                     break
                 pending[-1].pop()
         return outcomes
-
-
-class _TrackedField:
-    def __init__(self, runner: ActionRunner, values: ValueTable, name: str, column: int) -> None:
-        self._runner, self._values, self._name, self._column = runner, values, name, column
-
-    def __get__(self, node: Any, owner: Any = None) -> Any:
-        if node is None:
-            return getattr(owner.__bases__[1], self._name)
-        runner, fields = self._runner, fields_of(node)
-        runner.is_void |= "name" in fields  # Then this field was deleted.
-        number = runner.reads[self._column] = runner.state[self._column]
-        value = fields[self._name] = self._values.value(number)
-        return value
 
 
 def action_runner(values: ValueTable, columns: dict[str, int]) -> ActionRunner:

@@ -160,10 +160,9 @@ class NodeProcess:
             )
         return steps
 
-    def outcomes_of(self, action: Action, state: NodeState) -> list[Outcome]:
-        """Return the outcomes of each step of `action` that is enabled in `state`."""
-        steps = self._enabled(action, state)
-        return [each for step in steps for each in self.run(state, Event("act", step))]
+    def steps_of(self, state: NodeState, action: Action) -> list[str]:
+        """Return the steps of `action` that are enabled in `state`."""
+        return list(self._enabled(action, state))
 
     def _arguments(self, step: str, state: NodeState) -> list[Any]:
         """Return the values of an enabled action. A schedule gives `step` as a plain text."""
@@ -354,7 +353,7 @@ class NodeProcess:
         host._readings, host._bad_records, host._disk_is_full = readings, bad_records, is_full
         node = self._thaw(before)
         syncs: list[Sync] = []
-        host._on_sync = lambda: syncs.append(_sync(host, node, self.name, before))
+        host._on_sync = lambda: syncs.append(self._sync(host, node, before))
         raised, fails = None, False
         try:
             if kind == "deliver":
@@ -378,7 +377,7 @@ class NodeProcess:
         if raised is not None:
             return Outcome(None, choosing=chosen, raised=raised), host._options, used
         # What a handler that let out DiskFull has not synced is undone; a crash follows.
-        fields = freeze_fields(node, self.name, where, before)
+        fields = self._freeze(node, self.name, where, before)
         if fails:
             fields = syncs[-1].fields if syncs else before
         set_timers = tuple(sorted(host._timers)) if host._timers and not fails else ()
@@ -413,6 +412,12 @@ class NodeProcess:
         thaw_attributes(values, self.kind.happysim_fields, fields)
         return node
 
+    _freeze = staticmethod(freeze_fields)
+
+    def _sync(self, host: Host, node: Node, before: tuple[Frozen, ...]) -> Sync:
+        fields = self._freeze(node, self.name, host._where, before)
+        return _new(Sync, (fields, len(host._sends), len(host._events), len(host._forged)))
+
     def _difference(self, name: str, first: Outcome, second: Outcome) -> str:
         where = f"{self._where(name)} is not deterministic"
         if first is _DISABLED or second is _DISABLED:
@@ -441,11 +446,6 @@ def _disabled(
     if kind != "act" or not isinstance(error, NothingToChoose):
         raise error
     return _DISABLED, host._options, tuple(host._picks)
-
-
-def _sync(host: Host, node: Node, name: str, before: tuple[Frozen, ...]) -> Sync:
-    fields = freeze_fields(node, name, host._where, before)
-    return _new(Sync, (fields, len(host._sends), len(host._events), len(host._forged)))
 
 
 def _in_order(delays: dict[str, tuple[float, float]]) -> tuple[tuple[str, float, float], ...]:

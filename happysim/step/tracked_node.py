@@ -14,7 +14,7 @@ from collections.abc import Callable
 from functools import wraps
 from opcode import opmap
 from types import FunctionType, GetSetDescriptorType
-from typing import Any, NoReturn
+from typing import Any, NoReturn, Protocol
 
 from happysim.errors import FreezeError
 from happysim.model.node import Node
@@ -57,6 +57,37 @@ def _members(kind: type) -> dict[str, Any]:
     return {name: each for base in kind.__mro__[-2::-1] for name, each in vars(base).items()}
 
 
+class FieldSource(Protocol):
+    """What tracked nodes read from.
+
+    `state` has a key for each field, and `reads` receives the index and the key of each field that
+    is read. `is_void` is set if a run did not go as it would on an ordinary node.
+    """
+
+    state: tuple[Any, ...]
+    reads: dict[int, Any]
+    is_void: bool
+
+
+class TrackedField:
+    """The descriptor of a field. `value` returns a fresh value for its key in `source`."""
+
+    def __init__(
+        self, source: FieldSource, value: Callable[[Any], Any], name: str, index: int
+    ) -> None:
+        self._source, self._value, self._name, self._index = source, value, name, index
+
+    def __get__(self, node: Any, owner: Any = None) -> Any:
+        if node is None:
+            return getattr(owner.__bases__[1], self._name)
+        source, fields = self._source, fields_of(node)
+        if "name" in fields:  # Then this field was deleted.
+            source.is_void = True
+        key = source.reads[self._index] = source.state[self._index]
+        value = fields[self._name] = self._value(key)
+        return value
+
+
 class _Tracked(View):
     __slots__ = ()
 
@@ -68,7 +99,7 @@ def tracked_class(
     kind: type[Node],
     name: str,
     field: Callable[[str, int], object],
-    wrap: Callable[[Helper], Helper],
+    wrap: Callable[[Helper], Helper] | None = None,
 ) -> Any:
     """Return a subclass of `kind` for the node called `name`. Instantiate it by `object.__new__`.
 
@@ -76,7 +107,7 @@ def tracked_class(
         kind: A class for which `can_track` holds.
         name: The name of the node. It is in the `__dict__` only after an access to the whole node.
         field: Returns the descriptor for the name and the index of a field.
-        wrap: Returns the replacement of a method that takes only the node and assigns nothing.
+        wrap: If given, it wraps each method that takes only the node and assigns nothing.
     """
     members = _members(kind)
     actions = kind.happysim_handlers.actions.values()
@@ -100,7 +131,7 @@ def tracked_class(
         **{
             each: wraps(member)(wrap(member))
             for each, member in members.items()
-            if _is_helper(each, member)
+            if wrap and _is_helper(each, member)
         },
         **NO_CONTENT,
         "name": name,

@@ -10,7 +10,7 @@ Yabandeh, 2011). `tables.py` combines these steps with inboxes, fault budgets an
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import Any
 
@@ -23,6 +23,7 @@ from happysim.model.note import joined, unexplored
 from happysim.model.program_control import RunsDiffer
 from happysim.model.raised import Misused
 from happysim.model.script import Operation
+from happysim.step.field_cache import FieldCache, can_cache
 from happysim.step.guard_error import GuardError
 from happysim.step.interrupted import interrupted
 from happysim.step.local_step import FAILING, UP, Event, NodeState, Outcome
@@ -50,6 +51,8 @@ _Posted = tuple[tuple[int, ...], tuple[tuple[int, int], ...]]
 _new = tuple.__new__
 # By names of their own: Python 3.11 takes long to look a member of an enum up.
 _DELIVER, _INVOKE, _CRASH = Kind.DELIVER, Kind.INVOKE, Kind.CRASH
+# A node with so many local states gets a cache by fields. They are counted once in so many misses.
+MANY_STATES, _MISSES_A_LOOK = 1000, 512
 
 
 class LocalSteps:
@@ -57,6 +60,8 @@ class LocalSteps:
 
     def __init__(self, processes: Sequence[Process], network: Delivery, faults: Faults) -> None:
         self.processes = tuple(processes)
+        # What computes the steps of each.
+        self._runners: list[Process | FieldCache] = list(processes)
         self.names = tuple(process.name for process in processes)
         self.slot_of = {name: slot for slot, name in enumerate(self.names)}
         self.network, self.faults, self.budgets = network, faults, faults.budgets
@@ -261,7 +266,7 @@ class LocalSteps:
         if known is None:
             value = self.states[slot].values[state]
             try:
-                known = tuple(self.processes[slot].events(value))
+                known = tuple(self._runners[slot].events(value))
             except GuardError as error:
                 known = (Event("act", error.action),)
                 choice = Choice(Kind.ACT, self.names[slot], "", error.action)
@@ -288,12 +293,14 @@ class LocalSteps:
         Those are the ones with a new outcome, or only the one that `choice.crashing` names.
         """
         self.misses += 1
+        if not self.misses % _MISSES_A_LOOK:
+            self._cache_by_field()
         before = self.states[slot].values[state]
         made, crashes, wanted = [], list[Effect](), choice.crashing
         if wanted:
             choice = replace(choice, crashing="")
         try:
-            outcomes = self.processes[slot].run(before, event)
+            outcomes = self._runners[slot].run(before, event)
         except ProtocolError as error:
             outcomes = [self._misused(error)]
         for outcome in outcomes:
@@ -312,6 +319,15 @@ class LocalSteps:
             # Runs that differ only in what the handler chose after the crash are one.
             made += reversed({each[:5]: each for each in reversed(crashes)}.values())
         return crashes if wanted else made
+
+    def _cache_by_field(self) -> None:
+        """Put a `FieldCache` in front of each node that has come to have many local states."""
+        for slot, process in enumerate(self.processes):
+            is_large = len(self.states[slot]) >= MANY_STATES
+            if is_large and self._runners[slot] is process and can_cache(process):
+                assert isinstance(process, NodeProcess)
+                with suppress(HappysimError):  # Its calls of `type` cannot be redirected.
+                    self._runners[slot] = FieldCache(process)
 
     def _crashes_inside(
         self, slot: int, state: int, outcome: Outcome, choice: Choice, wanted: str

@@ -17,6 +17,7 @@ from happysim.search.by_field.states import NotCovered, States
 from happysim.search.judge import PropertyJudge
 from happysim.spec.remember import Remembered
 from happysim.step.field_steps import FieldSteps, Result
+from happysim.step.local_step import Event
 from happysim.step.process import CHECKED_EVERY, NodeProcess
 from happysim.worlds.rows import Move
 
@@ -70,8 +71,10 @@ class OneNode:
             for column, number in zip(changes[::2], changes[1::2], strict=True):
                 after[column] = number
             expected.append(states.node_of(tuple(after)))
+        process, before = self._process, states.node_of(state)
         try:
-            outcomes = self._process.outcomes_of(action, states.node_of(state))
+            events = [Event("act", step) for step in process.steps_of(before, action)]
+            outcomes = [each for event in events for each in process.run(before, event)]
         except ProtocolError:
             return False
         return [each.state for each in outcomes] == expected

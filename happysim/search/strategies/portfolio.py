@@ -49,7 +49,7 @@ _BOUNDED_STATES = 1 << 16
 _EARLY_TURNS, _EARLY_MARK = (1, 2, 4), 32
 _RUNS_A_TICK = 16
 # In a search by fields a state costs this much less than the handler calls that runs make for it.
-_BY_FIELD = 16
+_BY_FIELD = 32
 
 
 @dataclass(frozen=True)

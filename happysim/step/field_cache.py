@@ -1,0 +1,211 @@
+"""Caches the handlers and guards of a node with many local states by the fields that they read.
+
+The tables call a handler once for each local state and event. If a node has a large state, most of
+those calls repeat an earlier one on the few fields that the handler looks at. This cache is a
+decision tree over those fields, as `spec/remember.py` has for properties. A handler whose cache is
+seldom hit goes back to being called directly.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Hashable
+from copy import copy
+from typing import Any, TypeVar
+
+from happysim.content.freeze import Frozen, freeze_attributes, thaw
+from happysim.errors import DeterminismError, HappysimError
+from happysim.model.actions import Action
+from happysim.step.local_step import ADVICE, UP, Event, NodeState, Outcome
+from happysim.step.process import NodeProcess, Process
+from happysim.step.tracked_node import TrackedField, can_track, fields_of, tracked_class
+
+_T = TypeVar("_T")
+# A handler starts with this credit. A hit adds to it, a miss takes 1, and at 0 the cache goes.
+_CREDIT, _HIT = 200, 2
+# A handler's first misses are compared with a direct call, and so is every hit numbered 2**n.
+_COMPARED_FIRST = 2
+_CACHED_KINDS = frozenset({"deliver", "fire", "act"})
+# In the fields that a tracked run leaves: one that it has not touched.
+_KEPT: Any = object()
+_new = tuple.__new__
+
+# The index and the value of each field that is written, the timers, and the rest of an `Outcome`.
+_Effect = tuple[list[tuple[int, Frozen]], tuple[str, ...], list[Any]]
+
+
+def can_cache(process: Process) -> bool:
+    """Return whether the steps of `process` depend only on the fields that its handlers read."""
+    if type(process) is not NodeProcess or process.upgrades or not process.disk.is_plain:
+        return False
+    kind = process.kind
+    is_traced = "run" in vars(process)  # Coverage traces the calls of this method.
+    is_plain = not (kind.happysim_is_program or kind.happysim_external or is_traced)
+    return is_plain and len(kind.happysim_fields) > 1 and can_track(kind)
+
+
+class _Trees:
+    """The decision trees of one handler or guard. A branch is an index and subtrees by value."""
+
+    __slots__ = ("credit", "hits", "misses", "roots")
+
+    def __init__(self) -> None:
+        self.roots: dict[Hashable, Any] = {}
+        self.credit, self.hits, self.misses = _CREDIT, 0, 0
+
+    def find(self, key: Hashable, fields: tuple[Frozen, ...]) -> Any:
+        """Return the list at the leaf that `fields` lead to, or None, and keep the credit."""
+        node = self.roots.get(key)
+        while type(node) is tuple:
+            node = node[1].get(fields[node[0]])
+        if node is None:
+            self.credit, self.misses = self.credit - 1, self.misses + 1
+            if not self.credit:
+                self.roots.clear()
+        else:
+            self.credit, self.hits = self.credit + _HIT, self.hits + 1
+        return node
+
+    def is_compared(self, is_new: bool) -> bool:
+        """Return whether the last miss, or else the last hit, is compared with a direct call."""
+        return self.misses <= _COMPARED_FIRST if is_new else self.hits & (self.hits - 1) == 0
+
+    def add(self, key: Hashable, fields: tuple[Frozen, ...], reads: list[int], leaf: Any) -> None:
+        """Add the `leaf` that `find` has missed. It depends on the fields at `reads`."""
+        below = self.roots
+        while (node := below.get(key)) is not None:
+            index, below = node
+            key, reads = fields[index], [each for each in reads if each != index]
+        for index in reversed(reads):
+            leaf = index, {fields[index]: leaf}
+        below[key] = leaf
+
+
+class FieldCache:
+    """Has the `run` and the `events` of a `process` for which `can_cache` holds.
+
+    `state`, `reads` and `is_void` are what its tracked nodes use; see `TrackedField`.
+    """
+
+    def __init__(self, process: NodeProcess) -> None:
+        self._process, kind = process, process.kind
+        self._indexes = {name: at for at, name in enumerate(kind.happysim_fields)}
+        self._trees: dict[Hashable, _Trees] = defaultdict(_Trees)
+        self.state: tuple[Frozen, ...] = ()
+        self.reads: dict[int, Frozen] = {}
+        self.is_void = False
+        tracked = tracked_class(kind, process.name, lambda *of: TrackedField(self, thaw, *of))
+        # The same process, with the same counts of calls, but on tracked nodes.
+        self._tracking = copy(process)
+        vars(self._tracking).update(_thaw=lambda _: object.__new__(tracked), _freeze=self._freeze)
+
+    def run(self, state: NodeState, event: Event) -> list[Outcome]:
+        """See `NodeProcess.run`."""
+        kind, what = event[:2]
+        if kind not in _CACHED_KINDS or state.status != UP or state.full:
+            return self._process.run(state, event)
+        # Frozen, a message begins with its class.
+        trees = self._trees[what[0] if kind == "deliver" else _name_of(what)]  # type: ignore[index]
+        if trees.credit <= 0:
+            return self._process.run(state, event)
+        key = event, state.timers
+        effects = trees.find(key, state.fields)
+        if is_new := effects is None:
+            effects = self._effects(self._tracked(self._tracking.run, state, event))
+            if effects is None:
+                return self._process.run(state, event)
+            trees.add(key, state.fields, [*self.reads], effects)
+        outcomes = [_applied(state, each) for each in effects]
+        if trees.is_compared(is_new):
+            return self._compared(trees, is_new, outcomes, self._process.run(state, event))
+        return outcomes
+
+    def events(self, state: NodeState) -> list[Event]:
+        """See `NodeProcess.events`."""
+        actions = self._process.kind.happysim_handlers.actions
+        if state.status != UP or not actions:
+            return list(self._process.events(state))
+        steps = [step for each in actions.values() for step in self._enabled(state, each)]
+        fire = [Event("fire", timer) for timer in state.timers]
+        return [*fire, *(Event("act", step) for step in steps)]
+
+    def _enabled(self, state: NodeState, action: Action) -> list[str]:
+        trees = self._trees["guard", action.name]
+        if trees.credit <= 0:
+            return self._process.steps_of(state, action)
+        steps: list[str] | None = trees.find(None, state.fields)
+        if is_new := steps is None:
+            steps = self._tracked(self._tracking.steps_of, state, action)
+            if steps is None:
+                return self._process.steps_of(state, action)
+            trees.add(None, state.fields, [*self.reads], steps)
+        assert steps is not None
+        if trees.is_compared(is_new):
+            return self._compared(trees, is_new, steps, self._process.steps_of(state, action))
+        return steps
+
+    def _tracked(self, call: Callable[..., list[_T]], state: NodeState, of: Any) -> list[_T] | None:
+        """Return what `call` makes of tracked nodes, or None if only a direct call can tell."""
+        self.state, self.reads, self.is_void = state.fields, {}, False
+        try:
+            result = call(state, of)
+        except HappysimError as error:
+            self._process.is_suspect |= isinstance(error, DeterminismError)
+            return None
+        return None if self.is_void else result
+
+    def _freeze(self, node: Any, *_: object) -> tuple[Frozen, ...]:
+        """Do what `freeze_fields` does, but give `_KEPT` for each field that is untouched."""
+        values, indexes, fields = fields_of(node), self._indexes, [_KEPT] * len(self._indexes)
+        names = tuple(filter(indexes.__contains__, values))
+        if len(names) < len(values):
+            is_whole = len(names) == len(indexes) == len(values) - 1
+            self.is_void |= not is_whole or values.get("name") != self._process.name
+        before = tuple([self.state[indexes[name]] for name in names])
+        frozen = freeze_attributes(values, names, before)
+        self.is_void |= frozen is None
+        for name, value in zip(names, frozen or (), strict=False):
+            fields[indexes[name]] = value
+        return tuple(fields)
+
+    def _effects(self, outcomes: list[Outcome] | None) -> list[_Effect] | None:
+        """Return the `outcomes` of tracked nodes, apart from their state; None if that fails."""
+        if outcomes is None or any(
+            e.raised or e.progress or e.state.status != UP for e in outcomes
+        ):
+            return None
+        reads, effects = self.reads, []
+        for after, *rest in outcomes:
+            fields = enumerate(after.fields)
+            writes = [(at, new) for at, new in fields if new != reads.get(at, _KEPT)]
+            effects.append(([each for each in writes if each[1] is not _KEPT], after.timers, rest))
+        return effects
+
+    def _compared(
+        self, trees: _Trees, is_new: bool, cached: list[_T], direct: list[_T]
+    ) -> list[_T]:
+        """Return `direct`. If a new entry differs from it, drop the cache; if a hit does, raise."""
+        if cached != direct:
+            if not is_new:
+                raise DeterminismError(
+                    f"{self._process.kind.__name__} on {self._process.name} is not deterministic: "
+                    f"a handler or a guard read the same fields and did something else; {ADVICE}"
+                )
+            trees.credit = 0
+        return direct
+
+
+def _name_of(step: Any) -> str:
+    """Return the name of a timer or an action, without its data or its arguments."""
+    name: str = getattr(step, "name", step)
+    return name
+
+
+def _applied(state: NodeState, effect: _Effect) -> Outcome:
+    writes, timers, rest = effect
+    if writes or timers != state.timers:
+        fields = list(state.fields)
+        for index, value in writes:
+            fields[index] = value
+        state = _new(NodeState, (UP, tuple(fields), timers, *state[3:]))
+    return _new(Outcome, (state, *rest))
