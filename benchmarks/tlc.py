@@ -20,6 +20,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from functools import cache
 from importlib import import_module
 from pathlib import Path
 from typing import NamedTuple
@@ -41,6 +42,7 @@ class Model(NamedTuple):
 MODELS = {
     "disruptor": Model("Disruptor", "Disruptor_MPMC", 112_929),
     "paxos_commit": Model("transaction_commit", "PaxosCommit", 1_321_761),
+    "paxos_commit_split": Model("transaction_commit", "PaxosCommit", 1_321_761),
 }
 
 
@@ -69,6 +71,7 @@ def timed(command: list[str], folder: Path) -> tuple[str, float]:
     return done.stdout, after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
 
+@cache
 def run_tlc(jar: Path, folder: Path, specification: str) -> tuple[str, int, float]:
     """Return TLC's version, its number of distinct states and its CPU seconds."""
     with tempfile.TemporaryDirectory() as scratch:
@@ -114,7 +117,7 @@ def main() -> None:
         return
     if not given.jar.is_file():
         parser.error(f"--jar {given.jar}: there is no such file")
-    print(f"{'model':<14}{'states':>10}{'TLC':>6}{'TLC s':>8}{'ours s':>8}{'ratio':>7}{'bytes':>7}")
+    print(f"{'model':<20}{'states':>10}{'TLC':>6}{'TLC s':>8}{'ours s':>8}{'ratio':>7}{'bytes':>7}")
     for name in given.models or MODELS:
         model = MODELS[name]
         source = next(given.specs.glob(f"**/{model.folder}/{model.specification}.tla"), None)
@@ -126,7 +129,7 @@ def main() -> None:
         if not states == found["states"] == model.states:
             sys.exit(f"{name}: TLC has {states:,} states and happysim {found['states']:,}")
         times = f"{theirs:>8.1f}{ours:>8.1f}{ours / theirs:>7.2f}"
-        print(f"{name:<14}{states:>10,}{version:>6}{times}{found['bytes']:>7.0f}", flush=True)
+        print(f"{name:<20}{states:>10,}{version:>6}{times}{found['bytes']:>7.0f}", flush=True)
 
 
 if __name__ == "__main__":

@@ -112,6 +112,10 @@ class Tables(LocalSteps):
         self.symmetry_check = None if self.symmetry is None else SymmetryCheck(self, self.symmetry)
         self.on_computed = self.symmetry_check.note if self.symmetry_check else None
 
+    def __getstate__(self) -> dict[str, Any]:
+        """Leave out the caches by fields, whose classes and kernel cannot be pickled."""
+        return vars(self) | {"first_states": None, "_runners": list(self.processes)}
+
     @property
     def kernel_view(self) -> KernelView:
         """For a kernel that keeps inboxes itself."""

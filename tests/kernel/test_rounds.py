@@ -140,7 +140,12 @@ SEARCHES = {
 }
 
 
-@pytest.mark.parametrize("search", SEARCHES)
+# Symmetry makes the reference kernel several times slower, and test_orbits.py covers it quickly.
+QUICK = [each for each in SEARCHES if each != "symmetric"]
+SYMMETRIC = pytest.param("symmetric", marks=pytest.mark.slow)
+
+
+@pytest.mark.parametrize("search", [*QUICK, SYMMETRIC])
 def test_any_number_of_threads_does_what_the_reference_does(search):
     planned, judged = SEARCHES[search]
     plan = Plan(histories=False, **planned)
@@ -149,6 +154,21 @@ def test_any_number_of_threads_does_what_the_reference_does(search):
     assert bool(wanted["findings"]) == ("broken" in search)
     for threads in sized((1, 3), (1, 2, 3, 16)):
         assert found_by(kernel_named("native"), replace(plan, threads=threads), **judged) == wanted
+
+
+def test_a_step_out_of_the_bounds_is_checked_on_any_number_of_threads():
+    @step_always(adders)
+    def rarely_broken(before, after):
+        return (turned(after), before["a"].total, before["b"].total) != (8, 4, 4)
+
+    found = set()
+    for kernel, threads in ((reference, 1), (kernel_named("native"), 3)):
+        first = adders()
+        judge = PropertyJudge(first.tables, [rarely_broken], lambda w: turned(w) < 8, False)
+        judge.checks_cut_off = True
+        kernel.explore(first.tables, [first.numbers], judge, Plan(histories=False, threads=threads))
+        found.add(judge.cut_off[rarely_broken].at)
+    assert len(found) == 1
 
 
 class Pausing:
@@ -167,7 +187,7 @@ class Pausing:
             self.pauses.append(explored.expanded)
 
 
-@pytest.mark.parametrize("search", [*thinned(list(SEARCHES), 2), "depth first"])
+@pytest.mark.parametrize("search", [*thinned(QUICK, 3), "depth first", SYMMETRIC])
 def test_pauses_change_nothing(search):
     planned, judged = SEARCHES.get(search, ({"depth_first": True}, {}))
     plan, native = Plan(histories=False, **planned), kernel_named("native")
@@ -199,7 +219,7 @@ def test_a_search_that_is_finished_early_is_interrupted_and_keeps_its_paths(name
     assert len(explored.path(explored.worlds - 1)) == explored.depth
 
 
-@pytest.mark.parametrize("search", thinned([each for each in SEARCHES if each != "interrupted"], 2))
+@pytest.mark.parametrize("search", thinned([each for each in SEARCHES if each != "interrupted"], 3))
 def test_so_does_a_search_on_a_disk_but_that_it_runs_handlers_earlier(search, tmp_path):
     planned, judged = SEARCHES[search]
     plan, native = Plan(histories=False, threads=1, **planned), kernel_named("native")

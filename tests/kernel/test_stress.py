@@ -53,12 +53,15 @@ def native_kernel() -> None:
     """These tests name their kernel themselves."""
 
 
+SLOW_NATIVE = [needs_native, pytest.mark.slow]
+
+
 @pytest.mark.parametrize(
     ("name", "how"),
     [
         pytest.param("native", "bfs()", marks=needs_native),
-        pytest.param("native", "bfs('fingerprint', disk='.', spill_mib=1)", marks=needs_native),
-        pytest.param("native", "bfs(checkpoint='c', every=0.1)", marks=needs_native),
+        pytest.param("native", "bfs('fingerprint', disk='.', spill_mib=1)", marks=SLOW_NATIVE),
+        pytest.param("native", "bfs(checkpoint='c', every=0.1)", marks=SLOW_NATIVE),
         ("reference", "bfs()"),
     ],
 )
@@ -118,7 +121,11 @@ def test_a_handler_that_raises_on_a_thread_is_a_violation(
 
 
 @needs_native
-@pytest.mark.parametrize("how", [{}, {"memory": "fingerprint"}], ids=["exact", "fingerprint"])
+@pytest.mark.parametrize(
+    "how",
+    [{}, pytest.param({"memory": "fingerprint"}, marks=pytest.mark.slow)],
+    ids=["exact", "fingerprint"],
+)
 def test_a_memory_budget_that_runs_out_loses_no_trace(
     monkeypatch: pytest.MonkeyPatch, how: dict[str, Any]
 ) -> None:

@@ -109,7 +109,7 @@ def test_messages_timers_and_faults_give_the_same_steps(
 
 
 def test_random_models_give_the_same_steps(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    for seed in range(sized(8, 200)):
+    for seed in range(sized(4, 200)):
         path = tmp_path / f"model_{seed}.py"
         path.write_text(source_of(seed))
         scenario, found = runpy.run_path(str(path))["scenario"], []

@@ -166,11 +166,11 @@ class _FieldSearch:
             self._progress(found)
 
     def _path(self, index: int) -> list[Numbers]:
-        path = []
+        states = []
         while index >= 0:
-            path.append(self._states.numbers_of(self._kernel.state(index)))
+            states.append(self._kernel.state(index))
             index = self._kernel.parent(index)
-        return path[::-1]
+        return [*map(self._states.numbers_of, reversed(states))]
 
     def _first_states(self, count: int) -> list[NodeState]:
         states = map(self._kernel.state, range(min(count, self._found.worlds)))

@@ -275,6 +275,23 @@ def test_growth_is_seen_in_the_states_that_the_kernel_keeps() -> None:
     assert "Late.count has grown to 1699" in growth_in(scenario)
 
 
+class Wheel(Node):
+    at: int = 0
+
+    @action
+    def turn(self, host: Host) -> None:
+        self.at = (self.at + 1) % 300
+
+
+def test_a_world_can_be_pickled_after_a_search() -> None:
+    scenario = scenario_of(lambda: World.of(Wheel("wheel")))
+    explore(scenario, by=bfs())
+    (world,) = scenario.worlds.values()
+    assert world.tables.first_states is not None
+    pickle = pytest.importorskip("cloudpickle")
+    assert pickle.loads(pickle.dumps(world)) == world
+
+
 def test_ctrl_c_keeps_the_counts_so_far() -> None:
     def interrupt(counts: Any) -> None:
         raise KeyboardInterrupt

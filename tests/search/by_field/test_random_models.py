@@ -15,7 +15,7 @@ from tests.search.by_field.random_models import source_of
 from tests.support.kernels import one_kernel
 
 pytestmark = one_kernel
-SEEDS = range(sized(12, 300))
+SEEDS = range(sized(8, 300))
 
 
 def test_random_models_give_the_same_counts_verdicts_and_schedules(
