@@ -99,7 +99,8 @@ def _family(kind: type) -> list[type]:
     found = [*kind.__mro__]
     waiting = [base for base in found if any(map(is_users, vars(base).values()))]
     for base in waiting:
-        derived: list[type] = [each for each in type.__subclasses__(base) if each not in found]
+        direct: list[type] = type.__subclasses__(base)
+        derived = [each for each in direct if each not in found]
         found += derived
         waiting += derived
     return found
