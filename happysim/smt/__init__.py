@@ -1,12 +1,12 @@
-"""What z3 can add to a search: proofs over all interleavings, over time, and about quorums.
+"""Symbolic checking with the SMT solver z3: interleavings, timing and quorums.
 
-- `prove`: `smt()`, which judges a property over all interleavings at once, and `prove()`.
-- `induction`: `induction()`, which proves a property from an invariant; `induction_solver` asks z3.
-- `realise`: whether a schedule can happen in time; `margin`: how far a bound on time may go. Both
-  take a `Timing`, from `timing`.
-- `quorums`: whether the quorums of a system meet, and how many crashes it stands.
+- `prove`: `smt()` and `prove()`, which check a property over all interleavings at once.
+- `induction`: `induction()`, which proves a property from inductive invariants.
+- `realise`: whether a schedule can happen within the bounds of a `Timing`.
+- `margin`: the value of a timing bound at which a property starts to fail.
+- `quorums`: quorum intersection and fault tolerance.
 
-These stand on three folders: `local/` has what each process can do by itself, `runs/` the formula
-of all interleavings and the search for a run in it, `timed/` the same with clocks and delays.
-`verdicts` makes reports of what the provers find, and `solver` is the one door to z3.
+`local/` builds the local state graph of each process, `runs/` encodes all interleavings of those
+graphs as a formula, and `timed/` adds clocks and delays. `verdicts` turns the results into reports.
+Only `solver` imports z3.
 """

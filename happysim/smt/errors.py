@@ -1,4 +1,4 @@
-"""Errors: why a question about local states is not decided."""
+"""Errors that leave a query about local states undecided."""
 
 from __future__ import annotations
 
@@ -8,4 +8,4 @@ class NotCoveredError(Exception):
 
 
 class TooLargeError(Exception):
-    """There is too much to look at; the message says how far it went."""
+    """A size or time limit was reached. The message says how far the work got."""

@@ -1,15 +1,15 @@
-"""Induction: a property from an invariant that no step leaves.
+"""Proofs by inductive invariant.
 
-An invariant is a judgement on one world. Where it holds at the start, where no local step leads out
-of it, and where it implies the property, the property holds of every run, however long. Nothing is
-followed from step to step, so no unrolling and no order of messages is needed.
+An invariant is a predicate on one global state. If it holds initially, every local step preserves
+it, and it implies the property, then the property holds in runs of any length. Only single steps
+are examined, so no unrolling and no message order is needed.
 
-A step is one of the closure (`closure.py`), taken from any combination of local states in which the
-invariant holds. A message may be received at any time once its sender is in a local state that lies
-behind a step that sends it: that much is known of messages without saying it in the invariant.
+The steps are those of the closure (`local/closure.py`), taken from any combination of local states
+that satisfies the invariant. A message may be received whenever its sender's local state is
+reachable from a step that sends it. The user's invariant need not state that.
 
-A step out of an invariant need not be one of any run: then the invariant says too little. So a
-failure is `Unknown` with the step, and never `Broken`.
+A step that violates the invariant may be unreachable, which means that the invariant is too weak.
+So the verdict is then `Unknown` with the step, never `Broken`.
 """
 
 from __future__ import annotations
@@ -95,7 +95,7 @@ def induction(*invariants: Invariant, seconds: float = 60.0, steps_max: int = 20
 
 
 class _NotProvedError(Exception):
-    """Why there is no proof, and the local states that show it."""
+    """The proof failed. Carries the reason and the local states of the counterexample."""
 
     def __init__(self, reason: str, notes: Sequence[str] = ()) -> None:
         super().__init__(reason)
@@ -103,7 +103,7 @@ class _NotProvedError(Exception):
 
 
 class _InductionProver:
-    """All that is proved of one scenario; the closures are made once."""
+    """Proves the properties of one scenario by induction, and caches its closures."""
 
     def __init__(self, policy: Induction, scenario: Scenario, bounds: Bounds) -> None:
         self.policy, self.scenario = policy, scenario.afresh()
@@ -139,10 +139,10 @@ class _InductionProver:
         outside = any(closure.is_cut for closure in self.closures.values())
         return proved_verdict(prop, "the bound `within`" if outside else "")
 
-    # -- the three questions ---------------------------------------------------------------------
+    # -- proof obligations -----------------------------------------------------------------------
 
     def _prove(self, closure: Closure, prop: Property) -> None:
-        """Initiation, consecution and implication, from one first world.
+        """Prove initiation, consecution and implication for one initial state.
 
         Raises `_NotProvedError`.
         """
@@ -217,7 +217,7 @@ class _InductionProver:
 
 
 def _changes(closure: Closure, found: InductionCounterexample) -> list[str]:
-    """The fields that the step changes, before and after."""
+    """Describe each field that the step changes, with its old and new value."""
     assert found.after is not None
     before = dict(closure.tables.state_text(found.slot, found.states[found.slot]))
     after = dict(closure.tables.state_text(found.slot, found.after))
@@ -230,7 +230,7 @@ def _changes(closure: Closure, found: InductionCounterexample) -> list[str]:
 
 
 def _shown(closure: Closure, found: InductionCounterexample) -> list[str]:
-    """The local states before the step, a line for each process, and that of the actor after it."""
+    """Describe a counterexample: each process's state, the step, and the state it leads to."""
     tables = closure.tables
 
     def text(slot: int, state: int) -> str:

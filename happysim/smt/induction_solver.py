@@ -1,7 +1,7 @@
-"""Induction solver: whether a step leads from some local states to others, reachable or not.
+"""The z3 queries of an inductive proof: can one step lead into a given set of states?
 
-One boolean a vertex, of which exactly one holds a process. No path and no time: any combination may
-be asked about, reachable or not, but for those that are excluded.
+There is one boolean per vertex, and exactly one is true for each process. Paths and times are not
+encoded, so a query ranges over every combination that was not excluded, reachable or not.
 """
 
 from __future__ import annotations
@@ -19,11 +19,10 @@ from happysim.smt.solver import Effort, fresh_z3
 
 
 class InductionCounterexample(NamedTuple):
-    """Local states, one a process, and a step from there: by `slot`, to the local state `after`.
+    """One local state per process, and a step that takes process `slot` to the state `after`.
 
-    Whether any run comes there is not known.
-
-    `edge` is None where only a world was asked for, `after` where the step raises.
+    The combination may be unreachable. `edge` is None if the query was about a state only, and
+    `after` is None if the step raises.
     """
 
     states: tuple[int, ...]
@@ -33,7 +32,7 @@ class InductionCounterexample(NamedTuple):
 
 
 class InductionSolver:
-    """The solver for one closure. Raises `TooLargeError` where the time runs out."""
+    """The solver for one closure. Queries raise `TooLargeError` if the time runs out."""
 
     def __init__(self, closure: Closure, deadline: float) -> None:
         self.closure, self.deadline = closure, deadline
@@ -52,7 +51,7 @@ class InductionSolver:
         self._budget()
 
     def _budget(self) -> None:
-        """No more crashes, and full disks, in all than there is budget for."""
+        """Limit the total number of crashes and full disks to the fault budget."""
         budget = counted_faults_max(self.closure.ledger)
         counted = [
             (at, vertex.faults)
@@ -66,7 +65,7 @@ class InductionSolver:
     # -- parts of a formula ----------------------------------------------------------------------
 
     def _process_in(self, slot: int, states: tuple[int, ...]) -> Any:
-        """The process is in one of these local states; None where that is no condition."""
+        """Return the term "process `slot` is in one of `states`", or None if it is always true."""
         key = slot, states
         if key not in self._inside:
             wanted = set(states)
@@ -91,15 +90,16 @@ class InductionSolver:
         return [each for each in conditions if each is not None]
 
     def exclude(self, boxes: Iterable[Box]) -> None:
-        """Leave these combinations out of every question."""
+        """Exclude the combinations in `boxes` from all later queries."""
         z3 = self.z3
         for box in boxes:
             self.solver.add(z3.Or([z3.Not(each) for each in self._conditions(box)]))
 
     def _behind_sending(self, envelope: int) -> frozenset[int] | None:
-        """The vertices of its sender behind a step that sends a message; None: in flight at first.
+        """Return the sender's vertices that are reachable from a step that sends `envelope`.
 
-        A sender never leaves them, for they are closed under its steps.
+        The set is closed under the sender's steps. The result is None if the message is in flight
+        in the initial state.
         """
         if envelope not in self._sent:
             closure = self.closure
@@ -119,7 +119,7 @@ class InductionSolver:
         return self._sent[envelope]
 
     def _enabled(self, slot: int, edge: Edge) -> Any:
-        """A step may be taken here; None where it never may."""
+        """Return the condition under which `edge` is enabled, or None if it never is."""
         z3, here = self.z3, self.at[slot][edge.source]
         if edge.receives < 0:
             return here
@@ -134,16 +134,16 @@ class InductionSolver:
             self._inside[key] = self._define([self.at[sender][v] for v in sorted(behind)])
         return z3.And(here, self._inside[key])
 
-    # -- questions -------------------------------------------------------------------------------
+    # -- queries ---------------------------------------------------------------------------------
 
     def world_in(self, boxes: Sequence[Box]) -> InductionCounterexample | None:
-        """A combination in one of the boxes."""
+        """Find a combination in one of `boxes` that was not excluded."""
         z3 = self.z3
         model = self._solve([z3.And(self._conditions(box)) for box in boxes])
         return None if model is None else InductionCounterexample(self._states(model))
 
     def step_into(self, boxes: Sequence[Box]) -> InductionCounterexample | None:
-        """A step from a combination that is not excluded to one in the boxes, which are."""
+        """Find a step from a combination that was not excluded into the excluded `boxes`."""
         ways = []
         for slot, graph in enumerate(self.closure.graphs):
             states = [vertex.state for vertex in graph.vertices]
@@ -151,7 +151,7 @@ class InductionSolver:
             for box in boxes:
                 inside = set(box[slot])
                 if box[slot] not in entering:
-                    # From inside, the combination before the step would lie in the box as well.
+                    # Skip edges that start inside: their source would be in the box too.
                     entering[box[slot]] = [
                         edge
                         for edge in graph.edges
@@ -164,7 +164,7 @@ class InductionSolver:
         return self._step(ways)
 
     def step_among(self, steps: Sequence[WrongStep]) -> InductionCounterexample | None:
-        """A step from one given local state to another, with the others in the box."""
+        """Find an enabled step among `steps`, with the other processes in that step's box."""
         ways = []
         for wrong in steps:
             graph = self.closure.graphs[wrong.slot]
@@ -179,7 +179,7 @@ class InductionSolver:
         return self._step(ways)
 
     def step_that_raises(self) -> InductionCounterexample | None:
-        """A step that raises."""
+        """Find an enabled step whose handler raises."""
         ways: list[tuple[int, list[Edge], list[Any]]] = []
         for slot, graph in enumerate(self.closure.graphs):
             edges = [edge for edge in graph.edges if edge.target == RAISED]
@@ -228,7 +228,7 @@ class InductionSolver:
         )
 
     def _solve(self, ways: Sequence[Any]) -> Any:
-        """A model in which one of the ways is true; None where there is none."""
+        """Return a model that satisfies one of `ways`, or None."""
         if not ways:
             return None
         self.solver.push()

@@ -1,13 +1,13 @@
-"""margin: how far a bound on time may go before a property can break.
+"""Finds the value of a timing bound at which a property starts to fail.
 
-Leave one bound open, say the drift of clocks, and ask over all schedules at once for a value with
-which some run within the bounds breaks the property. A run that is found is replayed; for its
-schedule alone the least such value is a linear program, and exact. Then ask again below that value,
-until there is none: the value is the margin, and its run shows what happens there.
+One bound, such as the clock drift, becomes a variable, and the solver looks for any value and run
+that violate the property. That run is replayed, and a linear program gives the exact minimum value
+for its schedule. The query is repeated below that value until it is unsatisfiable. The last value
+is the margin, and its run is the counterexample.
 
-Rules of time allow for ties, so the least value is attained, by two steps at one moment. Below it
-the property holds. Where more is safer, as with the length of a lease, the greatest value is asked
-for instead.
+The timing constraints are not strict, so the minimum is attained, with two steps at the same time.
+The property holds below it. If larger values are safer, as with the length of a lease, the maximum
+is computed instead.
 """
 
 from __future__ import annotations
@@ -92,7 +92,7 @@ class NoMargin:
 
 
 class _NoMarginError(Exception):
-    """Why there is no margin."""
+    """The margin could not be determined. The message says why."""
 
 
 def margin(
@@ -178,7 +178,7 @@ class _MarginFinder:
             if self.within is None or self.within(start) is None:
                 self._find_from(name, start)
         bounds = "the bound `within`" if self.outside else ""
-        # The most that a message travels is no less than the least that it does.
+        # The maximum latency cannot be less than the minimum latency.
         latency = self.parameter.kind == "latency"
         least = exact(self.timing.latency[0], "latency") if latency else Fraction(0)
         value, broken = self.best or (None, None)
@@ -218,7 +218,7 @@ class _MarginFinder:
             self._add_run(name, start, encoding, steps)
 
     def _better(self, terms: TimingTerms) -> list[Any]:
-        """The value lies beyond the best so far."""
+        """Return the constraints that the value improves on the best one so far."""
         if self.best is None:
             return []
         best = terms.number(Fraction(self.best[0]))
@@ -227,7 +227,7 @@ class _MarginFinder:
     def _add_run(
         self, name: str, start: World, encoding: TimedEncoding, steps: list[ModelStep]
     ) -> None:
-        """Replay a model, and keep the least value at which its schedule happens."""
+        """Replay a model, and record the extreme value at which its schedule can happen."""
         choices = schedule_of(encoding.closure, steps)
         if isinstance(choices, SpuriousModel):
             if not sum(encoding.count_copies(envelope) for envelope in choices.missing_copies):
@@ -242,7 +242,7 @@ class _MarginFinder:
         value = self._extreme_value(start, run)
         sign = 1 if self.safe == "below" else -1
         if value is None or (self.best is not None and sign * value >= sign * self.best[0]):
-            # Two copies of a message may have come from one step.
+            # The model may have taken two copies of a message from one send.
             received = {step.edge.receives for step in steps} - {-1}
             if not sum([encoding.pair_copies(envelope) for envelope in sorted(received)]):
                 raise _NoMarginError("the formula and the schedule disagree about timing")
@@ -251,7 +251,7 @@ class _MarginFinder:
         self.best = value, broken
 
     def _extreme_value(self, start: World, run: Run) -> Fraction | float | None:
-        """The least value, or the greatest, at which a schedule happens; None for no value."""
+        """Return the minimum (or maximum) value at which `run` can happen, or None if it cannot."""
         z3 = self.z3
         schedule: tuple[Choice, ...] = run.schedule
         terms = TimingTerms(z3, node_names(start), self.timing, self.parameter)
@@ -276,7 +276,7 @@ class _MarginFinder:
         return math.inf if "oo" in value else Fraction(value)
 
     def _check_parameter(self, closure: Closure) -> None:
-        """A timer in question must be alone on its node, where that node's clock drifts."""
+        """Reject a timer parameter if its node has other timers and a clock that drifts."""
         if self.parameter.kind != "timer":
             return
         for slot, graph in enumerate(closure.graphs):

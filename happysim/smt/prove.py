@@ -1,7 +1,7 @@
-"""prove: a verdict by a solver, over all interleavings at once. `check(prop, by=smt())` asks it.
+"""`smt()` and `prove()`: check a property over all interleavings at once with z3.
 
-`runs/smt_prover.py` says how. Whatever stands in the way makes the verdict `Unknown`, with the
-reason.
+The algorithm is in `runs/smt_prover.py`. Anything that prevents a decision gives the verdict
+`Unknown`, with the reason.
 """
 
 from __future__ import annotations

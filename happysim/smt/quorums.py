@@ -48,10 +48,10 @@ __all__ = [
 
 
 class _SetSolver:
-    """Sets of nodes in a solver: an integer of 0 or 1 for each node, and for each part of a system.
+    """Encodes sets of nodes with one 0/1 integer per node and per part of a quorum system.
 
-    As sums, that two majorities meet follows by adding them up. As clauses it is a pigeonhole
-    principle, which takes exponentially long.
+    With sums, the intersection of two majorities follows by addition. With clauses it is the
+    pigeonhole principle, which takes exponential time.
     """
 
     def __init__(self) -> None:
@@ -60,18 +60,18 @@ class _SetSolver:
         self._made = 0
 
     def number(self) -> Any:
-        """0 or 1."""
+        """Return a new integer variable that is 0 or 1."""
         self._made += 1
         made = self.z3.Int(f"i{self._made}")
         self.solver.add(made >= 0, made <= 1)
         return made
 
     def of(self, nodes: Sequence[str]) -> dict[str, Any]:
-        """Some set of these nodes."""
+        """Return variables for an arbitrary subset of `nodes`."""
         return {name: self.number() for name in nodes}
 
     def is_quorum(self, system: Quorums, members: Mapping[str, Any]) -> None:
-        """Let a set be, or contain, a quorum."""
+        """Constrain `members` to contain a quorum of `system`."""
         self.solver.add(self._votes(system, members) >= system.needed)
 
     def _votes(self, system: Quorums, members: Mapping[str, Any]) -> Any:
@@ -80,13 +80,13 @@ class _SetSolver:
     def _part(self, part: str | Quorums, members: Mapping[str, Any]) -> Any:
         if isinstance(part, str):
             return members[part]
-        # It may be 0 of a quorum too: that only takes votes away.
+        # The variable may be 0 even if the part has a quorum, which only loses votes.
         made = self.number()
         self.solver.add(self._votes(part, members) >= made * part.needed)
         return made
 
     def solve(self, *sets: Mapping[str, Any]) -> list[tuple[str, ...]] | None:
-        """Sets that keep to all that was said; None where there are none."""
+        """Return values of `sets` that satisfy all constraints, or None if there are none."""
         found = Effort().check(self.solver, math.inf)
         if isinstance(found, str):
             raise QuorumError(f"not decided: {found}")
@@ -202,7 +202,7 @@ def tolerance(*systems: Quorums) -> Tolerance:
 
 
 def _blocking(system: Quorums) -> Quorums:
-    """The sets of which every quorum has a node: without them, too few votes are left."""
+    """Return the dual of `system`: the sets of nodes that intersect every one of its quorums."""
     parts, votes = [], 0
     for part, vote in system.parts:
         parts.append((_blocking(part) if isinstance(part, Quorums) else part, vote))

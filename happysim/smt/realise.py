@@ -1,9 +1,9 @@
-"""realise: real delays and clocks with which a schedule happens, or what rules them out.
+"""Decides whether a schedule can happen within bounds on latency and clocks.
 
-A search knows no time, so its counterexamples may need a message that takes longer, or a clock that
-runs slower, than anything does. Given bounds on both, a schedule is *realised* by moments for its
-steps that keep all bounds. Where there are none the answer is the rules that clash: leave out any
-one of them, and there would be.
+A search is untimed, so its counterexample may need an unrealistically slow message or clock. A
+schedule is *realised* by times for its steps that satisfy all bounds. If there are no such times,
+the result is a minimal unsatisfiable core: constraints that conflict, but not if any one of them is
+removed.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from happysim.spec.verdict import Broken, Holds, Verdict
 from happysim.worlds.world import World
 
 _NS = 10**9
-# Steps need not be farther apart than this, in seconds, where there is room.
+# The gap between steps to aim for, in seconds.
 _GAP_MAX = Fraction(1, 1000)
 
 
@@ -145,7 +145,7 @@ def realise_schedule(
 
 
 class _UndecidedError(Exception):
-    """The solver does not know."""
+    """The solver could not decide."""
 
 
 class _Realiser:
@@ -174,7 +174,7 @@ class _Realiser:
         return self._in_nanoseconds(right, gap)
 
     def in_any_order(self) -> Realisation:
-        """The same for all schedules that differ from this one where nobody can tell."""
+        """Like `run`, but allow independent steps to be reordered."""
         reals = [self.z3.Real(f"t{number}") for number in range(len(self.steps) + 1)]
         pairs = precedence(self.world, self.steps)
         formula = self._formula(reals, pairs=pairs)
@@ -186,7 +186,7 @@ class _Realiser:
         return self.run()
 
     def _widest_order(self, at: Sequence[Any], pairs: Sequence[tuple[int, int]]) -> list[int]:
-        """The steps in an order that leaves as much as can be between those that have one."""
+        """Return the order of steps that maximizes the smallest gap between the ordered `pairs`."""
         optimize, gap = self.z3.Optimize(), self.z3.Real("gap")
         formula = self._formula(at, gap, pairs)
         optimize.add(*formula.order, *(rule for rule, _ in formula.rules))
@@ -201,7 +201,7 @@ class _Realiser:
     def _refused(
         self, formula: ScheduleFormula, clash: tuple[str, ...], *, in_any_order: bool = False
     ) -> Realisation:
-        """That rules clash, unless a timer in them may be set anew by what is no step."""
+        """Return `Unrealisable`, or `Undecided` if a hidden delivery may reset a timer."""
         choices = [step.choice for step in self.steps]
         anew = hidden_timer_resets(self.world, choices, in_any_order=in_any_order)
         for node, timer in sorted(anew):
@@ -224,7 +224,7 @@ class _Realiser:
             pairs=pairs,
         )
 
-    # -- asking ----------------------------------------------------------------------------------
+    # -- queries ---------------------------------------------------------------------------------
 
     def _check(self, solver: Any, *assumed: Any) -> bool:
         found = self.effort.check(solver, self.deadline - time.perf_counter(), *assumed)
@@ -233,7 +233,7 @@ class _Realiser:
         return found
 
     def _minimal_clash(self, formula: ScheduleFormula) -> tuple[str, ...] | None:
-        """Rules that cannot all be kept, of which none can be spared; None where all can."""
+        """Return a minimal unsatisfiable core as text, or None if `formula` is satisfiable."""
         solver = self.z3.Solver()
         solver.add(*formula.order)
         rules = [(self.z3.Bool(f"rule {at}"), *rule) for at, rule in enumerate(formula.rules)]
@@ -253,7 +253,7 @@ class _Realiser:
         return tuple(text for _, _, text in kept)
 
     def _right_clocks(self, formula: ScheduleFormula) -> list[tuple[str, Fraction]]:
-        """Clocks that can be right: each node's in turn, as long as the run stays possible."""
+        """Greedily choose the nodes whose clocks need no drift for the run to be possible."""
         solver = self.z3.Solver()
         solver.add(*formula.order, *(rule for rule, _ in formula.rules))
         right = []
@@ -271,7 +271,7 @@ class _Realiser:
         return [seconds[node] == formula.terms.number(value) for node, value in right]
 
     def _widest_gap(self, at: Sequence[Any], right: Sequence[tuple[str, Fraction]]) -> Fraction:
-        """How far apart steps can be at the least, in seconds, up to a limit that is plenty."""
+        """Maximize the smallest gap between steps, up to `_GAP_MAX`. Return it in seconds."""
         optimize = self.z3.Optimize()
         gap = self.z3.Real("gap")
         formula = self._formula(at, gap)
@@ -289,10 +289,10 @@ class _Realiser:
     # -- the run ---------------------------------------------------------------------------------
 
     def _in_nanoseconds(self, right: Sequence[tuple[str, Fraction]], gap: Fraction) -> Realisation:
-        """Whole nanoseconds for the steps, as early as each can be."""
+        """Assign each step the earliest possible time in whole nanoseconds."""
         z3 = self.z3
         whole = [z3.Int(f"ns{number}") for number in range(len(self.steps) + 1)]
-        # Half of what there is leaves room to round.
+        # Use half of the gap, to leave room for rounding.
         least = int(gap * _NS / 2)
         formula = self._formula([z3.ToReal(each) / _NS for each in whole], _in_seconds(z3, least))
         optimize = z3.Optimize()

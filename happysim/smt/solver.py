@@ -1,4 +1,4 @@
-"""The one door to z3, which is loaded on first use."""
+"""The only module that imports z3, which it loads on first use."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Any
 from happysim.errors import HappysimError
 
 _OLDEST = (4, 12)
-# Of z3's parameters that are whole numbers.
+# Values for z3's integer parameters.
 _LARGEST, _NO_LIMIT = 2**31 - 1, 0
 LATE, SPENT = "the time ran out", "the effort limit was reached"
 
@@ -21,7 +21,7 @@ class SolverMissingError(HappysimError):
 
 
 def load_z3() -> Any:
-    """The z3 module. Raises `SolverMissingError`."""
+    """Import and return z3. Raises `SolverMissingError`."""
     try:
         import z3  # noqa: PLC0415 - optional, and slow to load
     except Exception as error:  # a broken native library raises more than ImportError
@@ -35,20 +35,20 @@ def load_z3() -> Any:
     return z3
 
 
-# What makes a term or a solver, and takes the context that it is of.
+# Constructors of terms and solvers, which take a context argument.
 _VALUES = ("BoolVal", "IntVal", "RealVal", "BitVecVal")
 _VARIABLES = ("Bool", "FreshBool", "Int", "Real", "BitVec")
 _SOLVERS = ("Solver", "SimpleSolver", "Optimize")
-# What finds the context in its terms, of which there is always one.
+# Functions that get the context from their arguments, of which they have at least one.
 _OF_TERMS = ("Not", "If", "Sum", "AtMost", "PbLe", "PbGe", "ULT", "ULE", "ToReal")
 _OF_ANSWERS = ("is_true", "is_false", "sat", "unsat")
 
 
 def fresh_z3() -> Any:
-    """z3 with a context of its own, for one question. Raises `SolverMissingError`.
+    """Return z3's API bound to a new context, for one query. Raises `SolverMissingError`.
 
-    z3 numbers all terms of a context, and orders by these numbers: in one that is shared, the model
-    which it finds would depend on the questions of before.
+    z3 orders terms by their number within the context. In a shared context, the model that it finds
+    would depend on earlier queries.
     """
     z3 = load_z3()
     context = z3.Context()
@@ -68,9 +68,9 @@ def fresh_z3() -> Any:
 
 
 def _connective(z3: Any, context: Any, make: Callable[..., Any]) -> Callable[..., Any]:
-    """`And` or `Or` of terms, given one by one or as a list.
+    """Return a fast `And` or `Or`, which takes terms as separate arguments or as a list.
 
-    z3's own look up the sort of each term, which takes longer than all the rest of a formula.
+    z3's own versions look up the sort of each term, which dominates the time to build a formula.
     """
 
     def joined(*terms: Any) -> Any:
@@ -82,7 +82,7 @@ def _connective(z3: Any, context: Any, make: Callable[..., Any]) -> Callable[...
 
 
 def z3_error() -> type[Exception]:
-    """z3's own exception; where z3 is missing, one that nothing raises then."""
+    """Return z3's exception class, or `SolverMissingError` if z3 is missing."""
     try:
         error: type[Exception] = load_z3().Z3Exception
     except SolverMissingError:
@@ -91,9 +91,9 @@ def z3_error() -> type[Exception]:
 
 
 class Effort:
-    """What is left of the work that may be asked of z3, by its own count (None: no limit).
+    """A budget of solver work in z3's resource units (`rlimit`). None means no limit.
 
-    Unlike time, that is the same on a machine that is busy and on one that is not.
+    Unlike a time limit, it does not depend on the machine's load.
     """
 
     def __init__(self, most: int | None = None) -> None:
@@ -101,33 +101,33 @@ class Effort:
         self._whole: Effort | None = None
 
     def portion(self, most: int) -> Effort:
-        """A part of it, of at most so much."""
+        """Return a budget of at most `most` whose spending is also charged to this one."""
         made = Effort(most if self.left is None else min(most, self.left))
         made._whole = self
         return made
 
     @property
     def is_spent(self) -> bool:
-        """True where nothing is left."""
+        """Whether the budget is used up."""
         return self.left is not None and self.left <= 0
 
     def spend(self, work: int) -> None:
-        """Take so much off, also of what it is a portion of."""
+        """Charge `work` to this budget and to the one that it is a portion of."""
         if self.left is not None:
             self.left -= work
         if self._whole is not None:
             self._whole.spend(work)
 
     def check(self, solver: Any, seconds: float, *assumed: Any) -> bool | str:
-        """Whether what was added to a solver can be, with what is assumed; else why not known.
+        """Return whether `solver` is satisfiable given `assumed`, or the reason if unknown.
 
-        While it solves, z3 takes Ctrl-C for itself: raises `KeyboardInterrupt` for such an end.
+        z3 catches Ctrl-C while it solves, so this raises `KeyboardInterrupt` on its behalf.
         """
         if seconds <= 0:
             return LATE
         if self.is_spent:
             return SPENT
-        # A solver keeps the limits of the last question, so both are always said.
+        # A solver keeps the limits of its last query, so always set both.
         solver.set("timeout", max(1, int(min(seconds * 1000, _LARGEST))))
         began = time.perf_counter()
         found = self._run(solver, *assumed)
@@ -149,14 +149,15 @@ class Effort:
 
 
 def _work_of(solver: Any) -> int:
-    """z3's count of all the work so far."""
+    """Return the resource units that z3 has used so far."""
     return int(solver.statistics().get_key_value("rlimit count"))
 
 
 def why_unknown(reason: str, is_late: bool = False) -> str:
-    """What the solver says, in our words; `is_late` where it was given less time than has passed.
+    """Translate z3's `reason` for `unknown`. `is_late` means that its timeout has passed.
 
-    It says "canceled" of an end by Ctrl-C, of some by a limit too. Raises `KeyboardInterrupt`.
+    z3 reports "canceled" both for Ctrl-C and for some limits. Raises `KeyboardInterrupt` for
+    Ctrl-C.
     """
     if is_late or "timeout" in reason:
         return LATE

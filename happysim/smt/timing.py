@@ -1,9 +1,8 @@
-"""Timing: bounds on how long messages, timers and the seconds of clocks take.
+"""Bounds on message latency, timer delays and clock drift.
 
-A clock runs at a constant rate: one second of it lasts at least 1 - drift and at most 1 + drift
-seconds. So what a timer of `s` seconds lasts is `s * w`, where `w` is that second, and every bound
-is linear in the moments of a run and in the seconds of the clocks. Numbers are exact: a float
-counts as it is written.
+Each clock runs at a constant rate: one of its seconds lasts `w` real seconds, between 1 - drift and
+1 + drift. A timer of `s` seconds lasts `s * w`, so every bound is linear in the step times and in
+`w`. Numbers are exact: a float is read as the decimal that it prints as.
 """
 
 from __future__ import annotations
@@ -100,7 +99,7 @@ class Timing:
 
 
 def _latencies(link: Link | None) -> Range:
-    """The least and the most that a link takes for a message."""
+    """Return the minimum and maximum latency of `link`."""
     if link is None:
         return 0, None
     parts = [link.latency]
@@ -113,7 +112,7 @@ def _latencies(link: Link | None) -> Range:
 
 
 def exact(value: Seconds, where: str) -> Fraction:
-    """A number as it is written. Raises `ScenarioError` where it is none."""
+    """Convert `value` to a `Fraction` as written. Raises `ScenarioError` if it is not a number."""
     try:
         if isinstance(value, bool):
             raise ValueError
@@ -146,7 +145,7 @@ def _check_range(where: str, given: object, *, negative: bool = False) -> None:
 
 
 def seconds_text(value: Fraction) -> str:
-    """A number of seconds: a decimal where it is one of up to nine places, else a fraction."""
+    """Format seconds as a decimal if nine places are exact, and otherwise as a fraction."""
     if 10**9 % value.denominator == 0:
         whole, rest = divmod(abs(value), 1)
         text = f"{whole}.{int(rest * 10**9):09d}".rstrip("0").rstrip(".")

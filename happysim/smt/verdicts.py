@@ -1,7 +1,7 @@
-"""Verdicts: how smt() and induction() report what their provers find.
+"""Builds the verdicts and reports of `smt()` and `induction()`.
 
-A property is judged by itself; whatever stands in the way of its verdict makes it `Unknown`, with
-the reason. Ctrl-C ends it all: what was not judged by then says so.
+Each property is checked separately, and anything that prevents a decision makes its verdict
+`Unknown`, with the reason. After Ctrl-C, the remaining properties are reported as interrupted.
 """
 
 from __future__ import annotations
@@ -26,17 +26,17 @@ _COVERED = (Sort.ALWAYS, Sort.STEP_ALWAYS, Sort.REACHABLE, Sort.NO_RAISE)
 
 
 class Prover(Protocol):
-    """Proves properties of one scenario, or finds why not."""
+    """Checks the properties of one scenario."""
 
-    # How often the code of a property ran.
+    # The number of calls of property functions.
     evaluations: int
 
     def prove(self, prop: Property) -> Verdict:
-        """The verdict. May raise what `verdict_of` makes `Unknown` of."""
+        """Return the verdict on `prop`. May raise the errors that `verdict_of` catches."""
 
 
 def verdict_of(name: str, prop: Property, prover: Prover) -> Verdict:
-    """The verdict of a prover on a property of local states; `name` is that of its policy."""
+    """Run `prover` on `prop`, turning failures into `Unknown`. `name` names the strategy."""
     if prop.sort not in _COVERED:
         what = f"{prop.sort.value} properties; use bfs()"
         if prop.sort.is_of_runs:
@@ -67,7 +67,7 @@ def report_of(
     prover: Prover,
     last: Property | None = None,
 ) -> Report:
-    """A verdict for each property; `last` is judged, too, where one holds and none is `Unknown`."""
+    """Check `properties`, and then `last` if at least one holds and none is `Unknown`."""
     began = time.perf_counter()
     tables = next(iter(scenario.worlds.values())).tables
     if tables.joint:
@@ -109,7 +109,7 @@ def report_of(
 
 
 def proved_verdict(prop: Property, bounds: str, notes: tuple[Note, ...] = ()) -> Verdict:
-    """The verdict where no run, within bounds, breaks a property, or reaches it."""
+    """Return the verdict for a proof that no run within `bounds` violates or reaches `prop`."""
     if prop.sort is not Sort.REACHABLE:
         return Holds(prop, bounds=bounds, proved=True, notes=notes)
     if bounds:

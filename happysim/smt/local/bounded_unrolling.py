@@ -1,12 +1,12 @@
-"""Bounded unrolling: what a run of at most so many steps may hold, often little of a closure.
+"""Bounded unrolling: the part of a closure that runs of at most `steps_max` steps can use.
 
-Where a local step needs more steps before it and after it (`step_bounds.py`) than a run may have,
-no such run takes it, and it is left out. That leaves fewer messages, so more is out of reach, until
-nothing changes.
+A local step is pruned if the steps required before and after it (`step_bounds.py`) exceed the
+limit. Pruning removes messages, which may put more steps out of reach, so it is repeated to a fixed
+point.
 
-What is left is unrolled by the number of steps that a process has taken. So it has no cycles, and
-whatever a run of so many steps does, however often it sends the same, has a place in it. And a
-process's place says how many steps it has taken, so that these need not be counted one by one.
+The rest is unrolled by the number of steps that each process has taken. The result is acyclic and
+represents every run within the limit, even one that sends the same message many times. A process's
+position also gives its step count, so the formula need not sum individual steps.
 """
 
 from __future__ import annotations
@@ -22,9 +22,10 @@ from happysim.smt.local.unrolling import Arc, UnrolledGraph
 
 
 class _ArcWithinReach(NamedTuple):
-    """`rest` is a lower bound on all steps but its own process's until then.
+    """An arc that survived pruning, with lower bounds on the length of any run that takes it.
 
-    `floor` says how many steps each process takes in all, at the least, in a run that takes it.
+    `rest` counts all steps of the run except those of the arc's process up to and including the
+    arc. `floor` is the minimum total number of steps of each process.
     """
 
     arc: Arc
@@ -35,16 +36,16 @@ class _ArcWithinReach(NamedTuple):
 def edges_within_reach(
     closure: Closure, ends: Sequence[EndVertices], steps_max: int
 ) -> list[list[Edge]] | None:
-    """Per process the edges that a run of at most `steps_max` steps to one of the ends may take.
+    """Return each process's edges that a run to one of `ends` can take within `steps_max` steps.
 
-    None where there is no such run.
+    Return None if there is no such run.
     """
     kept = _arcs_within_reach(closure.in_flight, _arcs_of(closure), ends, steps_max)
     return None if kept is None else [[each.arc.edge for each in own] for own in kept]
 
 
 def steps_min(closure: Closure, ends: Sequence[EndVertices]) -> float:
-    """A lower bound on the steps of any run to one of the ends; infinite where there is none."""
+    """Return a lower bound on the length of a run to one of `ends`, or infinity if none."""
     bounds = StepBounds(closure.in_flight, _arcs_of(closure), math.inf)
     return min((sum(each) for end in ends for each in bounds.steps_to_end(end)), default=math.inf)
 
@@ -52,9 +53,9 @@ def steps_min(closure: Closure, ends: Sequence[EndVertices]) -> float:
 def unroll_bounded(
     closure: Closure, ends: Sequence[EndVertices], steps_max: int
 ) -> list[UnrolledGraph] | None:
-    """All runs of at most `steps_max` steps to one of the ends, as graphs without cycles.
+    """Return acyclic graphs of all runs that reach one of `ends` within `steps_max` steps.
 
-    None where there is no such run.
+    Return None if there is no such run.
     """
     kept = _arcs_within_reach(closure.in_flight, _arcs_of(closure), ends, steps_max)
     if kept is None:
@@ -84,7 +85,7 @@ def _copies_of(unrolled: list[UnrolledGraph], ends: EndVertices) -> EndVertices:
 
 
 def _by_depth(kept: list[_ArcWithinReach], steps_max: int) -> UnrolledGraph:
-    """The graph in which a vertex is copied for each number of steps that may lead to it."""
+    """Build a graph with one copy of each vertex for each depth at which it can be reached."""
     leaving: dict[int, list[_ArcWithinReach]] = {}
     for each in kept:
         leaving.setdefault(each.arc.source, []).append(each)
@@ -110,7 +111,7 @@ def _by_depth(kept: list[_ArcWithinReach], steps_max: int) -> UnrolledGraph:
 
 
 def _part_of(unrolled: UnrolledGraph, kept: list[_ArcWithinReach]) -> UnrolledGraph:
-    """The part of an unrolled graph that is kept, with its copies numbered anew."""
+    """Return the subgraph of `unrolled` that has the arcs in `kept`, with its copies renumbered."""
     made = UnrolledGraph(vertex=[unrolled.vertex[0]])
     number = {0: 0, RAISED: RAISED}
     for arc, _, floor in kept:
@@ -127,7 +128,7 @@ def _part_of(unrolled: UnrolledGraph, kept: list[_ArcWithinReach]) -> UnrolledGr
 def _arcs_within_reach(
     in_flight: dict[int, int], arcs: list[list[Arc]], ends: Sequence[EndVertices], steps_max: int
 ) -> list[list[_ArcWithinReach]] | None:
-    """The steps within reach; None where no end is."""
+    """Prune `arcs` to a fixed point. Return None if no end is within reach."""
     while True:
         bounds = StepBounds(in_flight, arcs, steps_max)
         kept = _arcs_within_bounds(bounds, ends)
@@ -142,8 +143,8 @@ def _arcs_within_reach(
 def _arcs_within_bounds(
     bounds: StepBounds, ends: Sequence[EndVertices]
 ) -> list[list[_ArcWithinReach]] | None:
-    """The steps that these bounds leave within reach."""
-    # Per process and set of its ends: what all processes need for an end with it.
+    """Return the arcs that `bounds` does not rule out, or None if no end is within reach."""
+    # For each process and each set of its end vertices: the step counts needed to end there.
     groups: list[dict[frozenset[int] | None, list[StepCounts]]] = [{} for _ in bounds.arcs]
     for end in ends:
         needed = bounds.steps_to_end(end)

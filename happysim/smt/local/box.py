@@ -1,4 +1,4 @@
-"""Box: one set of local states a process, for all combinations that can be made of them."""
+"""Boxes: Cartesian products of one set of local states per process."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ Box = tuple[tuple[int, ...], ...]
 
 
 def with_states(box: Box, slot: int, states: tuple[int, ...]) -> Box:
-    """The box with other local states of one process."""
+    """Return `box` with the set of process `slot` replaced by `states`."""
     return (*box[:slot], states, *box[slot + 1 :])
 
 
 def merge_boxes(boxes: Sequence[Box]) -> list[Box]:
-    """Fewer boxes that cover the same combinations: two that differ in one process become one."""
+    """Merge boxes that differ in only one process. The result covers the same combinations."""
     kept = list(boxes)
     for slot in range(len(kept[0]) if kept else 0):
         together: dict[Box, set[int]] = {}

@@ -1,17 +1,17 @@
-"""Closure: every local state of every process, whatever the network does in between.
+"""The closure: an over-approximation of each process's local states and steps.
 
-The network is dropped: a message that any process can ever send may reach its receiver at any time,
-any number of times. So each process is closed over all of them by itself, and what is left of the
-protocol is one finite graph of local steps a process. Local model checking (Guerraoui and Yabandeh
-2011) explores so too. A real run is a path in each graph; the converse is the solver's question.
+The network is abstracted away: any message that can ever be sent may reach its receiver at any
+time, any number of times. Each process is explored separately against that set of messages, which
+gives one finite graph of local steps per process, as in local model checking (Guerraoui and
+Yabandeh 2011). Every real run is a path in each graph. The solver decides whether given paths form
+a real run.
 
-A vertex is a local state, together with how often the process has crashed where crashes are
-counted. That keeps graphs without cycles where a process only moves forward between crashes. Where
-copies are counted (`copy_bounds.py`) it also says which messages the process has received, and how
-often.
+A vertex is a local state plus the process's number of crashes, if crashes are counted. That keeps
+the graph acyclic if the process only moves forward between crashes. If message copies are counted
+(`copy_bounds.py`), a vertex also records how often each message has been received.
 
-What cannot happen may be in a closure: a handler may even raise there. Such a step is an edge to
-`RAISED`, and the solver is asked about it as about anything else.
+A closure may contain unreachable states, and a handler may raise in them. Such a step is an edge to
+`RAISED`, and the solver decides whether it is reachable.
 """
 
 from __future__ import annotations
@@ -35,22 +35,23 @@ from happysim.worlds.tables import Tables
 from happysim.worlds.world import World
 
 RAISED = -1
-# How many combinations `within` may be judged on before it counts as too wide.
+# The limit on evaluations of `within` in one query.
 _WITHIN_EVALUATIONS_MAX = 20_000
-# What faults cost that are counted. A crash for want of room follows on one that is.
+# The cost codes of the faults that vertices count. A crash caused by a full disk is not counted,
+# because it follows a fault that is.
 COUNTED_FAULTS = CRASHES | {COSTS["fills"]}
 
 
 def counted_faults_max(ledger: Ledger) -> float:
-    """How many of the faults that are counted there may be."""
+    """Return the total budget in `ledger` for the faults in `COUNTED_FAULTS`."""
     return ledger.budgets[COSTS["crashes"] - 1] + ledger.budgets[COSTS["fills"] - 1]
 
 
 class Vertex(NamedTuple):
-    """A local state by its number, and what is counted on the way to it.
+    """The number of a local state, and counters of the events on the way to it.
 
-    `faults` are those that lead back to where a process was: crashes, and disks that become full.
-    `received` has the copies of each message, where these are counted.
+    `faults` counts crashes and full disks, which can return a process to an earlier state.
+    `received` holds `(envelope, copies)` pairs, if copies are counted.
     """
 
     state: int
@@ -58,21 +59,22 @@ class Vertex(NamedTuple):
     received: tuple[tuple[int, int], ...] = ()
 
     def copies_received(self, envelope: int) -> int:
-        """How many copies of a message the process has received so far."""
+        """Return how many copies of `envelope` the process has received."""
         return dict(self.received).get(envelope, 0)
 
     def received_with(self, envelope: int) -> tuple[tuple[int, int], ...]:
-        """What is received after one more copy of a message."""
+        """Return `received` with one more copy of `envelope`."""
         copies = self.copies_received(envelope) + 1
         return tuple(sorted({**dict(self.received), envelope: copies}.items()))
 
 
 class Edge(NamedTuple):
-    """One local step: from a vertex to another, both by index; `target` may be `RAISED`.
+    """A local step between two vertices, given by index. `target` may be `RAISED`.
 
-    `receives` is the envelope that it receives (-1: none), `sends` those that it puts in flight,
-    several copies of one counted, `cost` the fault budget that pays for it (0: none). With an
-    `error` it stands for all steps that are not known, for to look at them is one of the protocol.
+    `receives` is the envelope received (-1 for none). `sends` lists the envelopes sent, once per
+    copy. `cost` identifies the fault budget that the step uses (0 for none). If `error` is set,
+    running the handler raised that error, and the edge represents all steps that are therefore
+    unknown.
     """
 
     source: int
@@ -86,31 +88,33 @@ class Edge(NamedTuple):
 
 @dataclass
 class Graph:
-    """The local steps of one process. Vertex 0 is where it starts."""
+    """The local steps of one process. Vertex 0 is its initial state."""
 
     name: str
     vertices: list[Vertex] = field(default_factory=list)
     edges: list[Edge] = field(default_factory=list)
 
     def states(self) -> tuple[int, ...]:
-        """The local states, each once, in order of discovery."""
+        """Return the distinct local states, in order of discovery."""
         return tuple(dict.fromkeys(vertex.state for vertex in self.vertices))
 
     def is_down(self, tables: Tables, slot: int, vertex: int) -> bool:
-        """True for a node that has crashed and not restarted."""
+        """Return whether the node has crashed and not restarted at `vertex`."""
         value = tables.states[slot].values[self.vertices[vertex].state]
         return isinstance(value, NodeState) and value.status == DOWN
 
 
 @dataclass
 class Closure:
-    """The graphs of all processes from one first world, and what may ever be in flight.
+    """The local state graphs of all processes, from one initial state.
 
-    `in_flight` maps each envelope in flight in the first world to its copies. `is_cut` says that
-    the bound `within` left something out; `is_separable` that it judges each process by itself, so
-    that a world is inside where all its local states are. `rounds` is infinite for a whole closure;
-    else it holds every run of so many steps, and perhaps not the longer ones. `copies_max` says how
-    many copies of a message a process receives, where that is counted.
+    Attributes:
+        in_flight: The number of copies of each envelope in flight in the initial state.
+        is_cut: Whether the bound `within` excluded a step.
+        is_separable: Whether every combination of the local states satisfies `within`.
+        rounds: Infinite for a complete closure. Otherwise the closure contains every run of up to
+            this many steps, and may lack longer ones.
+        copies_max: Gives how many copies of an envelope may be received, if copies are counted.
     """
 
     start: World
@@ -128,7 +132,7 @@ class Closure:
         return self.start.tables
 
     def only_errors(self) -> Closure | None:
-        """The closure without the other steps that raise; None where there is no error."""
+        """Drop the edges to `RAISED` that have no `error`. Return None if no edge has one."""
         if not any(edge.error for graph in self.graphs for edge in graph.edges):
             return None
         graphs = [
@@ -143,7 +147,7 @@ class Closure:
         return tuple(graph.states() for graph in self.graphs)
 
     def down_at_first(self, slot: int) -> frozenset[int]:
-        """The vertices at which a process is down, if it begins at one; else none."""
+        """Return the vertices at which process `slot` is down, or none if it starts up."""
         graph = self.graphs[slot]
         if not graph.is_down(self.tables, slot, 0):
             return frozenset()
@@ -165,13 +169,13 @@ def close(
     rounds: float = math.inf,
     copies_max: Callable[[int], float] | None = None,
 ) -> Closure:
-    """The closure from one world, or what `rounds` of it find; `within` answers None inside it.
+    """Compute the closure from the state `start`, exploring at most `rounds` steps deep.
 
-    With `copies_max`, no process receives more copies of a message than that says.
+    `within` returns None for a state inside the bound. `copies_max` limits how many copies of each
+    envelope a process may receive.
 
-    Raises `TooLargeError` where it takes more than `effects_max` local steps, or is not done at
-    `deadline` (of `time.perf_counter`), and `NotCoveredError` where `within` reads more than local
-    states.
+    Raises `TooLargeError` after `effects_max` local steps or at `deadline` (a `time.perf_counter`
+    value), and `NotCoveredError` if `within` reads more than local states.
     """
     return _ClosureBuilder(start, within, effects_max, deadline, copies_max).run(rounds)
 
@@ -195,12 +199,12 @@ class _ClosureBuilder:
         slots = range(len(cells))
         self.graphs = [Graph(name) for name in self.tables.names]
         self.index: list[dict[Vertex, int]] = [{} for _ in slots]
-        # What each process may receive, in order of discovery.
+        # The envelopes that each process may receive, in order of discovery.
         self.envelopes: list[dict[int, None]] = [{} for _ in slots]
-        # Per process: states known to be inside, and steps that lead to other ones.
+        # Per process: the states known to satisfy `within`, and deferred steps to other states.
         self.inside: list[dict[int, None]] = [{cell.state: None} for cell in cells]
         self.held: list[list[tuple[int, Edge, Vertex]]] = [[] for _ in slots]
-        # Per process: states that were outside when they were first met in this round.
+        # Per process: the states that `within` has rejected in this round.
         self.left_out: list[set[int]] = [set() for _ in slots]
         self.todo: list[tuple[int, int, int]] = []
         ledger: Ledger = self.tables.fault_budgets.values[start.ledger]
@@ -209,7 +213,7 @@ class _ClosureBuilder:
         self.closure = Closure(start, self.graphs, in_flight, ledger, copies_max=copies_max)
 
     def _in_flight(self, cells: list[Cell]) -> dict[int, int]:
-        # An ordered link lists each copy by itself.
+        # An ordered link lists each copy separately.
         found: Counter[int] = Counter()
         for cell in cells:
             for envelope, copies in self.tables.network.waiting(cell.inbox):
@@ -223,12 +227,12 @@ class _ClosureBuilder:
             self._add_vertex(slot, Vertex(next(iter(inside))))
         done = 0
         while self.todo and done < rounds:
-            # One step of each run: what it leads to is for the next round.
+            # One round extends each run by one step. New work waits for the next round.
             now, self.todo = self.todo, []
             for slot, vertex, envelope in now:
                 self._expand(slot, vertex, envelope)
             done += 1
-            # What the states of this round let in may be taken in the next one.
+            # The states found in this round may bring deferred steps inside the bound.
             self._add_held()
         closure = self.closure
         closure.rounds = done if self.todo else math.inf
@@ -250,7 +254,7 @@ class _ClosureBuilder:
         return known
 
     def _add_message(self, envelope: int) -> None:
-        """A message that may be sent: every local state of its receiver may get it."""
+        """Queue the delivery of a new `envelope` to each state of its receiver."""
         slot = self.tables.envelopes.values[envelope].target
         if envelope not in self.envelopes[slot]:
             self.envelopes[slot][envelope] = None
@@ -258,7 +262,7 @@ class _ClosureBuilder:
             self.todo += [(slot, vertex, envelope) for vertex in known]
 
     def _expand(self, slot: int, source: int, envelope: int) -> None:
-        """Take every step of a vertex: on receipt of a message, or (-1) by itself."""
+        """Add the edges from vertex `source` that receive `envelope`, or no message if it is -1."""
         vertex = self.graphs[slot].vertices[source]
         received = vertex.received
         if self.copies_max is not None and envelope >= 0:
@@ -267,7 +271,7 @@ class _ClosureBuilder:
                 return
             if not math.isinf(copies_max):
                 received = vertex.received_with(envelope)
-        # A message that changes nothing has to be tried too, and that takes as long.
+        # Count the attempt, because a message that changes nothing takes time too.
         self._count_step()
         for effect in self._effects(slot, vertex.state, envelope):
             if isinstance(effect, Edge):
@@ -289,13 +293,13 @@ class _ClosureBuilder:
         sends = list(effect.own)
         for _, batch in effect.sends:
             numbers = self.tables.batches.values[batch]
-            # On an ordered network a crash also cuts links, which takes from what is in flight.
+            # On an ordered network a crash also has a "cut" batch, which removes messages.
             if numbers and numbers[0] != "cut":
                 sends += numbers
         return Edge(source, RAISED, envelope, tuple(sends), effect.cost, effect.choice)
 
     def _effects(self, slot: int, state: int, envelope: int) -> Iterator[Effect | Edge]:
-        """The effects of one event. An error of the protocol is an edge that raises."""
+        """Yield the effects of one event. A `HappysimError` becomes an edge to `RAISED`."""
         tables = self.tables
         try:
             if envelope < 0:
@@ -306,12 +310,12 @@ class _ClosureBuilder:
                 if not isinstance(value, NodeState) or value.status == UP:
                     yield from tables.delivery_effects(slot, state, envelope)
         except HappysimError as error:
-            # In a state that cannot be, code may do anything: the solver says whether it can.
+            # The state may be unreachable, so leave it to the solver whether the error counts.
             choice = Choice(Kind.ACT, tables.names[slot])
             yield Edge(0, RAISED, envelope, (), 0, choice, str(error))
 
     def _add_edge(self, slot: int, edge: Edge, target: Vertex) -> None:
-        """Add an edge where it leads inside the bound; hold it back where it does not yet."""
+        """Add `edge` if its target is inside the bound, and otherwise defer it."""
         if self.within is not None and not self._is_inside(slot, target.state):
             self.held[slot].append((slot, edge, target))
             return
@@ -335,14 +339,14 @@ class _ClosureBuilder:
     # -- the bound -------------------------------------------------------------------------------
 
     def _is_inside(self, slot: int, state: int) -> bool:
-        """True where some world of known local states that holds this one is inside.
+        """Return whether `state` satisfies `within` together with some known states of the others.
 
-        By induction along a run, no local state of a world that a bounded search visits is left
-        out: the world itself is such a world, of states known by then.
+        This excludes no local state that a bounded search would visit. By induction along the run,
+        the other local states of the visited global state are already known.
         """
         if state in self.inside[slot]:
             return True
-        # What was let in since is for the next round, and then it is judged again.
+        # A rejected state is evaluated again only in the next round.
         if state in self.left_out[slot]:
             return False
         assert self.within is not None
@@ -350,7 +354,7 @@ class _ClosureBuilder:
             (state,) if other == slot else tuple(states) for other, states in enumerate(self.inside)
         )
         for at, judgement in enumerate(self.within.boxes(space)):
-            # Where it raises nothing is known, so the state is kept.
+            # If `within` raises, the answer is unknown, so keep the state.
             if judgement.wrong is None or judgement.raised:
                 self.inside[slot][state] = None
                 return True
@@ -360,7 +364,7 @@ class _ClosureBuilder:
         return False
 
     def _add_held(self) -> None:
-        """Add the steps held back whose states are inside by now."""
+        """Add the deferred steps whose targets are now inside the bound."""
         self.left_out = [set() for _ in self.held]
         for slot, held in enumerate(self.held):
             waiting, self.held[slot] = held, []
@@ -368,7 +372,7 @@ class _ClosureBuilder:
                 self._add_edge(slot, edge, target)
 
     def _is_separable(self) -> bool:
-        """True where every combination of the local states kept is inside."""
+        """Return whether every combination of the retained local states satisfies `within`."""
         assert self.within is not None
         for at, judgement in enumerate(self.within.boxes(self.closure.space)):
             if judgement.wrong is not None or at > _WITHIN_EVALUATIONS_MAX:

@@ -1,4 +1,4 @@
-"""Closures: those of the first worlds of a scenario, each made once, plain or with copy bounds."""
+"""A cache of the closures of a scenario's initial states."""
 
 from __future__ import annotations
 
@@ -13,27 +13,27 @@ from happysim.worlds.world import World
 
 
 class Closures:
-    """The closures from first worlds, by the names of these; `within` and `max_depth` bound them.
+    """Closures by the name of their initial state, bounded by `within` and `max_depth`.
 
-    `too_large` says why there is none yet.
+    `too_large` maps a name to the reason why its closure could not be computed.
     """
 
     def __init__(self, within: Callable[[World], str | None] | None, max_depth: int | None) -> None:
         self.within, self.max_depth = within, max_depth
         self.too_large: dict[str, str] = {}
         self._made: dict[str, Closure] = {}
-        # Where there is none yet: how many local steps it was given.
+        # The step limit of the last attempt, by name.
         self._tried: dict[str, int] = {}
 
     @property
     def are_cut(self) -> bool:
-        """True where the bound `within` left something out of one of them."""
+        """Whether the bound `within` excluded a step from any of the closures."""
         return any(closure.is_cut for closure in self._made.values())
 
     def find(self, name: str, start: World, effects_max: int, deadline: float) -> Closure | None:
-        """A plain closure or, where that does not seem to end, one that counts copies.
+        """Return the plain closure from `start` or, if that is too large, one with copy bounds.
 
-        None where neither ends within `effects_max` local steps.
+        Return None if neither is complete within `effects_max` local steps.
         """
         if name in self._made:
             return self._made[name]
@@ -43,7 +43,7 @@ class Closures:
         self._tried[name] = effects_max
         ways = [True]
         if self.max_depth is None and are_copies_bounded(start):
-            # What did not end in few steps may yet, if fewer copies are received.
+            # After a failed attempt, try copy bounds first: they may make the closure finite.
             ways = [False, True] if tried else [True, False]
         for plain in ways:
             try:

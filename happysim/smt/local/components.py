@@ -1,4 +1,4 @@
-"""Strongly connected components: which local states a process can come back to."""
+"""Strongly connected components of a local state graph."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from happysim.smt.local.closure import RAISED, Graph
 
 
 def components(graph: Graph) -> list[int]:
-    """For each vertex the number of its strongly connected component."""
+    """Return the number of the strongly connected component of each vertex."""
     after: list[list[int]] = [[] for _ in graph.vertices]
     for edge in graph.edges:
         if edge.target != RAISED:

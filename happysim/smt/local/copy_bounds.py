@@ -1,14 +1,15 @@
-"""Copy bounds: a closure in which no message is received more often than it can be sent.
+"""Closures in which no message is received more often than it can be sent.
 
-A plain closure lets a message arrive any number of times. On a network that makes no copies that is
-more than can happen, and where each arrival leads to a new local state it never ends: a server that
-is asked once may be asked for ever. Here a process receives so many copies of a message and no
-more.
+A plain closure lets a message arrive any number of times. That is too generous for a network that
+does not duplicate, and the closure is infinite if each arrival leads to a new local state, as in a
+server that counts requests. Here each message has a limit on the copies received.
 
-How many is found out. Begin with one copy of each; close; look how often the sender can send the
-message on any path of its graph; where that is more, close again with that many. What is left in
-the end is a closure: take the first step of a run that leads out of it. It receives a copy too
-many, so before it the sender has sent that many, on a path in the closure, and none has.
+The limits are computed as a fixed point. Start with one copy of each message, compute the closure,
+and find the most copies that the sender can send on any path of its graph. If that exceeds the
+limit, raise it and repeat.
+
+The result contains every run. The first step to leave it would receive one copy too many, so the
+sender would already have sent that many on a path inside the closure, and no such path exists.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ _ROUNDS_MAX = 8
 
 
 def are_copies_bounded(world: World) -> bool:
-    """True where the network makes no more copies than a budget pays for."""
+    """Return whether the network of `world` can make only finitely many duplicates."""
     budget = world.tables.fault_budgets.values[world.ledger].budgets[DUPLICATE - 1]
     return world.tables.network.kind != "duplicating" and not math.isinf(budget)
 
@@ -38,9 +39,9 @@ def close_with_copy_bounds(
     effects_max: int = 200_000,
     deadline: float = math.inf,
 ) -> Closure:
-    """The closure from a world whose network makes few copies; see `close`.
+    """Compute the closure from `start` with limits on message copies; see `close`.
 
-    Raises `TooLargeError`, also where ever more copies are sent.
+    Requires `are_copies_bounded(start)`. Also raises `TooLargeError` if the limits keep growing.
     """
     duplicates: float = start.tables.fault_budgets.values[start.ledger].budgets[DUPLICATE - 1]
     found: dict[int, float] = {}
@@ -78,11 +79,11 @@ def _received(closure: Closure) -> list[int]:
 
 
 def received_max(closure: Closure) -> dict[int, float]:
-    """The most copies of each message that any run receives; infinite where that is not known.
+    """Return an upper bound, possibly infinite, on how often a run receives each envelope.
 
-    No more are received than were sent, or copied; and where every step that sends it receives a
-    message, no more are sent than these allow. That is looked at again until nothing changes, or
-    for a few rounds: each says what is so, whatever comes after.
+    A message is received at most as often as it is sent or duplicated. If it is only sent in
+    response to other messages, their bounds limit it too. The bounds are tightened to a fixed point
+    or for `_ROUNDS_MAX` rounds. They are sound after every round.
     """
     budgets = closure.ledger.budgets
     duplicates = budgets[DUPLICATE - 1]
@@ -96,7 +97,7 @@ def received_max(closure: Closure) -> dict[int, float]:
         slot = closure.tables.envelopes.values[envelope].source
         graph = closure.graphs[slot]
         sent[envelope] = _sent_max(graph, envelope, found[slot])
-        # For each message, or none (-1), on which it is sent: how often at once.
+        # For each message that triggers it (-1 for none): the most copies sent in one step.
         causes[envelope] = _causes(graph, envelope)
     for _ in range(_ROUNDS_MAX):
         before = dict(most)
@@ -118,8 +119,8 @@ def _causes(graph: Graph, envelope: int) -> dict[int, int]:
 
 
 def _sent_max(graph: Graph, envelope: int, component: list[int]) -> float:
-    """The most copies of a message that any path sends; infinite where a cycle sends it."""
-    # Tarjan numbers components against the direction of the edges: targets first.
+    """Return the most copies of `envelope` sent on any path, or infinity if a cycle sends it."""
+    # Tarjan's algorithm numbers components in reverse topological order.
     best: dict[int, float] = {}
     leaving: dict[int, list[tuple[int, int]]] = {}
     for edge in graph.edges:

@@ -1,9 +1,9 @@
-"""Property evaluator: what a property says of all combinations of local states, in few calls.
+"""Evaluates a property on all combinations of local states, with few calls.
 
-A property is judged on one combination. What it read there decides the judgement, so the judgement
-is that of every combination which agrees on what was read: a box, one set of local states a
-process. Cutting the space along each read leaves smaller boxes to judge, until nothing is left.
-Each evaluation yields one box, and the boxes are disjoint and cover the space.
+The property is called on one combination while its reads are recorded. The result also applies to
+every combination that agrees on the values read, and those form a box. Splitting the space at each
+read leaves smaller boxes, which are evaluated in turn. Each call yields one box, and the boxes
+partition the space.
 """
 
 from __future__ import annotations
@@ -22,24 +22,24 @@ from happysim.worlds.tables import Tables
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import HistoryNotKept
 
-# Answers None where all is well, else what is wrong.
+# Returns None if the property holds, and otherwise the reason why it fails.
 PropertyFunction = Callable[..., str | None]
 
-# The parts of a world that are local states, and nothing else.
+# The kinds of read that touch only local states.
 _LOCAL = frozenset({"field", "status", "timers", "state", "past"})
 
 
 class BoxJudgement(NamedTuple):
-    """A judgement and the box of local states that it is true of."""
+    """A property's result, and the box of local states to which it applies."""
 
     box: Box
     wrong: str | None
-    # The property raised: that counts only if such a world can be reached.
+    # The property raised an exception. That only matters if the box is reachable.
     raised: bool = False
 
 
 class PropertyEvaluator:
-    """Asks a property about worlds of which only the local states are known.
+    """Evaluates a property on global states that consist only of local states.
 
     Raises `TooLargeError` at `deadline` (of `time.perf_counter`).
     """
@@ -55,15 +55,15 @@ class PropertyEvaluator:
         self._again = AskedAgain(name, function)
 
     def world(self, states: Sequence[int]) -> World:
-        """The world of these local states, with empty inboxes and without a history."""
+        """Build a `World` from local `states`, with empty inboxes and no history."""
         cells = self.tables.cells
         numbers = tuple(cells[slot].number(Cell(state, ())) for slot, state in enumerate(states))
         return World(self.tables, numbers, 0, -1)
 
     def evaluate(self, *combinations: Sequence[int]) -> tuple[str | None, bool, list[Any]]:
-        """The judgement, whether the property raised instead, and what was read, in order.
+        """Call the property. Return its result, whether it raised, and its reads in order.
 
-        Raises `NotCoveredError`.
+        Raises `NotCoveredError` if it reads more than local states.
         """
         self.evaluations += 1
         if not self.evaluations % 64 and time.perf_counter() > self.deadline:
@@ -90,10 +90,10 @@ class PropertyEvaluator:
         return wrong, raised, list(dict.fromkeys(reads))
 
     def boxes(self, space: Box, before: tuple[int, int] | None = None) -> Iterator[BoxJudgement]:
-        """Every judgement over a space of local states, each with its box.
+        """Partition `space` into boxes, and yield the property's result for each.
 
-        With `before`, a (slot, state), the property is asked of two worlds: the first differs from
-        the second in that process, which was in that state.
+        For a step property, `before` is `(slot, state)`. The property then gets two worlds, which
+        differ only in that process `slot` is in `state` in the first.
         """
         waiting = [space]
         while waiting:
@@ -105,7 +105,7 @@ class PropertyEvaluator:
         self._again.ask_at_end()
 
     def judge_around(self, space: Box, states: Sequence[int]) -> BoxJudgement:
-        """The judgement on one combination, and the box of the space that it is true of."""
+        """Evaluate the combination `states`, and return the result with its box within `space`."""
         first = [
             (state, *(other for other in every if other != state))
             for state, every in zip(states, space, strict=True)
@@ -115,7 +115,7 @@ class PropertyEvaluator:
     def _judge_first(
         self, box: Box, before: tuple[int, int] | None
     ) -> tuple[BoxJudgement, list[Box]]:
-        """The judgement on the first combination of a box, its part of the box, and the rest."""
+        """Evaluate the first combination of `box`. Return the result and the uncovered boxes."""
         states = [each[0] for each in box]
         combinations = [states]
         if before is not None:
@@ -131,7 +131,7 @@ class PropertyEvaluator:
         return BoxJudgement(box, wrong, raised), others
 
     def _cut(self, box: Box, key: tuple[Any, ...]) -> tuple[Box, list[Box]]:
-        """The part of a box that agrees with its first combination on `key`, and the other one."""
+        """Split `box` by whether a state agrees with the first combination on `key`."""
         slot = key[1]
         values = [self._value(slot, state, key) for state in box[slot]]
         agree = tuple(s for s, value in zip(box[slot], values, strict=True) if value == values[0])
@@ -163,7 +163,7 @@ _PARTS = {
 
 
 class _ReadLog:
-    """Receives what a property reads of one of the worlds that it is given."""
+    """Records a property's reads of one of its `World` arguments."""
 
     def __init__(self, which: int, reads: list[tuple[int, tuple[Any, ...]]]) -> None:
         self.which, self.reads = which, reads

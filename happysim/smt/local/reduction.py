@@ -1,12 +1,13 @@
-"""Reduction: smaller graphs that answer the same questions.
+"""Shrinks the graphs of a closure by slicing and bisimulation.
 
-Two reductions, each exact for the questions asked:
-- a step is left out where nothing that matters can come of it: no message that some remaining step
-  receives, and no local state that is asked about;
-- local states that no question tells apart, and that take the same steps to such states again, are
-  one (bisimulation, Paige and Tarjan 1987), so that a field nobody acts on costs nothing.
+Both reductions are exact for the given query:
 
-A path of a reduced graph is one of the full graph: `lift` finds it. Without reductions the proof
+- Slicing removes a step if it leads neither to a message that a remaining step receives nor to a
+  local state that the query mentions.
+- Bisimulation (Paige and Tarjan 1987) merges local states that satisfy the same predicates and take
+  the same steps to equivalent states. A field that nothing depends on then costs nothing.
+
+`lift` maps a path of a reduced graph to one of the full graph. Without the reductions, the proof
 for Raft with five servers and two terms takes six times as long, and its graphs have cycles.
 """
 
@@ -20,14 +21,14 @@ from typing import Any
 from happysim.model.choice import Kind
 from happysim.smt.local.closure import RAISED, Closure, Edge, Graph
 
-# Per process: what is asked about its local states, each predicate as the set of those that it is
-# true of. States of which the same is true may become one.
+# Per process: the query's predicates, each as the set of local states that satisfy it. States that
+# satisfy the same predicates may be merged.
 Predicates = Sequence[Sequence[frozenset[int]]]
 
 
 @dataclass
 class ReducedClosure:
-    """A closure of fewer vertices. `classes` says which one each vertex of `full` became."""
+    """A reduced closure. `classes[slot][vertex]` is the reduced vertex for a vertex of `full`."""
 
     closure: Closure
     full: Closure
@@ -44,10 +45,10 @@ class ReducedClosure:
     def restricted_to(
         self, kept: Sequence[list[Edge]], predicates: Predicates, *, raising: bool = False
     ) -> ReducedClosure:
-        """The same with those edges alone, and reduced again, for the same questions.
+        """Keep only the edges in `kept`, and reduce again for the same `predicates`.
 
-        A path in it is still one of the full graph: vertices that became one take the same steps
-        that were kept, and each of these is a step of every full vertex that they stand for.
+        Paths can still be lifted: merged vertices take the same retained steps, and each such step
+        exists at every full vertex that they represent.
         """
         graphs = [
             replace(graph, edges=edges)
@@ -62,7 +63,7 @@ class ReducedClosure:
         return ReducedClosure(again.closure, self.full, classes)
 
     def lift(self, slot: int, at: int, edge: Edge) -> Edge:
-        """The step of the full graph, from full vertex `at`, that a reduced edge stands for."""
+        """Return the full graph's edge from vertex `at` that corresponds to the reduced `edge`."""
         classes = self.classes[slot]
         for full in self._leaving[slot].get(at, ()):
             target = full.target if full.target == RAISED else classes[full.target]
@@ -75,9 +76,9 @@ class ReducedClosure:
 def reduce_closure(
     closure: Closure, predicates: Predicates, *, raising: bool = False
 ) -> ReducedClosure:
-    """The closure reduced to what decides whether a run makes a predicate true.
+    """Reduce `closure`, preserving whether a run can satisfy the `predicates`.
 
-    With `raising`, also to what decides whether a handler raises.
+    With `raising`, also preserve whether a handler can raise.
     """
     kept = [list(graph.edges) for graph in closure.graphs]
     before = -1
@@ -105,9 +106,9 @@ def _pruned(
     raising: bool,
     is_down: bool,
 ) -> list[Edge]:
-    """The edges from which something that matters can still come.
+    """Return the edges that can lead to a useful message or to a state that is queried.
 
-    Where a process is down at first (`is_down`), that it restarts may be what lets others crash.
+    If the process starts down (`is_down`), its restart matters too: it may allow others to crash.
     """
     into: dict[int, list[int]] = {}
     for edge in edges:
@@ -145,7 +146,7 @@ def _quotient(
     useful: set[int],
     predicates: Sequence[frozenset[int]],
 ) -> tuple[Graph, list[int]]:
-    """Vertices that no question tells apart become one, the first of them in its place."""
+    """Merge bisimilar vertices. The first vertex of each class represents it."""
     steps: list[list[tuple[int, tuple[int, ...], int, int]]] = [[] for _ in graph.vertices]
     for edge in edges:
         sends = tuple(sorted(e for e in edge.sends if e in useful))
@@ -175,7 +176,7 @@ def _quotient(
 
 
 def _numbered(values: list[Any]) -> tuple[list[int], int]:
-    """Numbers for values, equal for equal ones, in order of first sight."""
+    """Number the distinct `values` in order of appearance. Return the numbers and their count."""
     numbers: dict[Any, int] = {}
     return [numbers.setdefault(value, len(numbers)) for value in values], len(numbers)
 
@@ -200,7 +201,7 @@ def _of_classes(graph: Graph, edges: list[Edge], useful: set[int], classes: list
 
 
 def _drop_unreachable(graph: Graph) -> None:
-    """Leave out edges that start where no path leads."""
+    """Remove the edges whose source is unreachable."""
     after: dict[int, list[int]] = {}
     for edge in graph.edges:
         after.setdefault(edge.source, []).append(edge.target)

@@ -1,12 +1,14 @@
-"""Step bounds: how many steps each process takes at the least, before a local step and after it.
+"""Lower bounds on how many steps each process takes before and after a local step.
 
-For each local step bounds are known on how many steps every process has taken by then: those on the
-way to it, and those before the message that it receives was sent. There may be several ways, so a
-bound is a set of vectors, one number a process, and says that some vector of it is no more than
-what a run has taken. From the ends back another one is known, on what is still to come: the rest of
-the process's own way, and what the others need for the messages on that. The bounds are those of a
-relaxed planning graph (Haslum and Geffner 2000), kept apart by process: steps of two of them are
-never the same.
+The steps before a local step are those on the path to it, and those needed to send the message that
+it receives. Because there may be several ways, a bound is a set of vectors with one count per
+process. Every run has taken at least the counts of one of the vectors.
+
+A backward pass from the end vertices bounds the remaining steps: the rest of the process's own
+path, and the steps that the others need to send the messages on it.
+
+These are the bounds of a relaxed planning graph (Haslum and Geffner 2000). They are kept per
+process because steps of different processes are distinct, so their counts can be added.
 """
 
 from __future__ import annotations
@@ -17,11 +19,11 @@ from heapq import heappop, heappush
 from happysim.smt.local.closure import RAISED
 from happysim.smt.local.unrolling import Arc
 
-# Per process, the vertices of which it ends in one; None where that is not asked.
+# Per process: the vertices at which it may end, or None for any.
 EndVertices = tuple[frozenset[int] | None, ...]
-# A vector: per process, how many steps it takes at the least.
+# The minimum number of steps of each process.
 StepCounts = tuple[int, ...]
-# A bound has so many vectors at most; two of more are made one that is below both.
+# The most vectors in a bound. Beyond that, two are replaced by their componentwise minimum.
 _VECTORS_MAX = 6
 
 
@@ -34,7 +36,7 @@ def _is_below(one: StepCounts, other: StepCounts) -> bool:
 
 
 def lower_bound(vectors: Iterable[StepCounts]) -> list[StepCounts]:
-    """The same bound without vectors that are above another, and with few of them."""
+    """Return the minimal `vectors`, merged down to at most `_VECTORS_MAX`."""
     bound = LowerBound()
     for vector in sorted(set(vectors), key=lambda each: (sum(each), each)):
         bound.add(vector)
@@ -42,13 +44,13 @@ def lower_bound(vectors: Iterable[StepCounts]) -> list[StepCounts]:
 
 
 class LowerBound:
-    """Some vector of it is no more than what a run has taken."""
+    """A set of vectors such that every run has taken at least the counts of one of them."""
 
     def __init__(self) -> None:
         self.vectors: list[StepCounts] = []
 
     def add(self, vector: StepCounts) -> StepCounts | None:
-        """Let a run have taken so much. Returns what is new in the bound: that, or one below it."""
+        """Add `vector`. Return the stored vector, which may be lower, or None if redundant."""
         if any(_is_below(each, vector) for each in self.vectors):
             return None
         if len(self.vectors) == _VECTORS_MAX:
@@ -59,13 +61,13 @@ class LowerBound:
 
 
 class StepBounds:
-    """What is needed to get to each vertex, to each step and to each message, at the least.
+    """Lower bounds on the steps needed to reach each vertex, take each arc and send each message.
 
-    Sound by induction along a run: at its begin all counts are zero; a step has behind it the
-    counts of its vertex, and of its message, both of this run, so one vector of each bound is no
-    more than them, nor is the greater of the two in each number; and a vertex, or a message, is
-    there by one of the steps into it, or that send it. Vectors of more than `steps_max` steps are
-    dropped: no run that is asked about has taken as many.
+    They are sound by induction along a run. All counts start at zero. Before a step, the run has
+    reached its source vertex and sent its message, so its counts are at least one vector of each of
+    those bounds, and hence their componentwise maximum. A vertex is reached, and a message is sent,
+    by one of its arcs. Vectors that total more than `steps_max` are dropped, because no run of
+    interest is that long.
     """
 
     def __init__(self, in_flight: Iterable[int], arcs: list[list[Arc]], steps_max: float) -> None:
@@ -85,7 +87,7 @@ class StepBounds:
         )
 
     def _propagate(self, begin: list[tuple[int, int]]) -> None:
-        """In order of the sum of a vector, so that little is found that is not the least."""
+        """Propagate bounds from `begin`, smallest total first, so that few are superseded later."""
         waiting = [(0, self.zeros, place) for place in begin]
         while waiting:
             _, vector, place = heappop(waiting)
@@ -106,7 +108,7 @@ class StepBounds:
     def _needed(
         self, slot: int, arc: Arc, place: tuple[int, int], new: StepCounts
     ) -> Iterator[StepCounts]:
-        """What a step needs, itself counted, where one of its two bounds has a new vector."""
+        """Yield the counts after `arc`, given the `new` vector of its source vertex or message."""
         others = [new]
         if arc.edge.receives >= 0:
             message = -1, arc.edge.receives
@@ -118,7 +120,7 @@ class StepBounds:
                 yield needed
 
     def steps_to_end(self, ends: EndVertices) -> list[StepCounts]:
-        """What is needed so that every process can be at an end; empty where they cannot."""
+        """Return the counts needed for all processes to reach `ends`, or [] if they cannot."""
         needed = [self.zeros]
         for slot, own in enumerate(ends):
             if own is None:
@@ -137,13 +139,15 @@ class StepBounds:
     def floors(
         self, slot: int, own: frozenset[int] | None, ends: list[StepCounts]
     ) -> Iterator[tuple[int, int, StepCounts]]:
-        """The steps from which a process may come to an end, each with how many more a run takes
-        than the process until then, and the least that it takes in all, if it ends so.
+        """Yield `(arc index, rest, floor)` for each arc of process `slot` on a path to `own`.
 
-        That has, of the others, as many steps as any of three bounds says: those before the step,
-        those for the messages that the process receives after it, and those for the end. The last
-        one also says how many the process takes in all; not how many are left after the step,
-        before which it may have taken more than it has to.
+        `floor` is the minimum step count of each process in a run that takes the arc and ends
+        there. `rest` is its total without the process's own steps up to and including the arc.
+
+        For the other processes, `floor` is the maximum of three bounds: the steps before the arc,
+        those for the messages received after it, and those for `ends`. The last also bounds the
+        process's own total. It does not bound its steps after the arc, because the process may have
+        taken more than the minimum before.
         """
         after = self._bounds_after(slot, own)
         for at, bound in self.arc_bounds[slot].items():
@@ -158,9 +162,9 @@ class StepBounds:
                             yield at, sum(floor) - floor[slot] + to_come[slot], floor
 
     def _bounds_after(self, slot: int, own: frozenset[int] | None) -> dict[int, LowerBound]:
-        """For each vertex: the own steps that are left to an end, and what others need for these.
+        """Bound the steps from each vertex to one in `own`, by a backward pass.
 
-        The mirror of what is needed to get there, from the ends back.
+        A vector counts the process's remaining steps, and the steps that the others need for them.
         """
         into: dict[int, list[int]] = {}
         for at in sorted(self.arc_bounds[slot]):

@@ -1,8 +1,8 @@
-"""Symmetry: nodes that may trade names. A question about one is then a question about the other.
+"""Symmetry reduction: of the boxes that differ only by a renaming of nodes, query just one.
 
-Two nodes are symmetric where swapping their names in every local state and message maps each edge
-of the closure to an edge. That is checked edge by edge, so nothing is taken on trust: not the
-class of the nodes, and not what a name is. The order of a dict is left aside for the comparison.
+Two nodes are symmetric if swapping their names in every local state and message maps each edge of
+the closure to an edge. This is verified edge by edge, so nothing is assumed about the nodes' class
+or about which strings are names. The comparison ignores the order of dicts.
 """
 
 from __future__ import annotations
@@ -21,12 +21,12 @@ from happysim.step.process import NodeProcess
 
 _IMAGES_MAX = 5_000
 
-# Per slot: where it goes, and what becomes of each of its local states.
+# Per slot: the slot that it maps to, and the mapping of its local states.
 Swap = tuple[list[int], list[dict[int, int]]]
 
 
 def swaps(closure: Closure) -> list[Swap]:
-    """Every swap of two nodes under which the closure looks the same."""
+    """Return every swap of two nodes that maps `closure` to itself."""
     processes = closure.tables.processes
     found = []
     for one, other in combinations(range(len(processes)), 2):
@@ -41,7 +41,7 @@ def swaps(closure: Closure) -> list[Swap]:
 
 
 def representatives(boxes: Sequence[Box], swapping: Sequence[Swap]) -> list[Box]:
-    """Boxes of which every given one is, after some swaps of names, a part."""
+    """Return boxes whose images under `swapping` contain each of `boxes`."""
     kept: list[Box] = []
     left = list(boxes)
     while left:
@@ -57,7 +57,7 @@ def _lies_in(box: Box, image: list[set[int]]) -> bool:
 
 
 def _images(box: Box, swapping: Sequence[Swap]) -> list[Box]:
-    """What a box becomes under any sequence of swaps."""
+    """Return the orbit of `box` under `swapping`, up to about `_IMAGES_MAX` boxes."""
     seen = {box: None}
     waiting = [box]
     while waiting and len(seen) < _IMAGES_MAX:
@@ -74,7 +74,7 @@ def _images(box: Box, swapping: Sequence[Swap]) -> list[Box]:
 
 
 def _swap(closure: Closure, one: int, other: int) -> Swap | None:
-    """The swap of two slots, where it maps the closure to itself."""
+    """Return the swap of slots `one` and `other`, or None if it is not a symmetry."""
     tables = closure.tables
     names = {tables.names[one]: tables.names[other], tables.names[other]: tables.names[one]}
     places = list(range(len(tables.names)))
@@ -119,7 +119,7 @@ def _image(vertex: Vertex, states: dict[int, int], envelopes: dict[int, int]) ->
 def _states(
     closure: Closure, places: list[int], names: dict[str, str]
 ) -> list[dict[int, int]] | None:
-    """Per slot, the local state that each one becomes; None where that is no bijection."""
+    """Map each slot's local states to their renamed forms. Return None if not a bijection."""
     tables = closure.tables
     keys: list[dict[Any, int]] = []
     for slot, states in enumerate(closure.space):
@@ -140,7 +140,7 @@ def _states(
 
 
 def _envelopes(closure: Closure, places: list[int], names: dict[str, str]) -> dict[int, int] | None:
-    """What each message becomes; None where that is no bijection."""
+    """Map each envelope to its renamed form. Return None if that is not a bijection."""
     values = closure.tables.envelopes.values
     used = dict.fromkeys(closure.in_flight)
     for graph in closure.graphs:
@@ -167,7 +167,7 @@ def _content(state: Any) -> Any:
 
 
 def _key(frozen: Any, names: dict[str, str]) -> Any:
-    """Content to compare: names swapped, sets and dicts without an order."""
+    """Return a comparison key for `frozen`, with `names` swapped and sets and dicts unordered."""
     if isinstance(frozen, DataTimer):
         return frozen.name, _key(frozen.data, names)
     if isinstance(frozen, str):

@@ -1,20 +1,20 @@
-"""Unrolling: a graph with cycles as one without, in which a walk is a path.
+"""Unrolls the cycles of a local state graph into layers, so that each walk becomes a simple path.
 
-A vertex in a cycle is copied into layers, and a walk may move up one layer at a step after which
-something new is in flight. Between two such steps a walk that goes round in a circle has gained
-nothing, so it may as well be simple. Hence as many layers as the strongly connected component has
-messages to send, and one more, lose no walk: that number is the component's `layers_needed`.
+A vertex on a cycle is copied once per layer. A walk may move up one layer at a step that puts a new
+message in flight. Between two such steps, going round a cycle gains nothing, so that part of the
+walk can be simple. A strongly connected component therefore needs one layer per message that it can
+send, plus one. That number is `layers_needed`.
 
-That holds where it does not matter when a process was up. It may, where only so many may be down at
-once: another can crash meanwhile. A process that has crashed may as well have done so at the end of
-the circle, and be up until then; one that was down from the beginning may not. So its vertices
-until it first restarts are copied into a layer of their own, to which no walk comes back.
+The argument assumes that it does not matter when a process is up. It does matter under `down_max`,
+because another process can crash meanwhile. A crash can be postponed to the end of the cycle, but a
+process that starts down cannot be up earlier. So its vertices before the first restart get a
+separate layer, to which no walk returns.
 
-A step that leaves its vertex as it was, and sends, is a *loop*. It needs no copy: it can be taken
-while the process is there.
+A *loop* is a step that sends without changing the vertex. It needs no copy, because it can be taken
+at any time while the process is at that vertex.
 
-Where the copies of messages count, a circle may gain by sending the same once more. That has no end
-here; for runs of a bounded number of steps `bounded_unrolling.py` has one.
+If message copies are counted, sending the same message again can be useful, and no number of layers
+suffices. `bounded_unrolling.py` handles that for runs of bounded length.
 """
 
 from __future__ import annotations
@@ -26,12 +26,12 @@ from typing import NamedTuple
 from happysim.smt.local.closure import RAISED, Edge, Graph
 from happysim.smt.local.components import components
 
-# The layer of what a process does before it first restarts.
+# The layer for the vertices before a process's first restart.
 _BEFORE = -1
 
 
 class Arc(NamedTuple):
-    """An edge between two copies; a loop where they are one, and `target` may be `RAISED`."""
+    """An edge between two vertex copies. `target` may be `RAISED`, or equal `source` in a loop."""
 
     edge: Edge
     source: int
@@ -44,11 +44,11 @@ class Arc(NamedTuple):
 
 @dataclass
 class UnrolledGraph:
-    """One process's graph in layers. `vertex[copy]` is the vertex that a copy is of,
-    `component[copy]` that vertex's strongly connected component.
+    """One process's graph, unrolled into layers.
 
-    `is_complete` says that no walk is lost. `repeatable` holds the envelopes that the process can
-    send any number of times, because a step in a cycle or a loop sends them.
+    `vertex[copy]` is the original vertex, and `component[copy]` its strongly connected component.
+    `is_complete` means that no walk was lost. `repeatable` holds the envelopes that a cycle or a
+    loop can send any number of times.
     """
 
     vertex: list[int] = field(default_factory=list)
@@ -57,21 +57,23 @@ class UnrolledGraph:
     layers_needed: int = 1
     is_complete: bool = True
     repeatable: set[int] = field(default_factory=set)
-    # For each arc, where known: how many steps every process takes in a run with it, at the least.
+    # Per arc, if known: the minimum step count of each process in a run that takes the arc.
     floors: list[tuple[int, ...]] = field(default_factory=list)
 
 
 def unroll(
     graph: Graph, useful: frozenset[int], layers: int, down: frozenset[int] = frozenset()
 ) -> UnrolledGraph:
-    """The graph in at most so many layers. `useful` are the envelopes that some step receives,
-    `down` the vertices at which the process is down, where it begins at one.
+    """Unroll `graph` into at most `layers` layers.
+
+    `useful` holds the envelopes that some step receives. `down` holds the vertices at which the
+    process is down, if it starts down.
     """
     return _Unroller(graph, useful, layers, down).run()
 
 
 def layers_needed(graphs: Sequence[Graph]) -> int:
-    """How many layers lose no walk of any process."""
+    """Return the number of layers that preserves every walk of all `graphs`."""
     useful = frozenset(edge.receives for graph in graphs for edge in graph.edges) - {-1}
     return max(unroll(graph, useful, 1).layers_needed for graph in graphs)
 
@@ -85,7 +87,7 @@ class _Unroller:
         self.made = UnrolledGraph()
         self.copies: dict[tuple[int, int], int] = {}
         loops = [edge for edge in graph.edges if edge.source == edge.target]
-        # Vertices at which something may be sent without leaving them.
+        # Vertices with a loop that sends a useful message.
         self.talks = {edge.source for edge in loops if useful & set(edge.sends)}
 
     def run(self) -> UnrolledGraph:
@@ -109,11 +111,11 @@ class _Unroller:
         made, component = self.made, self.component[vertex]
         self.copies[vertex, layer] = len(made.vertex)
         made.vertex.append(vertex)
-        # Components are numbered from 0.
+        # Components are numbered from 0, so negative numbers are free for the `_BEFORE` layer.
         made.component.append(component if layer != _BEFORE else -1 - component)
 
     def _before_restarting(self) -> list[int]:
-        """The vertices of a process that begins down, until it is up; the first one first."""
+        """Return the vertices before the first restart of a process that starts down, 0 first."""
         found = [0] if 0 in self.down else []
         for vertex in found:
             after = (edge.target for edge in self.graph.edges if edge.source == vertex)
@@ -121,7 +123,7 @@ class _Unroller:
         return found
 
     def _heights(self) -> dict[int, int]:
-        """How many layers each component needs."""
+        """Return the number of layers that each component needs."""
         inner: dict[int, list[Edge]] = {}
         for edge in self.graph.edges:
             if self._stays(edge):

@@ -1,4 +1,4 @@
-"""Wrong states: which combinations of local states, and which local steps, a property rejects."""
+"""Finds the combinations of local states, and the local steps, that violate a property."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from happysim.smt.local.box import Box
 from happysim.smt.local.closure import RAISED, Closure
 from happysim.smt.local.property_evaluator import BoxJudgement, PropertyEvaluator
 
-# Up to so many judgements a property is asked before the solver is; with more, in turns.
+# The limit on evaluations before the solver is called. Beyond it, the two alternate.
 _EVALUATIONS_MAX = 100_000
 
 
 class WrongStep(NamedTuple):
-    """A local step that is wrong where the other processes are in the box."""
+    """A local step that violates the property if the other processes are in `box`."""
 
     slot: int
     source: int
@@ -23,7 +23,7 @@ class WrongStep(NamedTuple):
 
 
 def wrong_boxes(judgements: Iterator[BoxJudgement]) -> list[Box] | None:
-    """The boxes that are wrong; None where there are too many judgements to make."""
+    """Return the boxes that violate the property, or None if there are too many to evaluate."""
     wrong = []
     for number, judgement in enumerate(judgements):
         if number >= _EVALUATIONS_MAX:
@@ -34,7 +34,7 @@ def wrong_boxes(judgements: Iterator[BoxJudgement]) -> list[Box] | None:
 
 
 def wrong_steps(closure: Closure, evaluator: PropertyEvaluator) -> list[WrongStep] | None:
-    """The local steps that are wrong, and where the others are then; None for too many."""
+    """Return the steps that violate the property, or None if there are too many to evaluate."""
     wrong: list[WrongStep] = []
     for slot, graph in enumerate(closure.graphs):
         vertices = graph.vertices

@@ -1,4 +1,4 @@
-"""Answer: what a solver, or a search, says of one question."""
+"""The result of one query, from the solver or from the explicit search."""
 
 from __future__ import annotations
 
@@ -9,9 +9,10 @@ from happysim.search.schedule import Run
 
 @dataclass
 class Answer:
-    """A run, a reason for not knowing, or neither: proved. `shortest` is proved too.
+    """A run, a reason why the result is `unknown`, or neither, which means that no run exists.
 
-    `faults` says what is known of runs with fewer of them, `start` which first world a run is from.
+    `shortest` means that the run is proved minimal. `faults` says whether fewer faults could be
+    enough, and `start` names the run's initial state.
     """
 
     run: Run | None = None
@@ -24,15 +25,15 @@ class Answer:
 
     @property
     def is_proof(self) -> bool:
-        """True where no run does it."""
+        """Whether it is proved that no such run exists."""
         return self.run is None and not self.unknown
 
 
 def steps_of(run: Run) -> int:
-    """How many steps a run has."""
+    """Return the number of steps in `run`."""
     return len(run.schedule)
 
 
 def faults_of(run: Run) -> int:
-    """How many of them are faults."""
+    """Return the number of faults in `run`."""
     return sum(choice.is_fault for choice in run.schedule)

@@ -1,9 +1,9 @@
-"""Bounded search: a breadth-first search that takes turns with a solver.
+"""A breadth-first search that alternates with the solver.
 
-What a solver takes long for may be a few steps away, or among few worlds, and what a search never
-ends with a solver may prove at once. Nobody knows which it will be, so each is given ever more to
-do, in turns: then both together take little longer than the better of the two. What a turn may do
-is counted in worlds, and in the solver's own effort, so that it is the same on every machine.
+A problem that is hard for the solver may have a shallow counterexample or few states, and one that
+is too large to search may have a quick proof. So the two alternate with growing budgets, and
+together take little longer than the faster one. Budgets are counted in states and in z3's resource
+units, so that the result is the same on every machine.
 """
 
 from __future__ import annotations
@@ -20,16 +20,16 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
-# How many worlds a search visits before a solver is asked, and how many after its first turn. No
-# more than `_WORLDS_MAX` are visited, however long a solver takes: they would need 600 MiB.
+# The state budgets before and after the solver's first turn, and the overall limit, at which the
+# search needs 600 MiB.
 FEW_WORLDS, MANY_WORLDS, _WORLDS_MAX = 30_000, 1_000_000, 16_000_000
 
 
 class BoundedSearch:
-    """A search for one property, in turns of ever more worlds, until `deadline`.
+    """A search for one property, repeated with growing state budgets until `deadline`.
 
-    `excluded` says that no run of so many steps, or fewer, breaks (or reaches) the property;
-    `verdict` is that of a search which has visited all worlds there are, and found none.
+    No run of at most `excluded` steps violates (or reaches) the property. `verdict` is set if the
+    search visited every state without finding such a run.
     """
 
     def __init__(
@@ -41,13 +41,13 @@ class BoundedSearch:
         self.excluded = -1
         self.verdict: Verdict | None = None
         self._found: Answer | None = None
-        # Nothing is left to be searched, or nothing is to be.
+        # The search has finished, or is disabled.
         self._is_over = idle
 
     def find(self, worlds: int) -> Answer | None:
-        """The shortest run that breaks (or reaches) the property, if it is among so many worlds.
+        """Search up to `worlds` states for the shortest run that violates or reaches the property.
 
-        Raises `KeyboardInterrupt`: the search takes Ctrl-C for itself, as z3 does.
+        Raises `KeyboardInterrupt` if the search was interrupted: like z3, it catches Ctrl-C itself.
         """
         worlds = min(worlds, _WORLDS_MAX)
         seconds = self.deadline - time.perf_counter()
@@ -71,7 +71,7 @@ class BoundedSearch:
         verdicts = (each for prop, each in report.verdicts.items() if prop.sort is self.prop.sort)
         found = replace(next(verdicts), of=self.prop)
         self._is_over = report.stopped != "worlds"
-        # The farthest worlds, and the steps to them, were not all met.
+        # The deepest level, and the steps that lead to it, may be incomplete.
         self.excluded = report.depth - 2
         if isinstance(found, (Broken, Holds)) and found.schedule is not None:
             run = follow(first_world(self.scenario, found.start), found.schedule, self.prop)
@@ -83,7 +83,7 @@ class BoundedSearch:
 
 
 def _without_bounds(scenario: Scenario) -> Scenario:
-    """The scenario made anew, without the bounds declared on it: a prover has bounds of its own."""
+    """Return a copy of `scenario` without its declared bounds, because the prover has its own."""
 
     def made(**arguments: Any) -> Any:
         return scenario.function(**arguments)

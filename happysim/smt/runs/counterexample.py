@@ -1,4 +1,4 @@
-"""Counterexample: whether a run of one closure breaks a property, or reaches it."""
+"""Searches one closure for a run that violates or reaches a property."""
 
 from __future__ import annotations
 
@@ -25,10 +25,10 @@ from happysim.spec.property import Property, Sort
 def find_counterexample(
     closure: Closure, prop: Property, limits: Limits, best: Answer | None = None
 ) -> Answer:
-    """Whether a run breaks (or reaches) an `always`, `step_always` or `reachable` property.
+    """Look for a run that violates or reaches an `always`, `step_always` or `reachable` property.
 
-    `best` has a run that does, and may not be the shortest.
-    Raises `NotCoveredError` where it reads more than local states.
+    `best` holds a known such run, which may not be the shortest. Raises `NotCoveredError` if `prop`
+    reads more than local states.
     """
     evaluator = PropertyEvaluator(closure.tables, prop.judge, limits.deadline)
     if prop.sort is Sort.STEP_ALWAYS:
@@ -41,7 +41,7 @@ def find_counterexample(
             answer = _find_run_into(closure, prop, wrong, limits, best)
     hiding = closure.only_errors() if answer.is_proof else None
     if hiding is not None:
-        # What follows on an error is not known, so the run that leads to one is the answer.
+        # The steps after an error are unknown, so the proof only stands if no run reaches one.
         known = find_raising_run(hiding, prop, limits)
         answer = answer if known.is_proof else known
     answer.evaluations = evaluator.evaluations
@@ -51,7 +51,7 @@ def find_counterexample(
 def find_raising_run(
     closure: Closure, prop: Property, limits: Limits, best: Answer | None = None
 ) -> Answer:
-    """Whether a run leads to a handler that raises."""
+    """Look for a run in which a handler raises."""
     if not any(edge.target == RAISED for graph in closure.graphs for edge in graph.edges):
         return Answer(note="no handler raises in any local state")
     predicates: Predicates = [[] for _ in closure.graphs]
@@ -74,7 +74,7 @@ def _find_run_into(
 
 
 def _predicates(closure: Closure, boxes: list[Box]) -> list[list[frozenset[int]]]:
-    """Per process, the sets of local states that the boxes ask about."""
+    """Return, for each process, the proper subsets of its local states that occur in `boxes`."""
     predicates = []
     for slot, every in enumerate(closure.space):
         sets = dict.fromkeys(frozenset(box[slot]) for box in boxes)
@@ -94,7 +94,7 @@ def _find_run_by_steps(
     )
     idle = wrong_boxes(twice.boxes(closure.space))
     if idle is None or (idle and not _find_run_into(closure, prop, idle, limits).is_proof):
-        # A drop, for instance, or a delivery that only sends.
+        # Such as a drop, or a delivery that only sends.
         unknown = Answer(unknown="it may be violated by a step that changes no node")
         return limits.search.find(MANY_WORLDS) or unknown
     wrong = wrong_steps(closure, evaluator)
@@ -107,7 +107,7 @@ def _find_run_by_steps(
 
 
 def _question_of_steps(closure: Closure, wrong: list[WrongStep]) -> Question:
-    """Whether the last step of a run is one of these."""
+    """Build the query for a run whose last step is one of `wrong`."""
     boxes = [step.box for step in wrong]
     predicates = _predicates(closure, boxes)
     for step in wrong:
@@ -127,11 +127,11 @@ def _question_of_steps(closure: Closure, wrong: list[WrongStep]) -> Question:
 
 
 def _with_ends(closure: Closure, wrong: list[WrongStep]) -> Closure:
-    """The closure in which a walk may end with a wrong step, also with one that it took before.
+    """Return a closure in which a walk can end with a step of `wrong` that it has taken before.
 
-    Walks are unrolled as far as their ends and what they send need it, and for these no walk has to
-    come back to where it was. So a step in a cycle leads to a vertex of its own as well, which has
-    no steps.
+    Unrolling only preserves the final state and the messages of a walk, which never requires
+    returning to a vertex. So each violating step on a cycle gets an extra edge, to a copy of its
+    target that has no outgoing edges.
     """
     graphs = []
     for slot, graph in enumerate(closure.graphs):
@@ -156,11 +156,11 @@ def _find_run_by_proposals(
     limits: Limits,
     best: Answer | None,
 ) -> Answer:
-    """Ask the solver for a run to any combination not judged yet, and the property about it.
+    """Check lazily: the solver proposes a run to a new combination, and `prop` is evaluated there.
 
-    Each judgement rules out every combination that agrees on what was read. That needs a formula in
-    which a process ends in one state only, so not the relaxed one. Once there is a counterexample
-    only runs that are shorter are asked for.
+    Each evaluation excludes every combination that agrees on the values read. This needs a formula
+    in which each process ends in exactly one state, so the relaxed formula cannot be used. After
+    the first counterexample, only shorter runs are proposed.
     """
     if (searched := limits.search.find(MANY_WORLDS)) is not None:
         return searched
@@ -177,10 +177,10 @@ def _find_run_by_proposals(
             return proposer.best or Answer(unknown=steps)
         judgement = evaluator.judge_around(closure.space, proposer.encoding.final_states(steps))
         if judgement.wrong is not None:
-            # Wrong, so worth a search of its own.
+            # This box violates the property, so search for the best run into it.
             answer = _find_run_into(closure, prop, [judgement.box], limits)
             if answer.unknown or (answer.run is not None and limits.least != "steps"):
-                # What is said of its faults was asked of these combinations alone.
+                # Minimality was only established for this box.
                 return proposer.best or replace(answer, shortest=False, faults="")
             proposer.add_answer(answer)
         proposer.exclude(judgement.box)

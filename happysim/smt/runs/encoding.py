@@ -1,26 +1,28 @@
-"""The encoding: one path a process, and an order in time that lets every message be sent first.
+"""Encodes a run as one path per process, with times that put each send before its receipt.
 
-Over the closure of a protocol a run is
-- for each process a path from its first vertex (booleans: vertex visited, arc taken);
-- a time for each visited vertex, at which it was entered, growing along the path;
-- for each message received a time by which some taken arc had sent it.
-Any such choice is a run on a network that copies, reorders and loses, and the other way round: the
-interleavings never appear. What the formula leaves out only adds runs: on a network that does not
-copy a message may be received too often, and partitions and links in order are not there at all. So
-`unsat` is a proof, and a model is a suggestion: put in order of time it is a schedule to replay.
+Over the closure of a protocol, a run consists of:
 
-Numbers of copies are added for the messages that a replay has missed (`count_copies`).
+- for each process, a path from its first vertex (booleans for visited vertices and taken arcs);
+- for each visited vertex, the time at which it was entered, increasing along the path;
+- for each received message, a time by which some taken arc had sent it.
 
-What makes it fast, and what does not:
-- One earliest time a message, and not one for each sender and receiver, is three times as fast.
-- "At most one of these arcs" is a pseudo-boolean constraint. As a clause for each pair it takes
-  three times as long.
-- z3's engines for difference logic, which is made for such constraints, do not pay: the sparse one
-  gives up where copies are counted, and the dense one saves a third at best.
-- Times as integers and as reals are as fast. As bit-vectors they win some proofs by a little, and
-  lose some counterexamples by four times the time.
-- A boolean for the order of each two steps would take a hundred thousand variables, and many more
-  clauses to make the order transitive.
+These assignments correspond exactly to the runs on a network that duplicates, reorders and loses
+messages, so interleavings are never enumerated. For other networks the formula over-approximates: a
+message may be received too often, and partitions and ordered links are ignored. So `unsat` is a
+proof, while a model is only a candidate, whose steps are sorted by time and replayed. If the replay
+runs out of copies of a message, `count_copies` refines the formula.
+
+Performance notes:
+
+- One earliest send time per message is three times as fast as one per sender and receiver.
+- "At most one of these arcs" is a pseudo-boolean constraint. Pairwise clauses take three times as
+  long.
+- z3's difference logic engines do not help. The sparse one gives up if copies are counted, and the
+  dense one saves a third at best.
+- Integer and real times are equally fast. Bit-vectors are slightly faster on some proofs, and four
+  times slower on some counterexamples.
+- A boolean for the order of each pair of steps would need a hundred thousand variables, and many
+  more clauses for transitivity.
 """
 
 from __future__ import annotations
@@ -41,7 +43,7 @@ CLOCKS = ("integers", "reals", "bits")
 
 
 class ModelStep(NamedTuple):
-    """A step of a model: when, by which process, and along which edge."""
+    """A step in a model: its time, its process and its edge."""
 
     time: float
     slot: int
@@ -49,7 +51,7 @@ class ModelStep(NamedTuple):
 
 
 class PossibleStep(NamedTuple):
-    """A step that a run may take, with its variables: whether it does, and when."""
+    """A step that a run may take, with variables for whether it is `taken` and `at` which time."""
 
     slot: int
     arc: Arc
@@ -58,7 +60,7 @@ class PossibleStep(NamedTuple):
 
 
 def pairs_to_count(arcs: Iterable[Arc], envelope: int) -> int:
-    """How many pairs of steps a formula speaks of, once it counts the copies of a message."""
+    """Return the number of pairs of `arcs` that counting the copies of `envelope` constrains."""
     receivers = senders = 0
     for arc in arcs:
         receivers += arc.edge.receives == envelope
@@ -67,13 +69,13 @@ def pairs_to_count(arcs: Iterable[Arc], envelope: int) -> int:
 
 
 class Encoding:
-    """The formula of a closure in a solver of its own, unrolled to at most `layers`.
+    """The formula of a closure, unrolled to at most `layers` layers, with its own solver.
 
-    With `bounded` graphs (`bounded_unrolling.py`) it is of the runs of at most so many steps: then
-    it is complete, and counts exactly, as far as those go.
+    With `bounded` graphs (`local/bounded_unrolling.py`), it covers only runs of bounded length. For
+    those it is complete and counts message copies exactly.
 
-    With `layers=0` it is *relaxed* instead: in a cycle of its graph a process may take any step
-    whose source it has visited. That adds runs and loses none, however often the cycle is walked.
+    With `layers=0` it is *relaxed*: inside a cycle, a process may take any step whose source it has
+    visited. This over-approximates any number of iterations of the cycle.
     """
 
     def __init__(
@@ -102,7 +104,7 @@ class Encoding:
         events = sum(len(each.vertex) + len(each.arcs) for each in self.graphs)
         self._width = max(2, (events + 2).bit_length())
         self._solver = z3.SimpleSolver() if simple else z3.Solver()
-        # The question that the solver was not done with, when its effort was spent.
+        # The query that was suspended because its effort ran out.
         self._question: list[Any] | None = None
         self.zero = self._constant(0)
         self.steps: list[PossibleStep] = []
@@ -117,19 +119,19 @@ class Encoding:
         self._ends: dict[tuple[int, tuple[int, ...]], Any] = {}
         self._latest: dict[tuple[int, bool], Any] = {}
         self._counted: set[int] = set()
-        # For each message that is counted: the copies that the network makes.
+        # For each counted message: the variable for its number of duplicates.
         self.extra: dict[int, Any] = {}
-        # How many copies the network may make: steps that are not edges.
+        # The budget for duplicates, which are steps without an edge.
         self.duplicates = closure.ledger.budgets[1]
 
     @property
     def solver(self) -> Any:
-        """The solver, to add to it what holds of every question."""
+        """The solver, for adding constraints that apply to every query."""
         self._forget()
         return self._solver
 
     def _forget(self) -> None:
-        """Leave the last question, with what the solver has learnt from it."""
+        """Drop the suspended query, and the clauses that the solver learned from it."""
         if self._question is not None:
             self._solver.pop()
             self._question = None
@@ -149,23 +151,23 @@ class Encoding:
         return z3.Real(name) if self.clock == "reals" else z3.BitVec(name, self._width)
 
     def before(self, one: Any, other: Any) -> Any:
-        """One moment is earlier than another."""
+        """Return the constraint that time `one` is earlier than `other`."""
         return self.z3.ULT(one, other) if self.clock == "bits" else one < other
 
     def _no_later(self, one: Any, other: Any) -> Any:
         return self.z3.ULE(one, other) if self.clock == "bits" else one <= other
 
     def was_before(self, one: Any, other: Any) -> Any:
-        """The same, where not being earlier has to mean being as late or later."""
+        """Like `before`, but safe to negate: the negation means "at the same time or later"."""
         return self.before(one, other)
 
     # -- paths -----------------------------------------------------------------------------------
 
     def _path(self, slot: int, graph: UnrolledGraph) -> None:
-        """A path from copy 0, in time.
+        """Encode the path of process `slot` from copy 0, with increasing times.
 
-        A *place* is where a process is at one time: a copy or, where the formula is relaxed, a
-        strongly connected component, in which any arc may be taken once its source was visited.
+        A process is in one *place* at a time. A place is a vertex copy or, in a relaxed formula, a
+        strongly connected component, whose arcs may be taken once their source has been visited.
         """
         z3, add = self.z3, self.solver.add
         copies = range(len(graph.vertex))
@@ -214,7 +216,7 @@ class Encoding:
     # -- causality -------------------------------------------------------------------------------
 
     def _send_before_receipt(self) -> None:
-        """A message is received after some taken arc has sent it: one earliest time a message."""
+        """Require a send before each receipt, using one earliest send time per message."""
         z3, add = self.z3, self.solver.add
         senders: dict[int, list[PossibleStep]] = {}
         for step in self.steps:
@@ -236,9 +238,9 @@ class Encoding:
             add(z3.Implies(step.taken, z3.And(known, self.before(when, step.at))))
 
     def _bound_copies(self) -> None:
-        """No message is received more often than any run can send it.
+        """Limit the receipts of each message to the most that any run can send.
 
-        Where that is once, no more has to be said of its copies.
+        If that limit is 1, the message's copies never need to be counted.
         """
         receivers: dict[int, list[Any]] = {}
         for step in self.steps:
@@ -254,9 +256,10 @@ class Encoding:
     # -- numbers of copies -----------------------------------------------------------------------
 
     def count_copies(self, envelope: int) -> bool:
-        """Ask for as many copies of a message as are received; False where that was done before.
+        """Require each receipt of `envelope` to have its own copy. Return whether that is new.
 
-        Not needed where the network duplicates. Exact where no step can be repeated that sends it.
+        A duplicating network does not need this. The count is exact unless a repeatable step sends
+        the message.
         """
         if envelope in self._counted or envelope in self._received_once:
             return False
@@ -291,13 +294,13 @@ class Encoding:
 
     @property
     def counts_exactly(self) -> bool:
-        """True where no message that is counted can be sent again and again by one step."""
+        """Whether no counted message is sent by a repeatable step."""
         return not self._counted & self.repeatable
 
-    # -- questions -------------------------------------------------------------------------------
+    # -- queries ---------------------------------------------------------------------------------
 
     def ends_in(self, box: Box) -> Any:
-        """Every process ends in one of its local states of the box."""
+        """Return the constraint that the run ends in `box`."""
         return self.z3.And([self._end(slot, states) for slot, states in enumerate(box)])
 
     def _end(self, slot: int, states: tuple[int, ...]) -> Any:
@@ -318,11 +321,11 @@ class Encoding:
         return known
 
     def raises(self) -> Any:
-        """Some step raises."""
+        """Return the constraint that some step raises."""
         return self.z3.Or([t.taken for t in self.steps if t.arc.target == RAISED])
 
     def last_step(self, slot: int, source: int, target: int) -> Any:
-        """The very last step leads a process from one local state to another, by number."""
+        """Return the constraint that the last step moves `slot` from state `source` to `target`."""
         z3 = self.z3
         vertices, copies = self.closure.graphs[slot].vertices, self.graphs[slot].vertex
         ways = []
@@ -337,13 +340,13 @@ class Encoding:
         return z3.Or(ways)
 
     def _nothing_follows(self, last: PossibleStep) -> Any:
-        """Every other step of a process is earlier: what it sends stays in flight."""
+        """Return the constraint that all other steps precede `last`, whose sends stay in flight."""
         slots = range(len(self.graphs))
         ends = [self._end_of(slot, loops=slot == last.slot) for slot in slots]
         return self.z3.And([self.before(end, last.at) for end in ends])
 
     def _end_of(self, slot: int, *, loops: bool) -> Any:
-        """A moment after which a process takes no step, or (`loops`) no step that is a loop."""
+        """Return a time after which process `slot` takes no step, or with `loops`, no loop."""
         if (slot, loops) not in self._latest:
             latest = self._latest[slot, loops] = self._variable(f"z{slot}.{int(loops)}")
             for step in self.steps:
@@ -352,11 +355,11 @@ class Encoding:
         return self._latest[slot, loops]
 
     def steps_at_most(self, most: int) -> Any:
-        """No more than so many steps in all."""
+        """Return the constraint that the run has at most `most` steps."""
         return self._at_most(self._counters or [t.taken for t in self.steps], most)
 
     def faults_at_most(self, most: int) -> Any:
-        """No more than so many faults: crashes, restarts and copies."""
+        """Return the constraint of at most `most` crashes, restarts and duplicates."""
         return self._at_most([t.taken for t in self.steps if t.arc.edge.cost], most)
 
     def _at_most(self, literals: list[Any], most: int) -> Any:
@@ -371,10 +374,10 @@ class Encoding:
     def solve(
         self, question: Iterable[Any], seconds: float, effort: Effort | None = None
     ) -> list[ModelStep] | str | None:
-        """The steps of a model in order of time; None where there is none, else why not known.
+        """Return a model's steps in time order, None if unsatisfiable, or the reason if unknown.
 
-        Where the effort is spent the solver keeps what it has learnt, and goes on from there if the
-        same is asked next.
+        If `effort` runs out, the solver keeps its state, and resumes if the next call has the same
+        `question`.
         """
         question = list(question)
         if self._question is None or not _are_same(self._question, question):
@@ -398,7 +401,7 @@ class Encoding:
         return sorted(steps, key=lambda step: (step.time, step.slot, str(step.edge.choice)))
 
     def final_states(self, model_steps: list[ModelStep]) -> list[int]:
-        """The local state in which each process ends after the steps of a model."""
+        """Return the local state of each process after `model_steps`."""
         at = [0] * len(self.graphs)
         for step in model_steps:
             at[step.slot] = step.edge.target
@@ -409,5 +412,5 @@ class Encoding:
 
 
 def _are_same(one: list[Any], other: list[Any]) -> bool:
-    """True for the same terms in the same order."""
+    """Return whether two lists have the same terms in the same order."""
     return len(one) == len(other) and all(map(lambda a, b: a.eq(b), one, other))

@@ -1,7 +1,7 @@
-"""Formulas: those of one question about one closure, of all runs and of short ones.
+"""Builds the formulas for one query: for all runs, and for runs of bounded length.
 
-To make a formula is work, as to solve it is: it is taken off the effort, and not done where too
-little is left.
+Building a formula is charged to the effort budget like solving it, and is skipped if too little of
+the budget is left.
 """
 
 from __future__ import annotations
@@ -18,17 +18,16 @@ from happysim.smt.runs.encoding import Encoding, pairs_to_count
 from happysim.smt.runs.question import Limits, Question
 from happysim.smt.solver import LATE, SPENT, Effort
 
-# A formula of short runs may have so many arcs, unrolled.
+# The limit on unrolled arcs in a formula of bounded runs.
 _ARCS_MAX = 20_000
-# To make a formula of short runs takes about so much for each arc that it has, and for each two of
-# its steps of which one has to know of the other, since they send or receive a message that is
-# counted. A second has about so much of it.
+# The approximate effort of building a formula of bounded runs, per arc and per pair of steps that
+# send or receive the same counted message. `_EFFORT_SECOND` units take about a second.
 EFFORT_ARC = 7_000
 _EFFORT_PAIR, _EFFORT_SECOND = 300, 10_000_000
 
 
 class Formula(NamedTuple):
-    """An encoding, the reduced closure that it is of, and the goal in its terms."""
+    """An encoding, the reduced closure that it encodes, and the goal as a term."""
 
     encoding: Encoding
     reduced: ReducedClosure
@@ -36,7 +35,7 @@ class Formula(NamedTuple):
 
 
 class Formulas:
-    """Makes the formulas of a question; the last ones are kept."""
+    """Builds the formulas of one query, and caches the latest of each kind."""
 
     def __init__(self, closure: Closure, question: Question, limits: Limits) -> None:
         self.question, self.limits = question, limits
@@ -45,16 +44,16 @@ class Formulas:
         small = "+".join(str(size) for size in self.reduced.closure.sizes)
         self.note = f"{sizes} local states, {small} after reduction"
         self.layers_needed = layers_needed(self.reduced.closure.graphs)
-        # How large the last formula of short runs was.
+        # The size of the latest formula of bounded runs.
         self.arcs = 0
-        # The messages whose copies some model had too many of, so that they are counted at once.
+        # Messages that an earlier model received too often. New formulas count their copies.
         self.counted: dict[int, None] = {}
         self._in_layers: Formula | None = None
         self._short: tuple[int, Formula] | None = None
 
     @property
     def layers_max(self) -> int:
-        """The most layers that are needed, or allowed."""
+        """The number of layers needed, capped by the limit."""
         return min(self.layers_needed, self.limits.layers_max)
 
     @property
@@ -63,7 +62,7 @@ class Formulas:
         return sum(len(graph.edges) for graph in self.reduced.closure.graphs)
 
     def of_all_runs(self, layers: int) -> Formula:
-        """The formula of all runs in so many layers (0: relaxed), within the bound on steps."""
+        """Return the formula of all runs within the step limit, in `layers` layers (0: relaxed)."""
         known = self._in_layers
         if known is not None and known.encoding.layers == layers:
             return known
@@ -74,9 +73,9 @@ class Formulas:
         return self._in_layers
 
     def of_short_runs(self, steps_max: int, effort: Effort) -> Formula | str | None:
-        """The formula of runs of at most so many steps; None where there is none.
+        """Return the formula of runs of at most `steps_max` steps, or None if there is no such run.
 
-        A text says that it is too large for the effort, for the time, or for any.
+        If the formula would exceed the effort, time or size limit, return the reason instead.
         """
         if self._short is not None and self._short[0] == steps_max:
             return self._short[1]
@@ -101,7 +100,7 @@ class Formulas:
         return formula
 
     def _within_reach(self, steps_max: int) -> ReducedClosure | None:
-        """The closure without what runs of at most so many steps cannot take; None for no run."""
+        """Prune the closure to runs of at most `steps_max` steps. Return None if there is none."""
         question, reduced = self.question, self.reduced
         edges = math.inf
         while (left := sum(len(graph.edges) for graph in reduced.closure.graphs)) < edges:
@@ -116,9 +115,9 @@ class Formulas:
     def count_copies(
         self, encoding: Encoding, envelopes: Iterable[int], effort: Effort, known: str
     ) -> str:
-        """Count the copies of some messages; why that is of no use, or nothing.
+        """Count the copies of `envelopes` in `encoding`. Return "", or the reason for failure.
 
-        `known` says it where all of them were counted before.
+        If they were all counted already, the reason is `known`.
         """
         counted = False
         arcs = [step.arc for step in encoding.steps]
@@ -130,7 +129,7 @@ class Formulas:
         return "" if counted else known
 
     def _spend(self, work: int, effort: Effort) -> str:
-        """Take work off the effort; why it is not to be done, or nothing."""
+        """Charge `work` to `effort`. Return the reason if it is unaffordable, or else ""."""
         effort.spend(work)
         if effort.is_spent:
             return SPENT

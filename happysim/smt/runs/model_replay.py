@@ -1,9 +1,9 @@
-"""Model replay: from the steps of a model to a schedule that the protocol really has.
+"""Converts a solver's model to a schedule, and validates it by replay.
 
-A model says what each process does and in which order messages are sent and received. Taken in
-order of time that is a schedule, and nothing is believed before the world has taken it. Where a
-message is received more often than it was sent, the network has to copy it, within its budget; else
-the model is refused, and the message named, so that its copies can be counted.
+The model's steps, sorted by time, form a schedule, which is only trusted after the real handlers
+have executed it. If a message is received more often than it was sent, the network must duplicate
+it within its budget. Otherwise the model is spurious, and the message is reported so that the
+formula can count its copies.
 """
 
 from __future__ import annotations
@@ -23,13 +23,13 @@ from happysim.spec.property import Property
 
 @dataclass(frozen=True)
 class SpuriousModel:
-    """Why a model is no run: messages it has too few copies of (empty: another reason)."""
+    """A model that is not a real run. `missing_copies` lists any messages received too often."""
 
     missing_copies: tuple[int, ...] = ()
 
 
 def lifted(reduced: ReducedClosure, steps: Sequence[ModelStep]) -> list[ModelStep]:
-    """The steps of a reduced closure as steps of the full one."""
+    """Map `steps` of a reduced closure to steps of the full one."""
     at = [0] * len(reduced.classes)
     made = []
     for step in steps:
@@ -40,7 +40,7 @@ def lifted(reduced: ReducedClosure, steps: Sequence[ModelStep]) -> list[ModelSte
 
 
 def is_walk(reduced: ReducedClosure, steps: Sequence[ModelStep]) -> bool:
-    """True where each process's steps lead from one to the next, as a relaxed model's may not."""
+    """Return whether each process's `steps` form a path, which a relaxed model need not."""
     at = [0] * len(reduced.classes)
     for step in steps:
         if at[step.slot] != step.edge.source:
@@ -50,7 +50,7 @@ def is_walk(reduced: ReducedClosure, steps: Sequence[ModelStep]) -> bool:
 
 
 def schedule_of(closure: Closure, steps: Sequence[ModelStep]) -> list[Choice] | SpuriousModel:
-    """The choices of full steps, with copies that the network has to make."""
+    """Convert `steps` of the full closure to choices, inserting duplicates as needed."""
     copies = Counter(closure.in_flight)
     left = closure.ledger.budgets[1]
     duplicates = closure.tables.network.kind == "duplicating"
@@ -69,12 +69,12 @@ def schedule_of(closure: Closure, steps: Sequence[ModelStep]) -> list[Choice] | 
             copies[envelope] -= 1
         choices.append(step.edge.choice)
         copies.update(step.edge.sends)
-    # What the budget was spent on has to be counted, too: it may have been for a better use.
+    # Also count the messages that were duplicated: the budget may be better spent elsewhere.
     return SpuriousModel(tuple(dict.fromkeys((*short, *copied)))) if short else choices
 
 
 def _wanted_again(steps: Sequence[ModelStep], envelope: int) -> bool:
-    """True where a message is received once more before it is sent again."""
+    """Return whether `steps` receive `envelope` before they send it again."""
     for step in steps:
         if step.edge.receives == envelope:
             return True
@@ -92,10 +92,10 @@ def _duplicate(closure: Closure, envelope: int) -> Choice:
 def replay_model(
     closure: Closure, reduced: ReducedClosure, steps: Sequence[ModelStep], prop: Property
 ) -> Run | SpuriousModel:
-    """The run of a model's steps, if the protocol has it and it breaks (or reaches) the property.
+    """Replay `steps`. Return the run if it is possible and violates (or reaches) `prop`.
 
-    Raises what the protocol or the property raises on the way: errors of a wrong model are real
-    here, since every step before was.
+    Exceptions from handlers or the property propagate. They are real even if the model is spurious,
+    because all steps before them were executed.
     """
     if not is_walk(reduced, steps):
         return SpuriousModel()

@@ -1,4 +1,4 @@
-"""Question: what is asked of one closure, and how far an answer may be looked for."""
+"""A query about one closure, and the limits on the search for its answer."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from happysim.worlds.world import World
 
 
 class Limits(NamedTuple):
-    """How far to go.
+    """The limits of a search for a run.
 
-    `least` says what a run has to have least of: "steps", "faults" or "" for neither. `steps_max`
-    bounds runs, and `within` is a bound that every world of a replay has to keep to. `effort` is
-    what is left of the solver's, and becomes less. `search` takes turns with it.
+    `least` is the quantity to minimize: "steps", "faults" or "". `steps_max` limits the length of
+    runs, and every state of a replay must satisfy `within`. `effort` is the solver's remaining
+    budget, and `search` is the explicit search that alternates with the solver.
     """
 
     deadline: float
@@ -35,7 +35,7 @@ class Limits(NamedTuple):
 
     @property
     def seconds(self) -> float:
-        """What is left of the time."""
+        """The time left until the deadline."""
         return self.deadline - time.perf_counter()
 
 
@@ -44,10 +44,10 @@ Goal = Callable[[Encoding], Any]
 
 
 class Question(NamedTuple):
-    """Whether a run comes to a goal, which depends on these predicates of local states alone.
+    """A query: can a run reach `goal`, which depends only on `predicates` of local states?
 
-    `ends` are the combinations of local states that a run ends in one of; empty where it may end
-    anywhere. With `raising` it ends with a step that raises instead.
+    The run must end in one of the boxes in `ends`, or anywhere if that is empty. With `raising`, it
+    must instead end with a step that raises.
     """
 
     goal: Goal
@@ -56,7 +56,7 @@ class Question(NamedTuple):
     raising: bool = False
 
     def ends_of(self, closure: Closure) -> list[EndVertices]:
-        """The ends, by the vertices of a closure."""
+        """Translate `ends` to vertices of `closure`."""
         if self.raising:
             slots = range(len(closure.graphs))
             raised = frozenset({RAISED})

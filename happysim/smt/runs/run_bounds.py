@@ -1,4 +1,4 @@
-"""Run bounds: in an encoding, how many faults a run may have, and how many steps it has."""
+"""Constraints of an encoding that limit a run's faults and count its steps."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 def bound_faults(encoding: Encoding) -> None:
-    """No more faults than there is budget for, and no more processes down at once than allowed."""
+    """Constrain `encoding` to the fault budgets and to `down_max`."""
     z3, closure = encoding.z3, encoding.closure
     for name, budget in zip(BUDGETS, closure.ledger.budgets, strict=True):
         paid = [step.taken for step in encoding.steps if name in PAID.get(step.arc.edge.cost, ())]
@@ -28,7 +28,7 @@ def bound_faults(encoding: Encoding) -> None:
 
 
 def _bound_down(encoding: Encoding, down_max: int) -> None:
-    """At each crash, fewer than `down_max` other processes are down."""
+    """Require that fewer than `down_max` other processes are down at each crash."""
     z3, solver = encoding.z3, encoding.solver
     outages = [_outages(encoding, slot) for slot in range(len(encoding.graphs))]
     crashes = [step for step in encoding.steps if step.arc.edge.cost in CRASHES]
@@ -40,7 +40,7 @@ def _bound_down(encoding: Encoding, down_max: int) -> None:
             is_down = z3.Bool(f"d{number}.{slot}")
             for known, when, ends in own:
                 again = [z3.And(up.taken, encoding.was_before(up.at, crash.at)) for up in ends]
-                # Crashes at one moment have an order too, so each would be the later one.
+                # Simultaneous crashes get some order on replay, so treat each as the later one.
                 fallen = z3.Not(encoding.was_before(crash.at, when))
                 was = z3.And(known, fallen, z3.Not(z3.Or(again)))
                 solver.add(z3.Implies(z3.And(crash.taken, was), is_down))
@@ -53,9 +53,9 @@ def _bound_down(encoding: Encoding, down_max: int) -> None:
 
 
 def _outages(encoding: Encoding, slot: int) -> list[tuple[Any, Any, list[PossibleStep]]]:
-    """Where a process is down: whether it comes there, when, and the steps that lead away.
+    """Return `(visited, entry time, outgoing steps)` for each copy at which `slot` is down.
 
-    These are a restart; or there is room on its disk again, and it is down in another state.
+    An outgoing step restarts the process, or frees its disk and leaves it down in another state.
     """
     closure, vertices = encoding.closure, encoding.graphs[slot].vertex
     leaving = [step for step in encoding.steps if step.slot == slot]
@@ -67,10 +67,10 @@ def _outages(encoding: Encoding, slot: int) -> list[tuple[Any, Any, list[Possibl
 
 
 def step_counters(encoding: Encoding) -> list[Any]:
-    """For each process and number: whether it takes so many steps. Each implies the one below.
+    """Return unary step counters: for each process and n, whether it takes at least n steps.
 
-    An arc says so of its own process, whose steps before it are the copies on its path, and of all
-    others that it cannot do without.
+    Taking an arc implies its `floor`: the steps on its own process's path, and the steps that it
+    requires of the other processes.
     """
     z3, add = encoding.z3, encoding.solver.add
     floors = [floor for graph in encoding.graphs for floor in graph.floors]

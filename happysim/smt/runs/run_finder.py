@@ -1,4 +1,4 @@
-"""Run finder: a run that ends where a question says, and the shortest where that is proved."""
+"""Searches for a run that satisfies a query, and minimizes it."""
 
 from __future__ import annotations
 
@@ -20,20 +20,20 @@ from happysim.smt.runs.question import Limits, Question
 from happysim.smt.solver import LATE, SPENT, Effort
 from happysim.spec.property import Property
 
-# The solver's effort, in turns: for a formula of all runs, and for those of ever longer runs. The
-# one has most of the proofs, the others most counterexamples, and nobody knows which it will be.
+# The initial effort per turn for the formula of all runs, and for iterative deepening. They
+# alternate because the first finds most proofs and the second most counterexamples.
 _EFFORT_WHOLE, _EFFORT_SHORT, _FACTOR = 25_000_000, 5_000_000, 4
-# To look at an edge for a formula of short runs is work as well.
+# The effort charged per edge for pruning a closure to bounded runs.
 _EFFORT_EDGE = 2_000
-# Where the formula of all runs has said what it can, short runs are looked for in so much more.
+# The effort for iterative deepening after the formula of all runs was inconclusive.
 _EFFORT_AFTER = 20_000_000
 
 
 class RunFinder:
-    """One question about one closure: of all runs, and of ever longer ones, in turns.
+    """Answers one query by alternating between the formula of all runs and iterative deepening.
 
-    All runs at once: relaxed first, then in ever more layers. `best` is a run that is known; then
-    only shorter ones are looked for.
+    The formula of all runs is tried relaxed first, then with more and more layers. If `best` holds
+    a known run, only shorter ones are searched for.
     """
 
     def __init__(
@@ -47,20 +47,20 @@ class RunFinder:
         self.formulas = Formulas(closure, question, limits)
         self.reduced, self.note = self.formulas.reduced, self.formulas.note
         self.prop, self.limits, self.question, self.best = prop, limits, question, best
-        # The formulas of all runs that are still to be solved: relaxed (0), and in so many layers.
+        # The layer counts that remain to be tried; 0 is the relaxed formula.
         relaxed = [0] if self.formulas.layers_needed > 1 else []
         self.layers = [*relaxed, *range(1, self.formulas.layers_max + 1)]
-        # No run of so many steps, or fewer, does it: proved.
+        # It is proved that no run of at most this many steps reaches the goal.
         self.excluded = -1.0
 
     @property
     def is_whole(self) -> bool:
-        """True where the closure holds every run that is asked about, however long."""
+        """Whether the closure contains every run within the step limit."""
         steps_max = self.limits.steps_max
         return self.reduced.full.rounds >= (math.inf if steps_max is None else steps_max)
 
     def find(self) -> Answer:
-        """The answer. A run is the shortest, or has the fewest faults, as `least` has it."""
+        """Answer the query, minimizing the run's steps or faults according to `limits.least`."""
         answer = self.best or self.find_any()
         if answer.run is None or not self.limits.least:
             return answer
@@ -69,10 +69,10 @@ class RunFinder:
         return answer if answer.shortest else self.with_fewest_steps(answer)
 
     def find_any(self) -> Answer:
-        """A run, a proof that there is none, or why neither."""
+        """Return any run, a proof that none exists, or the reason why the result is unknown."""
         worlds, whole, short = MANY_WORLDS, _EFFORT_WHOLE, _EFFORT_SHORT
         search, limits = self.limits.search, self.limits
-        # To make the formula of all runs may be more than a turn by itself.
+        # Just building the formula of all runs may cost more than one turn.
         is_large = EFFORT_ARC * self.formulas.edges > whole
         if is_large and (searched := search.find(worlds)) is not None:
             return searched
@@ -98,7 +98,7 @@ class RunFinder:
     # -- all runs, and short ones ----------------------------------------------------------------
 
     def solve_all_runs(self, effort: Effort) -> Answer:
-        """What the formulas of all runs say, from where the last portion of effort was spent."""
+        """Solve the formulas of all runs, resuming where the previous turn ran out of effort."""
         for layers in list(self.layers):
             formula = self.formulas.of_all_runs(layers)
             encoding = formula.encoding
@@ -118,7 +118,7 @@ class RunFinder:
         )
 
     def solve_ever_longer(self, effort: Effort) -> Answer:
-        """A run of the fewest steps, as all shorter ones are excluded before."""
+        """Find a shortest run by iterative deepening."""
         if self.excluded < 0:
             closure = self.reduced.closure
             self.excluded = steps_min(closure, self.question.ends_of(closure)) - 1
@@ -138,7 +138,7 @@ class RunFinder:
         return Answer(note=self.note)
 
     def solve_short_runs(self, steps_max: int, effort: Effort) -> Answer:
-        """A run of at most so many steps, or that there is none."""
+        """Find a run of at most `steps_max` steps, or prove that none exists."""
         if self.limits.seconds <= 0:
             return Answer(unknown=LATE, note=self.note)
         effort.spend(_EFFORT_EDGE * self.formulas.edges)
@@ -159,10 +159,10 @@ class RunFinder:
         most: int = 0,
         *more: Any,
     ) -> Answer:
-        """Solve, replay, and count copies where the replay was short of some.
+        """Solve `formula`, replay the model, and refine by counting copies until it is a real run.
 
-        With `measure` a run has at most so many steps, or faults; copies that the network makes are
-        both, so they are counted as well.
+        If `measure` is given, the run may have at most `most` steps or faults. A duplicate counts
+        as both. `more` holds additional constraints.
         """
         encoding = formula.encoding
         measures = [(measure, most)] if measure is not None else []
@@ -213,7 +213,7 @@ class RunFinder:
         return f"a run of a duplicating network could not be replayed on an {kind} one"
 
     def _duplicated(self, encoding: Encoding, run: Run) -> tuple[int, ...]:
-        """The messages of which the network makes copies in a run."""
+        """Return the envelopes that the network duplicates in `run`."""
         tables = self.reduced.full.tables
         duplicated = {str(choice) for choice in run.schedule if choice.kind is Kind.DUPLICATE}
         found = []
@@ -225,13 +225,13 @@ class RunFinder:
                 found.append(envelope)
         return tuple(found)
 
-    # -- the least -------------------------------------------------------------------------------
+    # -- minimization ----------------------------------------------------------------------------
 
     def with_fewest_steps(self, best: Answer) -> Answer:
-        """A run of the fewest steps, as far as the time goes; says whether that is proved.
+        """Shorten `best` while time remains, and record whether the result is proved minimal.
 
-        A search is asked first: to show that no run is shorter takes a solver some three times as
-        long with each step.
+        The explicit search goes first, because the solver's proof of minimality takes about three
+        times as long with each additional step.
         """
         searched = self.limits.search.find(MANY_WORLDS)
         if searched is not None:
@@ -248,7 +248,7 @@ class RunFinder:
         return best
 
     def with_fewest_faults(self, best: Answer) -> Answer:
-        """A run of the fewest faults, and of these the shortest, as far as that is proved."""
+        """Minimize the faults of `best` and then its steps, and record which minima are proved."""
         formula = self.formulas.of_all_runs(self.formulas.layers_max)
         best, proved = self._minimise(formula, best, faults_of)
         if best.run is None:
@@ -263,7 +263,7 @@ class RunFinder:
     def _minimise(
         self, formula: Formula, best: Answer, measure: Callable[[Run], int], *more: Any
     ) -> tuple[Answer, bool]:
-        """A run of the least measure, as far as the time goes, and whether that is proved."""
+        """Minimize `measure` while time remains. Return the run and whether that is proved."""
         while best.run is not None:
             most = measure(best.run) - 1
             other = self.solve(formula, self.limits.effort, measure, most, *more)

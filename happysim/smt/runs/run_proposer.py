@@ -1,6 +1,6 @@
-"""Run proposer: the solver proposes runs to what was not judged yet, where judgements are too many.
+"""Proposes runs to unevaluated states, for properties with too many combinations to enumerate.
 
-Once there is a counterexample only runs that are shorter are proposed.
+After the first counterexample, only shorter runs are proposed.
 """
 
 from __future__ import annotations
@@ -14,19 +14,19 @@ from happysim.smt.runs.formulas import Formula, Formulas
 
 
 class RunProposer:
-    """The formula of runs to what was not judged yet, and the shortest counterexample so far."""
+    """Holds the formula of runs to unevaluated boxes, and the shortest counterexample so far."""
 
     def __init__(self, formulas: Formulas, best: Answer | None = None) -> None:
         self.formulas, self.best = formulas, best
         self.encoding = formulas.of_all_runs(formulas.layers_max).encoding
-        # Whether it holds every run that is shorter than the best.
+        # Whether the encoding covers every run that is shorter than the best.
         self.is_complete = self.encoding.is_complete
         self.judged: list[Box] = []
-        # Whether each counterexample is the shortest to the combinations that it was asked about.
+        # Whether each counterexample is proved to be the shortest into its own box.
         self.all_shortest = True
 
     def propose(self) -> list[ModelStep] | str | None:
-        """A run to be judged, shorter than the best; None where there is none, else why not."""
+        """Return a run shorter than the best, None if there is none, or the reason if unknown."""
         found = self._solve()
         if found is not None or self.is_complete or self.best is None or self.best.run is None:
             return found
@@ -48,7 +48,7 @@ class RunProposer:
         return encoding.solve(shorter, limits.seconds, limits.effort)
 
     def exclude(self, box: Box) -> None:
-        """Propose no more runs to a box of combinations, for it was judged."""
+        """Stop proposing runs that end in `box`, which has been evaluated."""
         self.judged.append(box)
         self._exclude(box)
 
@@ -56,7 +56,7 @@ class RunProposer:
         self.encoding.solver.add(self.encoding.z3.Not(self.encoding.ends_in(box)))
 
     def add_answer(self, answer: Answer) -> None:
-        """A counterexample, or that there is none, among the combinations that were judged."""
+        """Record the result of the search for a run into one violating box."""
         if answer.run is None:
             return
         self.all_shortest &= answer.shortest
@@ -65,7 +65,7 @@ class RunProposer:
             self.best = replace(answer, shortest=False)
 
     def conclude(self) -> Answer:
-        """The answer when nothing is left to be judged."""
+        """Return the final answer, once no proposals are left."""
         if self.best is not None:
             return replace(self.best, shortest=self.all_shortest and self.is_complete)
         if self.is_complete:

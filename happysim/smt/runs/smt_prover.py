@@ -1,8 +1,8 @@
-"""Smt prover: what `smt()` does for a property, in turns of a search and of the solver.
+"""The algorithm of `smt()`, which alternates between an explicit search and the solver.
 
-For each first world: close the local states, ask the property what it says of every combination of
-them, and ask the solver whether a run ends in one that is wrong. `unsat` proves that none does; a
-model is replayed, and only the replay is believed.
+For each initial state: compute the closure, evaluate the property on every combination of local
+states, and ask the solver for a run that ends in a violating one. `unsat` proves that there is
+none. A model is only trusted after it has been replayed.
 """
 
 from __future__ import annotations
@@ -32,18 +32,18 @@ from happysim.worlds.world import World
 if TYPE_CHECKING:
     from happysim.smt.prove import Smt
 
-# How many steps runs may have that are looked for where a whole closure is too large.
+# The run lengths to try if the complete closure is too large.
 _ROUNDS = (3, 5, 7, 8, 9, 10, 11, 12, 14, 16)
 _EFFECTS_IN_PART_MAX = 20_000
-# How far each way to close is tried before either is given more.
+# The limit on local steps in the first attempt at each kind of closure.
 _EFFECTS_AT_FIRST = 10_000
-# With more local states than this, short runs are looked for before all are.
+# With more local states than this, short runs are tried before all runs.
 _LOCAL_STATES_FEW = 100
 _ROUNDS_AT_FIRST = (3, 5)
 
 
 class SmtProver:
-    """Proves or refutes the properties of one scenario, whose closures are made once."""
+    """Proves or refutes the properties of one scenario, and caches its closures."""
 
     def __init__(self, policy: Smt, scenario: Scenario, bounds: Bounds) -> None:
         self.policy, self.scenario, self.bounds = policy, scenario, bounds
@@ -52,7 +52,7 @@ class SmtProver:
         self.evaluations = 0
 
     def prove(self, prop: Property) -> Verdict:
-        """See `Prover`. Where a solver does not know, a search that has seen all worlds does."""
+        """See `Prover`. If the solver cannot decide, use the verdict of an exhaustive search."""
         limits = self._limits(prop)
         try:
             verdict = self._verdict(prop, limits)
@@ -68,7 +68,7 @@ class SmtProver:
         policy, bounds = self.policy, self.bounds
         seconds = policy.seconds if bounds.seconds is None else bounds.seconds
         deadline = time.perf_counter() + seconds
-        # What a search finds has the fewest steps of all runs, whichever world they begin in.
+        # The search minimizes steps across all initial states, which conflicts with least="faults".
         mixes = policy.least == "faults" and len(self.scenario.worlds) > 1
         idle = mixes or not policy.search
         return Limits(
@@ -102,13 +102,13 @@ class SmtProver:
             return Unknown(prop, reason=unknown, notes=tuple(notes))
         return self._verdict_on_proof(prop, tuple(notes))
 
-    # -- one first world -------------------------------------------------------------------------
+    # -- one initial state -----------------------------------------------------------------------
 
     def _answer(self, name: str, start: World, prop: Property, limits: Limits) -> Answer:
-        """What is near the first world is looked for first; and where the local states are many,
-        short runs.
+        """Check `prop` from `start`: first nearby states, then short runs, then all runs.
 
-        A run that is not proved to be the least is kept for where nothing better is found.
+        Short runs are only tried separately if there are many local states. A run that is not
+        proved minimal is kept as a fallback.
         """
         search = limits.search
         short = search.find(FEW_WORLDS) or Answer()
@@ -129,7 +129,7 @@ class SmtProver:
             if closure is None and search.verdict is not None:
                 return Answer(unknown=self.closures.too_large[name])
         if closure is None and self.policy.steps_max > few:
-            # The other half of the time is for what can be said without it.
+            # Reserve half of the time for partial closures, in case this one is too large.
             half = (time.perf_counter() + limits.deadline) / 2
             closure = self.closures.find(name, start, self.policy.steps_max, half)
         if closure is not None:
@@ -156,7 +156,7 @@ class SmtProver:
         return find(closure, prop, limits, best)
 
     def _is_least(self, answer: Answer) -> bool:
-        """True for a run of which no better one has to be looked for."""
+        """Return whether `answer` has a run that needs no further minimization."""
         least = self.policy.least
         return answer.run is not None and (not least or (least == "steps" and answer.shortest))
 
@@ -171,9 +171,9 @@ class SmtProver:
         *,
         has_closure: bool = False,
     ) -> Answer:
-        """Look for short runs, of ever more steps.
+        """Search partial closures for a run, with each of the lengths in `every`.
 
-        Whether one is the shortest is asked of the whole closure, where there is one.
+        With `has_closure`, minimizing the run is left to the complete closure.
         """
         steps = 0
         for rounds in every:
@@ -193,7 +193,7 @@ class SmtProver:
     def _answer_of_rounds(
         self, start: World, prop: Property, limits: Limits, rounds: int
     ) -> Answer | None:
-        """The answer as far as runs of so many steps go; None where even these are too many."""
+        """Search the closure of `rounds` steps. Return None if even that is too large."""
         most = min(_EFFECTS_IN_PART_MAX, self.policy.steps_max)
         try:
             closure = close(
@@ -206,7 +206,7 @@ class SmtProver:
     def _shortened(
         self, start: World, prop: Property, limits: Limits, found: Answer, rounds: int
     ) -> Answer:
-        """The shortest run, where all that are shorter than the one found can be looked at."""
+        """Minimize `found`, if the closure of all shorter runs is small enough to compute."""
         assert found.run is not None
         steps = len(found.run.schedule) - 1
         if steps <= rounds:

@@ -1,14 +1,13 @@
-"""Precedence: which steps of a schedule have to keep their order, and which may change places.
+"""The partial order of a schedule: which steps must keep their order, and which commute.
 
-A schedule is one of many that differ by the order of steps at different processes alone: all of
-them end in the same world (Mazurkiewicz 1977). In the order of its steps there may be no times for
-it, and in another there may. What stays in order is
+Schedules that differ only in the order of independent steps end in the same state (Mazurkiewicz
+1977). One such order may satisfy the timing bounds although another does not. These stay ordered:
 
-- the steps of one process, and so what ends in one that sends and begins in one that takes;
-- what is recorded in the history, since it has the order of requests and answers;
-- faults among themselves, since they share budgets; and any step beside a fault of the network, or
-  a crash where that empties links;
-- the last step, after which the property is judged.
+- the steps of one process, and a send and its receipt;
+- steps that are recorded in the history, because it orders requests and responses;
+- faults among themselves, because they share budgets;
+- any step relative to a network fault, or to a crash that empties links;
+- the last step, after which the property is evaluated.
 """
 
 from __future__ import annotations
@@ -19,19 +18,19 @@ from happysim.model.choice import Kind
 from happysim.smt.timed.schedule_steps import MessageContent, ScheduleStep
 from happysim.worlds.world import World
 
-# Local to one process, wherever messages keep no order.
+# Faults that affect only one process, unless links are ordered.
 _OF_PROCESSES = frozenset({Kind.CRASH, Kind.RESTART, Kind.FILL, Kind.FREE})
 
 
 def total_order(count: int) -> list[tuple[int, int]]:
-    """The order of a schedule of `count` steps: each comes after the one before. 0 begins."""
+    """Return the pairs that keep all `count` steps in order. Step 0 is the start."""
     return [(number - 1, number) for number in range(1, count + 1)]
 
 
 def precedence(world: World, steps: Sequence[ScheduleStep]) -> list[tuple[int, int]]:
-    """The pairs (one, other) of steps, counted from 1, of which one may not come after the other.
+    """Return the pairs `(one, other)` of step numbers such that `one` must not follow `other`.
 
-    0 is the beginning. What follows from two pairs is left out, mostly.
+    Steps are numbered from 1, and 0 is the start. Most pairs implied by transitivity are omitted.
     """
     found = _Precedence(world.tables.network.kind == "ordered")
     for number, step in enumerate(steps, 1):
@@ -40,7 +39,7 @@ def precedence(world: World, steps: Sequence[ScheduleStep]) -> list[tuple[int, i
 
 
 class _Precedence:
-    """`newest` has the last step of each process since `fence`, which all steps stay behind."""
+    """Collects the pairs. No step crosses `fence`; `newest` has each process's last step since."""
 
     def __init__(self, links_keep_order: bool) -> None:
         self.links_keep_order = links_keep_order

@@ -1,13 +1,13 @@
-"""Schedule formula: when the steps of one schedule may happen, as a formula.
+"""The timing constraints of one schedule, as a linear formula.
 
-A moment a step, in the order of the schedule, such that
-- each message arrives within its latency of the step that sent it (where several copies of it were
-  sent, of one of them, and no copy arrives twice);
-- each timer fires within its delay of the step that set it, by the clock of its node, and none that
-  is set is overdue before it fires, is set anew or cancelled, or the schedule ends;
-- each clock shows what the schedule says that it was read to show.
+Each step has a time, in the order of the schedule, such that:
 
-All of it is linear, and each rule has a text, so that rules which clash can be named.
+- each message arrives within its latency of a step that sent it, and no copy arrives twice;
+- each timer fires within its delay of the step that set it, measured on its node's clock;
+- no timer is overdue when it is reset or cancelled, or when the schedule ends;
+- each clock reading has the value that the schedule records.
+
+Each constraint has a description, so that conflicting ones can be reported.
 """
 
 from __future__ import annotations
@@ -25,14 +25,14 @@ from happysim.smt.timing import seconds_text
 
 
 class SentCopy(NamedTuple):
-    """A message once sent: by which step (0: before the first), and when."""
+    """One copy of a message: the step that sent it (0 for the initial state), and when."""
 
     step: int
     at: Any
 
 
 class Arrival(NamedTuple):
-    """A step that receives a message, and the copies that it may be: each with its condition."""
+    """A step that receives a message, and each copy that it may receive, with its condition."""
 
     step: int
     content: MessageContent
@@ -40,7 +40,7 @@ class Arrival(NamedTuple):
 
 
 class TimerRun(NamedTuple):
-    """A timer from the step that set it to the one that ended it; `fires` says how it ended."""
+    """A timer's lifetime, from the step that set it to the step that ended it."""
 
     node: str
     timer: str
@@ -48,17 +48,16 @@ class TimerRun(NamedTuple):
     at: Any
     ended_by: int
     fires: bool
-    # The least and the most that it takes, where its delay is known.
+    # The minimum and maximum real duration, if the delay is known.
     least: Any = None
     most: Any = None
 
 
 class ScheduleFormula:
-    """The formula over `at`, one moment a step; `at[0]` is the beginning, and 0.
+    """The constraints on `at`, which has one time per step. `at[0]` is the start, at time 0.
 
-    `pairs` are the steps of which one has to come before the other; all are in order without.
-
-    A timer that does not ring is due by `spare` seconds at least after the step that is before it.
+    `pairs` lists the steps that must stay in order; by default all do. A timer that does not fire
+    must still have at least `spare` seconds left at the step that ends it.
     """
 
     def __init__(
@@ -77,7 +76,7 @@ class ScheduleFormula:
         self.spare = spare
         self.pairs = total_order(len(steps)) if pairs is None else pairs
         self._own: list[tuple[Any, str]] = []
-        # For each rule that a timer is not overdue, by its text: the node and the timer.
+        # Maps the text of each "not overdue" constraint to its node and timer.
         self.deadlines: dict[str, tuple[str, str]] = {}
         self.arrivals: list[Arrival] = []
         self.timer_runs: list[TimerRun] = []
@@ -89,23 +88,23 @@ class ScheduleFormula:
 
     @property
     def rules(self) -> list[tuple[Any, str]]:
-        """Every rule but the order of the steps, each with its text."""
+        """All constraints except the order of the steps, each with its description."""
         return [*self.terms.rules, *self._own]
 
     @property
     def order(self) -> list[Any]:
-        """Each step comes no earlier than those that it has to come after."""
+        """The constraints on the order of the steps."""
         return [self.at[0] == 0, *(self.at[other] >= self.at[one] for one, other in self.pairs)]
 
     def step_text(self, number: int) -> str:
-        """A step as a rule names it."""
+        """Describe step `number` for the text of a constraint."""
         return "the beginning" if not number else f"step {number} ({self.steps[number - 1].choice})"
 
     def _rule(self, rule: Any, text: str) -> None:
         self._own.append((rule, text))
 
     def _before(self, name: str) -> Any:
-        """A moment before the schedule, of what is there when it begins."""
+        """Return the time at which a message or timer of the initial state was sent or set."""
         if self.start.is_fresh:
             return self.at[0]
         moment = self.z3.Real(f"before {name}")
@@ -148,7 +147,7 @@ class ScheduleFormula:
         self._rule(z3.Or(ways) if len(ways) > 1 else ways[0], rule)
 
     def _no_copy_twice(self, copied: dict[MessageContent, int]) -> None:
-        """No copy of a message arrives twice, but for as many as were made on the way."""
+        """Require that no copy arrives twice, except for the duplicates in `copied`."""
         z3 = self.z3
         taken: dict[tuple[MessageContent, int], list[Any]] = {}
         for arrival in self.arrivals:
@@ -217,7 +216,7 @@ class ScheduleFormula:
                 )
 
     def _ahead(self, node: str) -> Any:
-        """What a clock shows at the beginning, times the length of its second."""
+        """Return the initial offset of the clock of `node`, times the length of its second."""
         if node not in self.offsets:
             ahead = self.offsets[node] = self.z3.Real(f"{node} is ahead")
             low, high = self.terms.timing.offsets

@@ -1,7 +1,7 @@
-"""Schedule steps: what each step of a schedule sent, received, set and read.
+"""Extracts the messages, timers and clock readings of each step of a schedule.
 
-A schedule says what happens and in which order. Here each choice is taken in its world once more,
-to learn what it sent, which message it received, and which timers it set and for how long.
+A schedule only lists choices. Each one is executed again to learn which messages it sends and
+receives, and which timers it sets with which delays.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from happysim.worlds.world import World
 
 
 class MessageContent(NamedTuple):
-    """A message by content: copies of one are equal."""
+    """A message that is compared by value, so its copies are equal."""
 
     source: str
     target: str
@@ -37,9 +37,9 @@ class MessageContent(NamedTuple):
 
 
 class ScheduleStep(NamedTuple):
-    """One step. `delays` are the timers that it sets, `timers` those that are set after it.
+    """One step. `delays` holds the timers that it sets, and `timers` those pending after it.
 
-    `records` is true where the history has it.
+    `records` is true if the step adds to the history.
     """
 
     choice: Choice
@@ -53,22 +53,22 @@ class ScheduleStep(NamedTuple):
 
 
 class ScheduleStart(NamedTuple):
-    """What there is before the first step. `is_fresh`: everything has just started."""
+    """The messages and timers before the first step. `is_fresh` means all nodes just started."""
 
     is_fresh: bool
     in_flight: tuple[MessageContent, ...]
-    # Per node: timers that are set, with their delays where these are known.
+    # Per node: the pending timers, with their delays if known.
     timers: dict[str, dict[str, tuple[Any, Any] | None]]
 
 
 def node_names(world: World) -> list[str]:
-    """The names of the nodes: each has a clock of its own."""
+    """Return the names of the nodes, each of which has its own clock."""
     processes = world.tables.processes
     return [each.name for each in processes if isinstance(each, NodeProcess)]
 
 
 def schedule_start(world: World) -> ScheduleStart:
-    """What is in flight, and which timers are set, in the world that a schedule starts from."""
+    """Return the messages in flight and the pending timers of `world`."""
     tables = world.tables
     in_flight: list[MessageContent] = []
     timers: dict[str, dict[str, tuple[Any, Any] | None]] = {}
@@ -91,7 +91,7 @@ def schedule_start(world: World) -> ScheduleStart:
 def _at_start(
     world: World, name: str, timers: dict[str, tuple[Any, Any] | None]
 ) -> dict[str, tuple[Any, Any] | None]:
-    """The delays that `on_start` has set them with."""
+    """Return the delays with which `on_start` of node `name` set `timers`."""
     process = world.tables.processes[world.tables.slot_of[name]]
     if isinstance(process, ScriptProcess):
         return timers
@@ -101,9 +101,9 @@ def _at_start(
 
 
 def schedule_steps(world: World, schedule: Iterable[Choice | str]) -> Iterator[ScheduleStep]:
-    """The steps of a schedule.
+    """Execute `schedule` from `world`, and yield its steps.
 
-    Raises `ScheduleError` where a choice is not enabled.
+    Raises `ScheduleError` if a choice is not enabled.
     """
     for number, wanted in enumerate(schedule, 1):
         found = find(world, wanted)
@@ -111,7 +111,7 @@ def schedule_steps(world: World, schedule: Iterable[Choice | str]) -> Iterator[S
             raise ScheduleError(f"choice {number}: {not_enabled(wanted, world)}")
         choice, slot, move = found
         if _raises(move):
-            # The run ends here: the step takes its message or its timer, and nothing comes of it.
+            # The run ends here: the step consumes its message or timer, and has no effect.
             is_delivery = choice.kind is Kind.DELIVER
             taken = (
                 _content(world, _message_in_flight(world, choice, slot)) if is_delivery else None
@@ -131,10 +131,10 @@ def _raises(move: Move | int) -> bool:
 def hidden_timer_resets(
     world: World, schedule: Iterable[Choice | str], *, in_any_order: bool = False
 ) -> set[tuple[str, str]]:
-    """The (node, timer) that a delivery which changes nothing else would set anew on the way.
+    """Return each `(node, timer)` that a delivery with no other effect could reset in `schedule`.
 
-    A schedule of a search need not hold such a delivery, and yet it takes place in time. With
-    `in_any_order` any message of the run may arrive in any state that its receiver is in.
+    A search omits such deliveries, but they affect timing. With `in_any_order`, any message of the
+    run may arrive in any state that its receiver passes through.
     """
     found, taken = set(), set()
     states: dict[int, set[int]] = {}
@@ -161,7 +161,7 @@ def hidden_timer_resets(
 def timers_reset_by(
     tables: Tables, slot: int, state: int, envelope: int
 ) -> Iterator[tuple[str, str]]:
-    """The timers that a delivery sets anew where it changes nothing else, each with its node."""
+    """Yield each `(node, timer)` that delivering `envelope` resets without any other effect."""
     value = tables.states[slot].values[state]
     if not isinstance(value, NodeState) or value.status != UP or not value.timers:
         return
@@ -209,7 +209,7 @@ def _schedule_step(world: World, after: World, choice: Choice, slot: int) -> Sch
 
 
 def script_delays(process: ScriptProcess, state: ScriptState) -> dict[str, tuple[Any, Any]]:
-    """What a client script waits for: the end of its patience with a call, or of a sleep."""
+    """Return the delay that a client script is waiting on: a call's timeout, or a sleep."""
     waits = process.waits_ns(state)
     if waits is None:
         return {}
@@ -218,17 +218,17 @@ def script_delays(process: ScriptProcess, state: ScriptState) -> dict[str, tuple
 
 
 def outcome_of(outcomes: list[Outcome], choice: Choice) -> Outcome:
-    """The outcome that the choice names."""
+    """Return the outcome that `choice` selects."""
     return next(each for each in outcomes if each.choosing == choice.choosing)
 
 
 def delays_of(outcome: Outcome) -> dict[str, tuple[Any, Any]]:
-    """The timers that an outcome sets, each with its range of seconds."""
+    """Return the timers that `outcome` sets, each with its range of seconds."""
     return {timer: (low, high) for timer, low, high in outcome.delays}
 
 
 def _message_in_flight(world: World, choice: Choice, slot: int) -> Envelope:
-    """The message in flight that a choice is about."""
+    """Return the message in flight that `choice` refers to."""
     tables = world.tables
     cell: Cell = tables.cells[slot].values[world.cells[slot]]
     for number, _ in tables.network.waiting(cell.inbox):

@@ -1,13 +1,13 @@
-"""Timed encoding: the formula of all runs of a closure, with a real time for each of their steps.
+"""Encodes all runs of a closure with a real time for each step.
 
-To the order of `runs/encoding.py` each moment adds a real time that never runs against it. Then
-- a message arrives within its latency of a step that sent it;
-- a process carries for each of its timers when it is due, at the earliest and at the latest, from
-  the step that sets it on; it fires in between, and no step of the process comes later, nor the end
-  of the run, while it is set.
+Each logical time of `runs/encoding.py` is paired with a real time that is consistent with it.
 
-Without cycles in the graphs this is exact but for what `runs/encoding.py` leaves out, which only
-adds runs.
+- A message arrives within its latency of a step that sent it.
+- A process carries the earliest and latest due time of each pending timer. The timer fires between
+  the two. While it is pending, neither a step of the process nor the end of the run comes after the
+  latest.
+
+For acyclic graphs this is exact, apart from the over-approximations of `runs/encoding.py`.
 """
 
 from __future__ import annotations
@@ -37,11 +37,11 @@ Delays = dict[str, tuple[Any, Any]]
 
 
 class NotTimedError(Exception):
-    """This closure has no timed formula; the message says why."""
+    """The closure cannot be encoded with real times. The message says why."""
 
 
 class _Moment(NamedTuple):
-    """A place in the order of all steps, and a time that is never earlier for a later place."""
+    """A logical position in the order of steps, and a real time that never decreases along it."""
 
     order: Any
     time: Any
@@ -93,14 +93,14 @@ class TimedEncoding(Encoding):
     # -- messages --------------------------------------------------------------------------------
 
     def _latencies(self) -> None:
-        """Each message arrives within its latency of some step that sent it."""
+        """Require each message to arrive within its latency of some step that sent it."""
         for step in self.steps:
             if step.arc.edge.receives >= 0:
                 ways = [way for _, _, way in self._copies(step)]
                 self.solver.add(self.z3.Implies(step.taken, self.z3.Or(ways)))
 
     def _copies(self, step: PossibleStep) -> Iterator[tuple[int, float, Any]]:
-        """What a step may receive: sent by which step (-1: none), how many copies, and when."""
+        """Yield `(sending step or -1, copies, condition)` for each source of `step`'s message."""
         z3, names, number = self.z3, self.closure.tables.names, step.arc.edge.receives
         envelope = self.closure.tables.envelopes.values[number]
         low, high, _ = self.terms.latency(names[envelope.source], names[envelope.target])
@@ -110,7 +110,7 @@ class TimedEncoding(Encoding):
                 continue
             way = [sender.taken, self.before(sender.at, step.at)]
             way.append(step.at.time - sender.at.time >= low)
-            # A loop may be taken again later, so nothing is known of its last time.
+            # A loop may be repeated later, so its latency has no upper bound.
             if high is not None and not sender.arc.is_loop:
                 way.append(step.at.time - sender.at.time <= high)
             yield at, math.inf if sender.arc.is_loop else sent, z3.And(way)
@@ -121,9 +121,9 @@ class TimedEncoding(Encoding):
             yield -1, self.closure.in_flight[number], z3.And(way)
 
     def pair_copies(self, envelope: int) -> bool:
-        """Let each step that receives a message receive a copy of its own; False where it does.
+        """Match each receipt of `envelope` with a distinct copy. Return whether that is new.
 
-        Without, two copies may both come from the later of two steps that have sent one each.
+        Without this, two receipts may both use the later of two steps that sent one copy each.
         """
         copies_are_free = self.closure.tables.network.kind == "duplicating"
         if envelope in self._paired or envelope in self._received_once or copies_are_free:
@@ -154,7 +154,7 @@ class TimedEncoding(Encoding):
     # -- timers ----------------------------------------------------------------------------------
 
     def _timers(self, slot: int, steps: list[PossibleStep]) -> None:
-        """When each timer is due at each place of a process, and that it is not overdue."""
+        """Encode the due times of the timers of process `slot`, and that none is overdue."""
         z3, add = self.z3, self.solver.add
         name = self.closure.tables.names[slot]
         due: list[dict[str, tuple[Any, Any]]] = []
@@ -200,14 +200,14 @@ class TimedEncoding(Encoding):
                 add(z3.Implies(step.taken, z3.And(rules)))
 
     def _first_timers(self, slot: int, due: dict[str, tuple[Any, Any]]) -> None:
-        """Timers that are set in the first world."""
+        """Constrain the `due` times of the timers that are pending in the initial state."""
         name = self.closure.tables.names[slot]
         for timer, seconds in self.start.timers.get(name, {}).items():
             if seconds is None:
                 continue
             earliest, latest = due[timer]
             least, most, _ = self.terms.timer(name, timer, seconds)
-            # In a world in mid-run they may have been set long ago.
+            # If the initial state is in mid-run, the timer may have been set long ago.
             self.solver.add(earliest == least if self.start.is_fresh else earliest <= least)
             if most is not None:
                 self.solver.add(latest == most if self.start.is_fresh else latest <= most)
@@ -228,7 +228,7 @@ class TimedEncoding(Encoding):
 
 
 def check_acyclic(closure: Closure) -> None:
-    """Raises `NotTimedError` where a process may come back to a local state."""
+    """Raise `NotTimedError` if a process can return to an earlier local state."""
     for graph in closure.graphs:
         component = components(graph)
         if len(set(component)) != len(component):
@@ -239,7 +239,7 @@ def check_acyclic(closure: Closure) -> None:
 
 
 def check_hidden(closure: Closure) -> None:
-    """Raises `NotTimedError` where a step that changes nothing but a timer is not in the graphs."""
+    """Raise `NotTimedError` if a step only changes timers, because the graphs omit such steps."""
     tables = closure.tables
     sent = dict.fromkeys(closure.in_flight)
     for graph in closure.graphs:
@@ -281,7 +281,7 @@ def _state(closure: Closure, slot: int, vertex: int) -> Any:
 
 
 def _delays(closure: Closure, slot: int, edge: Edge) -> Delays:
-    """The timers that a step sets, each with its range of seconds."""
+    """Return the timers that `edge` sets, each with its range of seconds."""
     tables, process = closure.tables, closure.tables.processes[slot]
     if edge.target == RAISED or edge.choice.is_crash:
         return {}

@@ -1,4 +1,4 @@
-"""Timed run: a schedule with the times at which it happens, and how to read it from a model."""
+"""A schedule with a time for each step, and its extraction from a z3 model."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _NS = 10**9
 
 @dataclass(frozen=True)
 class Travel:
-    """A message: sent by one step, taken by another (None: never, so it was lost)."""
+    """A message's trip from the step `sent_by` to the step `taken_by`, which is None if lost."""
 
     source: str
     target: str
@@ -34,7 +34,7 @@ class Travel:
 
 @dataclass(frozen=True)
 class Delay:
-    """A timer, and how long it was to run by its node's clock: as its node asked, where it rang."""
+    """A timer and its delay on its node's clock. `fired_by` is None if it did not fire."""
 
     node: str
     timer: str
@@ -108,7 +108,7 @@ class ModelReader:
         )
 
     def _travels(self) -> list[Travel]:
-        """Every message, in order of sending."""
+        """Return the trip of every message, in order of sending."""
         taken: dict[tuple[MessageContent, int], list[int]] = {}
         for arrival in self.formula.arrivals:
             for at, (_, is_it) in enumerate(arrival.copies):
@@ -139,7 +139,7 @@ class ModelReader:
             if not run.fires and run.most is not None:
                 passed = self._value(run.most)
             elif not run.fires and run.least is not None:
-                # It may take as long as it likes, so longer than it is looked at.
+                # The delay has no maximum, so choose one that outlasts the timer's lifetime.
                 passed = max(passed + 1, self._value(run.least))
             elif not run.fires:
                 continue
@@ -150,12 +150,12 @@ class ModelReader:
 
 
 def fraction_of(value: Any) -> Fraction:
-    """A number of z3, exactly."""
+    """Convert a z3 number to an exact `Fraction`."""
     return Fraction(str(value))
 
 
 def _clock(node: str, run: Realised) -> Choice:
-    """How a clock is that is not right from the beginning."""
+    """Return the choice that gives the clock of `node` its initial offset and drift."""
     ahead, drift = run.offsets.get(node, Fraction(0)), run.rates.get(node, Fraction(1)) - 1
     text = f"starts by {seconds_text(ahead)} s" + (f" drifting {drift}" if drift else "")
     return Choice(Kind.CLOCK, node, what=text, at=0)

@@ -1,4 +1,4 @@
-"""Timing terms: the bounds of a `Timing` in a formula, with one of them left open where asked."""
+"""The bounds of a `Timing` as z3 terms, optionally with one of them as a variable."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ KINDS = ("drift", "latency", "timer")
 
 @dataclass(frozen=True)
 class Parameter:
-    """A bound that is left open: "drift", "latency" (the most), or "timer NAME"."""
+    """The bound to treat as a variable: "drift", "latency" (its maximum), or "timer NAME"."""
 
     kind: str
     name: str = ""
 
     @classmethod
     def of(cls, text: str) -> Parameter:
-        """Raises `ScenarioError` where the text names none."""
+        """Parse `text`. Raises `ScenarioError` if it does not name a parameter."""
         kind, _, name = text.partition(" ") if isinstance(text, str) else ("", "", "")
         if kind not in KINDS or bool(name) != (kind == "timer"):
             raise ScenarioError(
@@ -36,10 +36,10 @@ class Parameter:
 
 
 class TimingTerms:
-    """The bounds as terms of z3. `rules` are what holds of its variables, each with its text.
+    """Timing bounds as z3 terms. `rules` holds the constraints on their variables, with texts.
 
-    With a `parameter` that bound is the variable `open`, and overrules what `timing` says of it.
-    Processes that are no `nodes`, the clients, have clocks that are right.
+    If `parameter` is given, the variable `open` replaces that bound of `timing`. Processes that are
+    not in `nodes` are clients, whose clocks are exact.
     """
 
     def __init__(
@@ -53,7 +53,7 @@ class TimingTerms:
             self.rules.append((self.open >= 0, f"{parameter} is not negative"))
         if parameter is not None and parameter.kind == "drift":
             self.rules.append((self.open < 1, "drift is less than 1"))
-        # How long a second of each clock lasts.
+        # The real duration of one second on each node's clock.
         self.second: dict[str, Any] = {node: self._second(node) for node in nodes}
 
     def _kind(self, kind: str) -> bool:
@@ -72,11 +72,11 @@ class TimingTerms:
         return second
 
     def number(self, value: Fraction) -> Any:
-        """A constant."""
+        """Return `value` as a z3 constant."""
         return self.z3.RealVal(str(value))
 
     def latency(self, source: str, target: str) -> tuple[Any, Any | None, str]:
-        """The least and the most that a message travels there, and the bounds as text."""
+        """Return the minimum and maximum latency from `source` to `target`, and their text."""
         low, high = self.timing.latency_of(source, target)
         if self._kind("latency") and (source, target) not in self.timing.links:
             text = f"{seconds_text(low)} s to the maximum latency"
@@ -84,7 +84,7 @@ class TimingTerms:
         return self.number(low), None if high is None else self.number(high), _range_text(low, high)
 
     def timer(self, node: str, timer: str, seconds: tuple[Any, Any]) -> tuple[Any, Any | None, str]:
-        """The least and the most that a timer takes, and its bounds by its clock as text."""
+        """Return a timer's minimum and maximum real duration, and the text of its nominal range."""
         if (
             self._kind("timer")
             and self.parameter is not None
@@ -98,9 +98,10 @@ class TimingTerms:
         return self.number(low) * second, most, _range_text(low, high)
 
     def _open_timer(self, node: str) -> Any:
-        """What `open` seconds of a node's clock last: their product, with the clock left open.
+        """Return a variable for the real duration of `open` seconds on the clock of `node`.
 
-        Exact where no other timer of the node depends on its clock; else it adds runs.
+        This avoids a product of two variables. It is exact if no other timer of the node depends on
+        the clock, and an over-approximation otherwise.
         """
         if node not in self._open_timers:
             lasting = self._open_timers[node] = self.z3.Real(f"timer of {node}")
