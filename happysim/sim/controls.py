@@ -1,4 +1,4 @@
-"""What a test, or a fault, does to a run by hand: crash a node, turn its clock, cut a link."""
+"""Manual fault injection into a simulation: crashes, clock changes, cut links and so on."""
 
 from __future__ import annotations
 
@@ -27,11 +27,11 @@ class Controls:
     def __init__(self, cluster: Cluster, recorder: Recorder | None) -> None:
         self.cluster, self.recorder = cluster, recorder
         self.agenda, self.processes = cluster.agenda, cluster.processes
-        # Of links that have gone bad: what they were before, and then what each fault made them.
+        # For each degraded link: the original, followed by the link of each active fault.
         self._degraded: dict[tuple[str, str], list[Link | None]] = {}
 
     def _note_end(self) -> None:
-        """Take note of what stopped the run."""
+        """Record the violation or exception that stopped the run, if any."""
         raise NotImplementedError
 
     @property
@@ -153,7 +153,7 @@ class Controls:
         """
         live = self.node(name, "restart")
         if live.status == FAILING:
-            # Its crash is due in this nanosecond, and nobody would restart it afterwards.
+            # Its crash is due in this nanosecond, and nothing would restart it afterwards.
             self.crash(name)
         if live.status != DOWN:
             return
@@ -325,8 +325,8 @@ class Controls:
                 yield route
 
     def _observe_fault(self, kind: Kind, live: LiveNode, what: str = "") -> None:
-        """A fault has befallen a node: record it, and judge what it changed."""
-        # No handler has run, so it has drawn and read nothing.
+        """Record a fault injected into a node, and check the properties that it may affect."""
+        # No handler ran, so there are no random choices or clock readings to record.
         live.host.picks, live.host.readings = [], []
         if live.observe is not None:
             live.observe(kind, live, "", what, None)

@@ -102,7 +102,7 @@ def _declared(process: NodeProcess, happened: dict[tuple[str, Kind], set[str]]) 
     declared, goal = process.kind.happysim_handlers, partial(handler_goal, process.kind)
     arrived = {text.partition("(")[0] for text in texts(Kind.DELIVER, Kind.DUPLICATE)}
     for message, name in declared.messages.items():
-        # Two stages, because a search that found it idle on arrival has come further.
+        # Two stages, because in a search a message can arrive without being handled.
         stages = dict.fromkeys(("never arrives", "is never handled"), message.__name__ in arrived)
         yield from goal("messages", name, message.__name__, stages)
     for timer, name in declared.timers.items():

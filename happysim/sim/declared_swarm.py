@@ -1,8 +1,8 @@
-"""A swarm that keeps to what its scenario declares, for the portfolio.
+"""Swarm testing for the portfolio, restricted to the faults that the scenario declares.
 
-To a search a pause is a delay, and so is a loss on a network without order. Crashes and copies are
-not: they happen only where the scenario has them. Runs are counted in events, not in seconds, so
-one in which time stands still ends too.
+Pauses are always allowed, because a search treats them as delays. So is loss on an unordered
+network. Crashes and duplicates are only injected if the scenario declares them. Runs are limited by
+events instead of seconds, so a run ends even if its time does not advance.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _CRASHES_MAX = 4
 
 
 class DeclaredSwarm:
-    """Runs in time from one world. Raises `ScenarioError` where there can be none."""
+    """Makes simulated runs from one world. Raises `ScenarioError` if it cannot be simulated."""
 
     def __init__(self, world: World, no_raise: Property, seed: int) -> None:
         self.world, self.no_raise = world, no_raise
@@ -44,7 +44,7 @@ class DeclaredSwarm:
     def run(
         self, number: int, events: int, properties: Sequence[Property]
     ) -> tuple[list[Property], list[Choice]]:
-        """What the run of that number breaks or reaches; if anything, its choices without time."""
+        """Make run `number`. Return the properties it violates or reaches, and its steps."""
         made = self._simulated(number, events, properties, trace=False)
         found = [each for each in properties if each in made.reached]
         if made.broken is not None:
@@ -64,7 +64,7 @@ class DeclaredSwarm:
             drawn = given if knobs.link is None else knobs.link(given)
             return drawn if tables.network.kind == "duplicating" else drawn.with_(duplicate=0.0)
 
-        # Where a lost message is only delayed, no world is at rest.
+        # In the untimed replay a lost message is still in flight, so the state is not quiescent.
         judged = [each for each in properties if each.sort is not Sort.QUIESCENT]
         simulation = Simulation(
             self.world,
@@ -78,7 +78,7 @@ class DeclaredSwarm:
         return simulation.finish()
 
     def _crashes(self, random: Random) -> Iterator[At]:
-        """One after the other, as far as the budgets go."""
+        """Yield crashes that do not overlap, within the scenario's fault budgets."""
         faults, now = self.world.tables.faults, 0.0
         for before in range(random.below(int(min(faults.crashes, _CRASHES_MAX)) + 1)):
             now += self.pace * (1 + random.below(16 << random.below(8))) / 8

@@ -1,6 +1,6 @@
-"""An error of a handler or of a property as the end of a run, with the steps that led to it.
+"""Turns an error in a handler or a property into a counterexample.
 
-It is one where the scenario notes errors (`Scenario.errors`), as in a search.
+As in a search, this only applies if the scenario records errors (`Scenario.errors`).
 """
 
 from __future__ import annotations
@@ -13,12 +13,12 @@ from happysim.spec.property import Property, PropertyError, Sort
 
 
 def noted_errors(simulation: Simulation) -> tuple[type[HappysimError], ...]:
-    """The errors that are counterexamples in this run; none where its scenario notes none."""
+    """Return the error classes that count as counterexamples in `simulation`."""
     return () if simulation.first_world.tables.errors is None else (ProtocolError, PropertyError)
 
 
 def record_last_step(simulation: Simulation) -> None:
-    """Add to the schedule the step that an error has cut short."""
+    """Add the step that an error interrupted to the recorded schedule."""
     for live in simulation.processes.values():
         if live.cut_short is not None and simulation.recorder is not None:
             kind, source, what, operation = live.cut_short
@@ -28,7 +28,7 @@ def record_last_step(simulation: Simulation) -> None:
 def broken_by(
     error: HappysimError, simulation: Simulation, properties: Sequence[Property]
 ) -> tuple[Property, str]:
-    """The property that an error breaks, and the reason. Raises the error where there is none."""
+    """Return the property that `error` violates, and the reason. Re-raise it if there is none."""
     if isinstance(error, PropertyError):
         prop = error.of
     else:

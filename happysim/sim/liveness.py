@@ -1,10 +1,9 @@
-"""Safety, then liveness: after the faults, a healthy core must get everything done.
+"""Liveness checking in a simulation: after the faults, a healthy core must make progress.
 
-While faults go on, a protocol owes its clients safety alone. So a run has two phases. In the first,
-anything goes. Then a core is picked: a majority of the nodes of each protocol, or all of them. It
-is restarted and healed, and its links to each other and to the clients lose nothing any more. What
-has befallen the other nodes, and what they and others send each other, stays so for ever. Now each
-`eventually` property must come true within a time.
+A run has two phases. In the first, faults are injected and only safety is required. Then a core is
+chosen: a majority of the nodes of each protocol, or all of them. Its nodes are restarted and
+healed, and its links among themselves and to the clients stop losing messages. Faults of the other
+nodes and links stay in force. Each `eventually` property must now become true within a time limit.
 
 Source of the idea: TigerBeetle's simulator, which checks liveness in the same two phases.
 """
@@ -25,7 +24,7 @@ CORES = ("quorum", "all")
 
 
 def check_core(core: object) -> str:
-    """The core that was asked for. Raises `ScenarioError` where it is none."""
+    """Return `core`, or raise `ScenarioError` if it is not one of `CORES`."""
     if core not in CORES:
         raise ScenarioError(
             f'core={core!r}: write core="quorum" for a majority of the nodes of each protocol, '
@@ -35,9 +34,9 @@ def check_core(core: object) -> str:
 
 
 def draw_core(simulation: Simulation, random: Random, core: str = "quorum") -> tuple[str, ...]:
-    """The names of the nodes that will be healthy: all, or a majority of each class family, drawn.
+    """Return the nodes to heal: all of them, or a random majority of each class family.
 
-    A family of one or two nodes is all in it: each is its own majority.
+    A family of one or two nodes is included whole.
     """
     if core == "all":
         return tuple(live.name for live in simulation.nodes)
@@ -52,7 +51,7 @@ def draw_core(simulation: Simulation, random: Random, core: str = "quorum") -> t
 
 
 def heal_core(simulation: Simulation, core: tuple[str, ...]) -> None:
-    """Restart and heal a core; leave everything else as it is for ever."""
+    """Stop the nemesis and heal the nodes in `core`. All other faults become permanent."""
     nemesis = simulation.nemesis
     nemesis.stop()
     clients = [each.name for each in simulation.processes.values() if isinstance(each, LiveClient)]
@@ -72,11 +71,10 @@ def heal_core(simulation: Simulation, core: tuple[str, ...]) -> None:
 def unmet_after(
     simulation: Simulation, properties: list[Property], seconds: float
 ) -> list[tuple[Property, str]]:
-    """Run until each property has come true, or for a time; those that have not, and why.
+    """Run until all `properties` have been true, or for `seconds`. Return the others with reasons.
 
-    Each at a moment of its own: none has to wait for another, or to stay true until that has come.
-    An `eventually_always` must be true throughout the second half of the time, and ends the run as
-    soon as it is not.
+    They need not be true at the same time. An `eventually_always` property must be true throughout
+    the second half of the period, and ends the run as soon as it is false there.
     """
     limit, half = simulation.now + ns_of(seconds), simulation.now + ns_of(seconds) // 2
     unmet = [_Unmet(simulation, prop) for prop in properties if not prop.liveness.stays]
@@ -96,17 +94,17 @@ def unmet_after(
 
 
 class _Unmet:
-    """A property that has not come true yet, and what it said last."""
+    """A property that has not become true yet, and its latest message."""
 
     def __init__(self, simulation: Simulation, prop: Property) -> None:
         prop.check_in_time()
         self.simulation, self.prop = simulation, prop
         self.said: str | None = ""
-        # Where it has read the history alone: which. It is asked again when there is more.
+        # If it read only the history, the version it saw. It is skipped until that changes.
         self._known: int | None = None
 
     def is_met(self) -> bool:
-        """True where it is true now."""
+        """Return whether the property is true now."""
         simulation = self.simulation
         version = simulation.cluster.history.version
         if self._known != version:

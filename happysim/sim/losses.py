@@ -1,8 +1,8 @@
-"""What a run in time has lost, as choices of a search.
+"""Converts the messages that a simulated run lost into explicit drop choices.
 
-A schedule leaves it out: a message that never arrives is lost without time as well. But a property
-of quiescence asks whether anything is left to happen. There such a message is in flight, so each
-loss has to be a choice of its own.
+A schedule normally omits losses, because an untimed replay simply never delivers the message. But
+the message then stays in flight, so the state is not quiescent. Properties of quiescent states
+therefore need a choice for each loss.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from happysim.worlds.world import World
 
 
 def losses(world: World, schedule: Iterable[Choice], at: int) -> Iterator[Choice]:
-    """What a schedule lacks, of a run that has come to rest at a time: a choice for each loss.
+    """Yield a drop at time `at` for each message left in flight after `schedule`.
 
-    `world` is the first one.
+    `world` is the initial state, and the simulated run must have ended in a quiescent state.
     """
     for choice in schedule:
         found = None if choice.kind.is_timed else find(world, choice)
@@ -39,7 +39,7 @@ def losses(world: World, schedule: Iterable[Choice], at: int) -> Iterator[Choice
 
 
 def _leads_on(tables: Tables, slot: int, state: int, message: int) -> bool:
-    """True where the delivery of a message would be a step."""
+    """Return whether delivering `message` would have an effect."""
     try:
         return tables.receives(slot, state) and bool(tables.delivery_effects(slot, state, message))
     except NoClock:

@@ -1,4 +1,4 @@
-"""Nemesis: when faults happen. By the clock, or at random with a mean time between them."""
+"""The nemesis, which injects faults at fixed times or at random intervals."""
 
 from __future__ import annotations
 
@@ -103,11 +103,11 @@ def randomly(
 
 
 def plans_of(faults: object, until: float = float("inf")) -> tuple[At | Randomly, ...]:
-    """What `faults=` was given, for a run of `until` seconds.
+    """Validate the `faults=` argument for a run of `until` seconds, and return it as a tuple.
 
-    Raises `ScenarioError` where that is no series of plans, or has a fault after the end.
+    Raises `ScenarioError` if it is not an iterable of plans, or a fault starts after the end.
     """
-    # Looked at twice, as a generator cannot be.
+    # Make a tuple, because a generator can be iterated only once.
     plans = tuple(faults) if isinstance(faults, Iterable) else (faults,)
     for plan in plans:
         if not isinstance(plan, At | Randomly):
@@ -157,12 +157,12 @@ def _check_seconds(seconds: object, what: str) -> None:
         )
 
 
-# A fault, what draws it, how long it lasts, and what plans the next one where they come in turn.
+# A fault, its random stream, its duration, and with `in_turn` the call that plans the next.
 _Waiting = tuple[Fault, Random, int | None, Callable[[], None] | None]
 
 
 class Nemesis:
-    """Sees to the faults of one run. `active` holds those that have begun and not ended."""
+    """Injects the faults of one run. `active` holds those that have begun and not ended."""
 
     def __init__(self, target: FaultTarget, plans: Sequence[At | Randomly], seed: int) -> None:
         self._target, self._agenda = target, target.agenda
@@ -196,7 +196,7 @@ class Nemesis:
                 self._plan(gap(), plan, (gap, spell), random)
 
     def _plan(self, wait: int, plan: Randomly, draws: Any, random: Random, rest: int = 0) -> None:
-        """Plan the next fault in `wait` nanoseconds. A crash may come early, but not for `rest`."""
+        """Plan the next fault in `wait` nanoseconds. A crash may come early, after `rest`."""
         now = self._agenda.now
         again: Callable[[], None] = partial(self._again, plan, draws, random)
         nodes = [live for live in self._target.nodes if _may_interrupt(plan, live)]
@@ -217,7 +217,7 @@ class Nemesis:
         if early is not None:
             self._hold(early, lasting)
         elif plan.at_work:
-            # The next in turn counts from when this one has found somebody.
+            # With `in_turn`, the next interval starts only once this fault has hit a node.
             self._waiting.append((plan.fault, random, lasting, go_on if plan.in_turn else None))
         else:
             self._begin(plan.fault, random, lasting)
@@ -225,7 +225,7 @@ class Nemesis:
             go_on()
 
     def after_step(self, name: str) -> None:
-        """A node has taken a step: what waits for one befalls it, in this nanosecond."""
+        """Inject the waiting `at_work` faults into node `name`, which has just taken a step."""
         if self._waiting:
             waiting, self._waiting = self._waiting, []
             for each in waiting:
@@ -264,7 +264,7 @@ class Nemesis:
             entry[1]()
 
     def stop(self) -> None:
-        """Begin no more faults; those that are active last until someone ends them by hand."""
+        """Stop injecting faults. Active ones stay until they are ended explicitly."""
         self._stopped = True
         self._early.stop()
 

@@ -1,4 +1,4 @@
-"""Policies that look at runs in virtual time: `simulated`, with knobs that a person sets."""
+"""The `simulated` strategy, which checks properties over runs with user-specified faults."""
 
 from __future__ import annotations
 
@@ -36,17 +36,17 @@ from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.spec.witness import in_runs
 from happysim.worlds.program_forms import in_form
 
-# The sorts of property that a report warns of where they had nothing to check.
+# The kinds of property that get a warning if they were never evaluated.
 _WARNED = (Sort.MONITOR, Sort.ALWAYS, Sort.QUIESCENT)
-# Seconds that a process which makes runs is given to end by itself and say why.
+# The seconds that a worker process gets to stop by itself and report why.
 _PATIENCE = 2.0
 
 
 @dataclass(frozen=True)
 class RunResult:
-    """What came of one run: indices of properties, so that it travels between processes.
+    """The result of one run. Properties are given by index, so that it can be pickled.
 
-    `broken` holds those that were broken, each with what it said.
+    `broken` holds each violated property with its message.
     """
 
     broken: tuple[tuple[int, str], ...]
@@ -54,9 +54,9 @@ class RunResult:
     faults: int
     reached: tuple[int, ...]
     judged: tuple[int, ...]
-    # What handlers were allowed to reach.
+    # The nondeterministic facilities that handlers were allowed to use (`allows=`).
     allows: tuple[str, ...] = ()
-    # Which budget ended it before its time, and during what; see `Watch`.
+    # The budget that ended the run early, and what was running then; see `Watch`.
     ended: tuple[str, str] | None = None
     covered: RunCoverage | None = None
     # Names of the monitors that keep a node or a field without copying it.
@@ -66,7 +66,7 @@ class RunResult:
     has_crashed: bool = False
 
     def agrees_with(self, other: RunResult) -> bool:
-        """True where both can be of one run."""
+        """Return whether this result and `other` can come from the same run."""
         one, two = (
             (each.broken, each.handled, each.faults, each.reached) for each in (self, other)
         )
@@ -75,7 +75,7 @@ class RunResult:
 
 @dataclass(frozen=True)
 class Simulated:
-    """Runs in virtual time, each with its own seed: that of the first, plus its number."""
+    """The strategy that `simulated()` returns. Run number `n` has the seed `seed + n`."""
 
     seed: int = 0
     runs: int = 1
@@ -106,7 +106,7 @@ class Simulated:
         return replace(self, workers=1)
 
     def drawer(self, scenario: Scenario) -> Callable[[int], Knobs]:
-        """What each run is made with, by its number."""
+        """Return a function from a run's number to its configuration."""
         return lambda number: Knobs(
             self.seed + number, self.until, self.faults, self.calm, self.core
         )
@@ -118,9 +118,9 @@ class Simulated:
         bounds: Bounds,
         progress: Callable[[Any], None] | None = None,
     ) -> Report:
-        """The verdicts of these runs; the first that breaks a property is the last.
+        """Make the runs and report their verdicts, stopping at the first violation.
 
-        With `keep_going` all are made, and each property has the first run that breaks it.
+        With `keep_going`, all runs are made, and each property reports its first violation.
         """
         return _Runs(self, scenario, properties, bounds, progress).report()
 
@@ -175,13 +175,13 @@ def simulated(  # noqa: PLR0913 - each is a keyword that a user sets alone
 
 
 def check_count(name: str, count: object) -> None:
-    """Raise `ScenarioError` for what is no whole number of at least 1."""
+    """Raise `ScenarioError` unless `count` is an integer of at least 1."""
     if not isinstance(count, int) or isinstance(count, bool) or count < 1:
         raise ScenarioError(f"{name}={count!r}: give a whole number of at least 1")
 
 
 def check_time(name: str, seconds: object) -> None:
-    """Raise `ScenarioError` for what is no finite number of seconds above 0."""
+    """Raise `ScenarioError` unless `seconds` is a finite, positive number."""
     number = isinstance(seconds, int | float) and not isinstance(seconds, bool)
     if not number or not 0 < seconds < float("inf"):  # type: ignore[operator]
         raise ScenarioError(f"{name}={seconds!r}: give a finite number of seconds above 0")
@@ -205,9 +205,9 @@ class _Runs:
         self.hidden_state: HiddenState | None = None
         self.reached: dict[int, int] = {}
         self.judged = [0] * len(self.properties)
-        # By property: the first run that broke it, and what it said then.
+        # By property index: the first run that violated it, and the message.
         self.broken: dict[int, tuple[int, str]] = {}
-        # By number: how many events each such run had.
+        # By run number: the handler calls of each violating run.
         self._lengths: dict[int, int] = {}
         self.stopped: str | None = None
         self.covered = RunCoverage()
@@ -219,7 +219,7 @@ class _Runs:
 
     @property
     def seconds_left(self) -> float | None:
-        """What is left of the time for all runs."""
+        """The wall-clock time left for all runs."""
         seconds = self.bounds.seconds
         return None if seconds is None else seconds - (time.perf_counter() - self.began)
 
@@ -232,7 +232,7 @@ class _Runs:
         note_outside(scenario, world.tables, self.properties, self.hidden_state)
         self.hidden_state = world.tables.hidden_state
         covered = RunCoverage() if self.bounds.coverage else None
-        # Where this is a process of its own; else that of the search is in force.
+        # This watchdog only matters in a worker process. Otherwise the search's own applies.
         with Watch(self.seconds_left, self.memory_mib) as watch, ExitStack() as stack:
             if covered is not None:
                 ownership = ownership_of(scenario, world.tables, self.properties)
@@ -270,7 +270,7 @@ class _Runs:
         return replace(self.scenario, arguments=tuple(sorted(arguments.items())))
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """For a worker of an executor: the same runs, of which none is made yet."""
+        """Pickle the configuration for an executor's worker, without any results."""
         return _Runs, (self.policy, self.scenario, self.properties[:-1], self.bounds, None)
 
     def _results(self) -> AbstractContextManager[Iterator[RunResult]]:
@@ -317,7 +317,7 @@ class _Runs:
         )
 
     def take(self, number: int, result: RunResult) -> None:
-        """Count a run in, in order of number."""
+        """Add the `result` of run `number` to the totals. Results must come in order."""
         self.made += 1
         self.handled += result.handled
         self.faults += result.faults
@@ -355,7 +355,7 @@ class _Runs:
         return Unknown(prop, reason=after_runs(f"{said} in {runs}", self.stopped, more))
 
     def failure(self, prop: Property, number: int, reason: str) -> Broken:
-        """The same run again, with a trace this time."""
+        """Repeat run `number` with tracing, and return its counterexample to `prop`."""
         knobs = self.knobs(number)
         start, world = start_of(self._scenario(knobs), knobs.seed)
         programs = in_form(world).tables.programs
@@ -368,7 +368,7 @@ class _Runs:
             raise leaks.error("the same run took another number of steps when it was repeated")
         if programs and prop not in dict(broken):
             raise NotReproduced.of(prop.name)
-        reason = dict(broken).get(prop, reason)  # an error is noted by its text in this process
+        reason = dict(broken).get(prop, reason)  # errors are recorded by text, per process
         of = replace(prop, scenario=self._scenario(knobs).loosened(), case_of=prop)
         drawn = f": {knobs.description}" if knobs.description else ""
         notes = (info(f"run {number}, seed {knobs.seed}{drawn}"),)
@@ -380,10 +380,10 @@ class _Runs:
         return Broken(of, reason=reason, schedule=schedule, start=start, notes=notes, course=course)
 
     def witness(self, prop: Property, number: int) -> Holds:
-        """A run that reaches what was wanted: the same run again, up to there."""
+        """Repeat run `number` with tracing until it reaches `prop`, and return the witness."""
         knobs = self.knobs(number)
         start, world = start_of(self._scenario(knobs), knobs.seed)
-        # A run ends where a property is broken: so "not yet" is one, in the place of this.
+        # A run stops at a violation, so replace `prop` by the invariant that it is not reached.
         not_yet = Property(Sort.ALWAYS, prop.scenario, lambda now: prop.judge(now) is None)
         judged = [not_yet if each is prop else each for each in self.properties]
         simulation, _ = run_once(world, judged, knobs, trace=True)
@@ -391,7 +391,7 @@ class _Runs:
         return Holds(of, schedule=simulation.schedule, start=start)
 
     def warnings(self) -> tuple[str, ...]:
-        """What was vacuous."""
+        """Return warnings about vacuous passes and about monitors that alias live state."""
         if self.broken:
             return ()
         found: list[str] = [
@@ -434,7 +434,7 @@ class _Runs:
 
 @dataclass(frozen=True)
 class RunsSoFar:
-    """How far a series of runs is: what a progress line shows."""
+    """The progress of a series of runs, for the progress line."""
 
     worlds: int
     steps: int

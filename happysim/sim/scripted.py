@@ -1,16 +1,16 @@
-"""replay_in_time: a schedule whose choices have times, made to happen at those times.
+"""Strict replay: executes a timed schedule exactly, each choice at its time.
 
-A simulation draws when things happen; here the schedule says it. A message waits on its route until
-the schedule lets it arrive, a timer rings when the schedule says so, and so with requests, actions,
-faults and what a handler draws. Links, seeds and policies have no say. A schedule must be possible:
+The schedule replaces all randomness: it decides when messages arrive and timers fire, and gives the
+requests, actions, faults and choices of handlers. Links, seeds and policies are ignored. The
+schedule must be possible:
 
-1. It comes in order of time.
-2. Each choice is one that its world has, as in a search; and in time, where a node that stands
-   still or is busy takes nothing, and what a cut or a clog is across does not arrive.
-3. A timer rings no earlier than it was set for by its node's clock. None that is set is overdue
-   before the end. A client is as patient as it says.
+1. Its times do not decrease.
+2. Each choice is enabled, as in a search. In addition, a paused or busy node takes no step, and no
+   message arrives across a cut or a clog.
+3. A timer fires no earlier than its deadline on its node's clock, and no pending timer is overdue
+   before the end. The same holds for client timeouts.
 
-How long a message may travel is nobody's business here: `realise` finds times within bounds.
+Message latency is not checked. Use `realise` to find times within latency bounds.
 """
 
 from __future__ import annotations
@@ -95,7 +95,7 @@ def replay_in_time(
 
 
 class ScriptedSimulation(Simulation):
-    """A run in which what happens, and when, is said by a schedule."""
+    """A simulation that follows a timed schedule."""
 
     _cluster_class = ScriptedCluster
     cluster: ScriptedCluster
@@ -114,17 +114,17 @@ class ScriptedSimulation(Simulation):
         super().__init__(world, properties=properties, trace=True)
 
     def _prepare(self, disks: Any, faults: Any) -> None:
-        """A disk for every node: the schedule says what befalls it."""
+        """Give every node a disk, so that the schedule can inject disk faults."""
         for live in self.nodes:
             assert isinstance(live, ScriptedNode)
             live.mount(Disk(), Random(0))
             live.timers.clock = self._clocks.get(live.name)
             live.timers.spans, live.timers.may_be_late = self._spans, not self._complete
 
-    # -- running it ------------------------------------------------------------------------------
+    # -- running ---------------------------------------------------------------------------------
 
     def follow(self) -> ScriptedSimulation:
-        """Let every choice happen, up to the first violation, and judge the end."""
+        """Execute the schedule up to the first violation, and run the end-of-run checks."""
         for number, wanted in enumerate(self._script, 1):
             if self.broken is not None:
                 break
@@ -132,7 +132,7 @@ class ScriptedSimulation(Simulation):
         return self.finish()
 
     def finish(self) -> ScriptedSimulation:
-        """Judge what is judged at the end of a run; also what must have come true by then."""
+        """Run the end-of-run checks, including the `eventually` properties."""
         super().finish()
         for prop in self._properties:
             if prop.sort is Sort.EVENTUALLY and self.broken is None:
@@ -173,7 +173,7 @@ class ScriptedSimulation(Simulation):
                 raise Impossible(due)
 
     def _possible(self) -> str:
-        """What could have happened instead, as text."""
+        """List the steps that are possible now, for an error message."""
         found = list(self.cluster.choices())
         lines = [f"\n    {choice}" for choice in found[:_LISTED_MAX]] or ["\n    (nothing)"]
         more = len(found) - _LISTED_MAX
@@ -223,14 +223,14 @@ class ScriptedSimulation(Simulation):
         return self.processes[name]
 
     def _pass_on(self, wanted: Choice) -> None:
-        """A message arrives, is lost, or is copied."""
+        """Deliver, drop or duplicate the message of `wanted`."""
         live = self._process(wanted.node)
         self._process(wanted.source)
         route = self.route(wanted.source, wanted.node)
         assert isinstance(route, ScriptedRoute)
         letter = route.find(wanted.what)
         if letter is None and wanted.kind is Kind.DROP and not route.ordered:
-            # It did nothing when it came, and so without time it still is on its way.
+            # Its delivery had no effect, so an untimed replay still has it in flight.
             letter = route.arrived.get(wanted.what)
         if letter is None:
             raise Impossible(f"no such message is in flight from {wanted.source} to {wanted.node}")
@@ -271,7 +271,7 @@ class ScriptedSimulation(Simulation):
                 raise Impossible(f"the cuts in force are: {self.cuts_text() or 'none'}")
             (self.cut if kind is Kind.CUT else self.mend)(pairs, what)
         elif kind is Kind.LINK:
-            # How a link behaves shows in when messages arrive, and the schedule says that.
+            # A degraded link only affects arrivals, which the schedule gives.
             self.note(kind, what)
         else:
             self._process(source)

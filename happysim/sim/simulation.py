@@ -1,14 +1,14 @@
-"""Simulation: a world in virtual time. The clock decides what happens next.
+"""`Simulation`: a discrete-event simulation of a world in virtual time.
 
-Theory, in four rules:
+It follows four rules:
 
-1. Time is a whole number of nanoseconds and moves from event to event. A virtual hour takes as long
-   as its events take to handle.
-2. Handlers take no time unless a node is slow or its disk is. What they send travels as its link
-   says, and timers ring when the clock of their node says so.
-3. Every draw comes from a stream that is named by the seed and by what it is for: each link, each
-   node's choices, each node's timers, each fault. A change in one place moves nothing elsewhere.
-4. The steps are those of a search, so a schedule found here replays there, and shrinks there.
+1. Time is an integer number of nanoseconds, and jumps from event to event. A virtual hour takes
+   only as long as handling its events.
+2. Handlers take no time unless their node or its disk is slow. Messages are delayed according to
+   their link, and timers fire according to their node's clock.
+3. Each link, each fault, and each node's choices and timers have their own random stream, derived
+   from the seed. A change in one place does not shift the draws elsewhere.
+4. The steps are those of a search, so a search can replay and shrink a schedule found here.
 
 Source of the idea: FoundationDB's simulation (Zhou et al. 2021) and Jefferson 1985 for the name.
 """
@@ -48,9 +48,9 @@ from happysim.worlds.program_forms import in_form
 from happysim.worlds.texts import message_text
 from happysim.worlds.world import World
 
-# Messages come and go, and make no cycles.
+# The garbage collector's threshold. Messages are short-lived and form no cycles.
 _OBJECTS_A_COLLECTION = 20_000
-# How many messages are kept of those that were on their way at the end of a run.
+# The most messages in flight that are kept at the end of a run.
 _COMING_MAX = 50
 
 
@@ -95,7 +95,7 @@ class Simulation(Controls):
     """
 
     _cluster_class: ClassVar[type[Cluster]] = Cluster
-    # Whether a recorded schedule says what links have lost.
+    # Whether the recorded schedule includes lost messages.
     _keeps_losses: ClassVar[bool] = False
 
     def __init__(
@@ -121,7 +121,7 @@ class Simulation(Controls):
         reject_causal(world.tables.network, "a simulation", "sample it with by=guided()")
         check_timeouts(world)
         agenda, delivery = Agenda(), world.tables.network.kind
-        # Around all steps of a run at once: around each handler it would take time.
+        # Entered once for many steps, because entering it for each handler would be slow.
         self._refusal = Refusal("", world.tables.allows)
         recorder = Recorder(agenda, delivery, world, self._keeps_losses) if trace else None
         super().__init__(self._new_cluster(world, agenda, seed, link, recorder), recorder)
@@ -144,7 +144,7 @@ class Simulation(Controls):
             self._checker.first()
         self._note_end()
 
-    # -- making it -------------------------------------------------------------------------------
+    # -- construction ----------------------------------------------------------------------------
 
     def _new_cluster(
         self,
@@ -159,7 +159,7 @@ class Simulation(Controls):
     def _prepare(
         self, disks: Disk | Mapping[str, Disk] | None, faults: Sequence[At | Randomly]
     ) -> None:
-        """Let nodes crash that fail, and give them disks where those of this run can fail."""
+        """Let nodes crash on a full disk, and give them simulated disks if the run needs them."""
         by_name = disks if isinstance(disks, Mapping) else {}
         for name, each in by_name.items():
             self.node(name, "disks")
@@ -179,7 +179,7 @@ class Simulation(Controls):
                 self.note(Kind.DISK, "is slow", live.name)
 
     def _start(self) -> None:
-        """Start the cluster. Its disks then hold what those of the first world do."""
+        """Start the cluster, and load its disks from the initial world."""
         self.cluster.start()
         if self.recorder is not None:
             self.recorder.end_step()
@@ -201,7 +201,7 @@ class Simulation(Controls):
             )
 
     def _observe(self) -> None:
-        """Let steps be recorded and judged, where somebody wants that."""
+        """Observe steps only if a recorder, a property or the nemesis needs them."""
         wanted = self._checker is not None or self.recorder is not None or self._nemesis_watches
         for live in self.processes.values():
             live.observe = self._step if wanted else None
@@ -218,7 +218,7 @@ class Simulation(Controls):
             self.nemesis.after_step(process.name)
 
     def _note_end(self) -> None:
-        """Take note of what stopped the run."""
+        """Record the violation or exception that stopped the run, if any."""
         if self._checker is not None and self._checker.wrong is not None:
             self.broken = self._checker.wrong
         for live in self.processes.values():
@@ -229,7 +229,7 @@ class Simulation(Controls):
                 self.broken = prop, live.raised.reason
         self.agenda.stopped = self.broken is not None
 
-    # -- running it ------------------------------------------------------------------------------
+    # -- running ---------------------------------------------------------------------------------
 
     @property
     def seconds(self) -> str:
@@ -319,7 +319,7 @@ class Simulation(Controls):
             self._note_end()
         return self
 
-    # -- what there is ---------------------------------------------------------------------------
+    # -- inspection ------------------------------------------------------------------------------
 
     def on_their_way(self) -> Iterator[tuple[Route, Any]]:
         """Yield each message in flight with its route, in order of arrival."""
@@ -368,7 +368,7 @@ class Simulation(Controls):
 
 
 class FullyRecorded(Simulation):
-    """A run whose schedule also says what links have lost: evidence of what happened."""
+    """A simulation whose recorded schedule also includes lost messages."""
 
     _keeps_losses = True
 
@@ -377,7 +377,7 @@ class FullyRecorded(Simulation):
         return [] if self._checker is None else self._checker.keeping_live_state()
 
     def coming(self) -> tuple[Choice, ...]:
-        """The deliveries of the messages that arrive next, each with its time."""
+        """Return the next pending deliveries, each with its time."""
         found: list[Choice] = []
         for at, _, call, message, operation, epoch in self.agenda.queue.entries():
             route = getattr(call, "__self__", None)
@@ -389,7 +389,7 @@ class FullyRecorded(Simulation):
 
 
 def _of_each_program(plans: Sequence[Any], world: World) -> list[Any]:
-    """A fault of the node `programs` befalls each of them."""
+    """Replace each plan for the node "programs" by one plan for each program."""
     timed = in_form(world)
     if timed is world or "programs" in timed.tables.names:
         return list(plans)

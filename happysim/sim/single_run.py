@@ -30,7 +30,7 @@ Plans = tuple[At | Randomly, ...]
 
 @dataclass(frozen=True)
 class Knobs:
-    """What one run is made with; the `description` is empty where a person set it all."""
+    """The configuration of one run. `description` is empty unless a swarm drew it."""
 
     seed: int
     until: float
@@ -44,7 +44,7 @@ class Knobs:
 
 
 def start_of(scenario: Scenario, number: int) -> tuple[str, World]:
-    """The world that a run of that number, or seed, starts from: the scenario's worlds in turn."""
+    """Return the name and initial state for run or seed `number`, cycling through the states."""
     worlds: Mapping[str, World] = scenario.worlds
     names = list(worlds)
     name = names[number % len(names)]
@@ -59,9 +59,9 @@ def run_once(
     trace: bool = False,
     is_limited: bool = False,
 ) -> tuple[FullyRecorded, list[tuple[Property, str]]]:
-    """One run with these knobs, and the properties that were broken in it, with what they said.
+    """Make one run with `knobs`. Return it, and its violated properties with their messages.
 
-    With `trace` it is recorded, with all that links lose. One that `is_limited` ends with
+    With `trace`, the run is recorded, including lost messages. If `is_limited`, it raises
     `OutOfBudget` once a budget of the search is used up.
     """
     simulation = _simulation(world, properties, knobs, trace)
@@ -104,7 +104,7 @@ def course_of(
     begun = in_force(simulation.schedule)
     ends: tuple[Choice, ...] = ()
     if begun:
-        # Most end soon, and the run is not wanted for anything else.
+        # Repeat the run to learn when the active faults end. Most of them end soon.
         with suppress(HandlerRaised, *noted_errors(simulation)):
             further = _simulation(world, (), knobs, trace=True).run(broken_at / NS)
             seen, seconds = len(simulation.schedule), 1.0
@@ -118,7 +118,7 @@ def course_of(
 
 
 def _place_of(simulation: Simulation) -> str:
-    """How far a run is, or who keeps it from going on."""
+    """Describe the run's progress, or the node that keeps its time from advancing."""
     stuck = next((each.standstill for each in simulation.nodes if each.standstill), "")
     return stuck or f"a run was at {seconds_text(simulation.now)} s"
 

@@ -1,4 +1,4 @@
-"""Protocols whose timeouts cannot work on the network that they are given are refused."""
+"""Rejects a protocol whose timeouts are too short for the latency of its network."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from happysim.worlds.world import World
 
 
 def check_timeouts(world: World) -> None:
-    """Raise `ScenarioError` where no node of some protocol could work, for want of time."""
+    """Raise `ScenarioError` if the links are too slow for every node of some protocol."""
     network = world.tables.topology
     links = [network.default, *network.links.values()]
     if all(link is None or link.latency.min_ns < NS_PER_S // 100 for link in links):
-        return  # No timeout is so short.
+        return  # No protocol has a timeout that short.
 
     def seconds(source: str, target: str) -> float:
         link = network.link(source, target)

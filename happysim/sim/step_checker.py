@@ -1,9 +1,7 @@
-"""Checks properties after every step of a live run, and asks none whose answer cannot have changed.
+"""Checks properties after each step of a simulation, skipping those whose inputs are unchanged.
 
-A property is a function of what it reads. What it read last time is noted; as long as none of that
-has changed, it would say the same, so it is not asked.
-
-At the end of a run every property is asked once more, whatever was noted.
+A property is a function of the values that it reads. Its reads are logged, and it is evaluated
+again only if one of them changes. At the end of a run, every property is evaluated once more.
 """
 
 from __future__ import annotations
@@ -25,12 +23,12 @@ from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.refinement import initial_violation
 from happysim.worlds.past import pasts_of
 
-# How many of the values in a monitor's memory are looked at.
+# The most values of a monitor's state to scan for references to live nodes.
 _PARTS_MAX = 200
 
 
 class CheckedProperty:
-    """A property, and what it read when it was last asked: per slot, the names of fields."""
+    """A property, and the fields that its last evaluation read, by slot."""
 
     __slots__ = ("by_slot", "has_moved", "history", "prop", "reads", "wide")
 
@@ -39,7 +37,7 @@ class CheckedProperty:
         self.reads: Reads = set()
         self.by_slot: dict[int, set[str]] = {}
         self.wide = self.history = True
-        # Of a property of steps: whether what it reads changed in the step it was asked about last.
+        # For a step property: whether its inputs changed in the previous step.
         self.has_moved = True
 
     def note(self, reads: Reads) -> None:
@@ -53,7 +51,7 @@ class CheckedProperty:
 
 
 class StepChecker:
-    """Asks properties of a live world. `wrong` is the first that is broken, and what it said."""
+    """Evaluates properties on a `LiveWorld`. `wrong` is the first violation and its message."""
 
     def __init__(self, cluster: Cluster, world: LiveWorld, props: Sequence[Property]) -> None:
         self.world = world
@@ -73,12 +71,12 @@ class StepChecker:
             each.prepare()
         self._monitors = [(each.function(), each) for each in monitors]
         self._refusal = refusal_of_judges()
-        # Whether some property has read what may change in any step.
+        # Whether some property has read something that any step may change.
         self._asks_always = True
         self._steps_watched = 0
         self._before: dict[int, dict[str, Any]] = {}
         self._history_version = -1
-        # Kinds of steps that are one even where they change nothing; see `worlds/world.py`.
+        # Kinds that count as a step even if they change nothing; see `worlds/world.py`.
         ordered = cluster.delivery == "ordered"
         self._always_steps = _ALWAYS_STEPS | ({Kind.DELIVER} if ordered else set())
         if self._between:
@@ -86,7 +84,7 @@ class StepChecker:
                 self._keep_before(slot)
 
     def _keep_before(self, slot: int) -> None:
-        """Keep a node as it is now, for the world before its next step."""
+        """Snapshot node `slot`, as the state before its next step."""
         fields = self._fields[slot]
         kind = fields.live.kind
         if slot not in self._before or self._before[slot][KIND] is not kind:
@@ -94,7 +92,7 @@ class StepChecker:
         self._before[slot] = {KIND: kind, **fields.restored()}
 
     def first(self) -> None:
-        """Ask everything of the first world."""
+        """Evaluate all properties on the initial state."""
         if self._pasts is not None:
             self._pasts.start()
         for checked in self._every_step:
@@ -130,15 +128,15 @@ class StepChecker:
 
     @property
     def judged(self) -> dict[Property, int]:
-        """How often each property was asked."""
+        """How often each property was evaluated."""
         return {**self._judged, **{prop: self._steps_watched for _, prop in self._monitors}}
 
     def keeping_live_state(self) -> list[Property]:
-        """Return the monitors that remember a reference where a search would give them a copy."""
+        """Return the monitors that keep a reference where a search would give them a copy."""
         return [prop for each, prop in self._monitors if _keeps_live_state(each, self._cluster)]
 
     def after(self, kind: Kind, process: Any) -> None:
-        """Ask what may have changed by a step of a process."""
+        """Evaluate the properties that a step of `process` may have affected."""
         is_asked = self._every_step or self._between or self._pasts
         fields = self._fields.get(process.slot) if is_asked else None
         changed = fields.find() if fields is not None else set()
@@ -166,9 +164,10 @@ class StepChecker:
         return read is not None and not changed.isdisjoint(read)
 
     def _after_between(self, slot: int, changed: set[str], news: bool) -> None:
-        """Ask what is said of two worlds. They agree on what it reads once that has not changed.
+        """Evaluate the step properties on the states before and after a step of `slot`.
 
-        So it is asked about one step more than those which changed it, and then no more.
+        Once a property's inputs stop changing, its two worlds agree on them. So it is evaluated for
+        each step that changes them and for one step more.
         """
         fields = self._fields.get(slot)
         past = {} if fields is None else {slot: self._before[slot]}
@@ -202,14 +201,14 @@ class StepChecker:
                 self._break(prop, said)
 
     def _contents(self, prop: Property, is_last: bool) -> list[tuple[Any, ...]] | None:
-        """The fields of all nodes, before the 1st, 2nd, 4th ... and last question to a property."""
+        """Freeze all nodes before the 1st, 2nd, 4th... and last evaluation of `prop`, else None."""
         asked = self._judged.get(prop, 0) + 1
         if asked & (asked - 1) and not is_last:
             return None
         return [live.fields() for live in self._cluster.nodes]
 
     def _check_unchanged(self, prop: Property, before: list[tuple[Any, ...]] | None) -> None:
-        """Raise `PropertyError` where a property has changed a node: a field is no copy here."""
+        """Raise `PropertyError` if `prop` has modified a node. It reads live fields, not copies."""
         if before is None:
             return
         for live, fields in zip(self._cluster.nodes, before, strict=True):
@@ -236,7 +235,7 @@ class StepChecker:
     def _learn(self, checked: CheckedProperty, reads: Reads) -> None:
         self._judged[checked.prop] = self._judged.get(checked.prop, 0) + 1
         if reads == checked.reads and not checked.wide:
-            # As most often.
+            # The usual case.
             return
         checked.note(reads)
         self._asks_always = any(each.wide for each in self._every_step)
@@ -248,7 +247,7 @@ class StepChecker:
             self.wrong = prop, said
 
     def last(self) -> None:
-        """Ask everything once more, and what is only asked at the end."""
+        """Evaluate the invariants once more, and then the end-of-run properties."""
         for checked in list(self._every_step):
             self._ask(checked, is_last=True)
         for prop in self._at_end:
@@ -262,7 +261,7 @@ class StepChecker:
 
 _ALWAYS_STEPS = {Kind.FIRE, Kind.ACT, Kind.INVOKE, Kind.START, Kind.CRASH, Kind.RESTART}
 _EVERY_STEP = frozenset({Sort.ALWAYS, Sort.REACHABLE})
-# A history that cannot be explained stays so however it goes on, so it is enough to ask at the end.
+# A history that violates these stays invalid as it grows, so checking at the end is enough.
 _AT_END = frozenset({Sort.LINEARIZABLE, Sort.CONSISTENT, Sort.ISOLATED, Sort.QUIESCENT})
 
 

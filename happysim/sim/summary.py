@@ -1,4 +1,4 @@
-"""What happened in a run, in numbers: by node, by link, and in all."""
+"""Statistics of a run: by node, by link and in total."""
 
 from __future__ import annotations
 

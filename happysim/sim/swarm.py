@@ -1,11 +1,11 @@
-"""Swarm: every run is made with other knobs, drawn anew.
+"""Swarm testing: each simulated run gets its own random configuration.
 
-A run with every fault at its full rate seldom gets anywhere, and one setting of the rates finds one
-sort of mistake. So each run draws which faults there are at all, how often, how lossy and how slow
-the network is, and the scenario's arguments that it was given a choice of.
+A run with every fault at its full rate seldom makes progress, and one setting of the rates finds
+only one kind of bug. So each run draws which faults occur and how often, how lossy and slow the
+network is, and the scenario's arguments from the given options.
 
-**Source**: Groce, Zhang, Eide, Chen and Regehr, *Swarm testing*, 2012: leaving features out of a
-run at random finds more than having them all in each.
+**Source**: Groce, Zhang, Eide, Chen and Regehr, *Swarm testing*, 2012: omitting features at random
+finds more bugs than including all of them in every run.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from happysim.worlds.world import World
 
 Menu = tuple[tuple[str, Fault], ...]
 
-# Seeds of runs lie below this: they seldom meet, and can be typed.
+# The upper limit of run seeds: large enough that they seldom collide, and short enough to type.
 SEEDS = 10**9
 
 
@@ -58,7 +58,7 @@ def usual_faults() -> Menu:
 
 @dataclass(frozen=True)
 class Swarm(Simulated):
-    """A policy whose every run has knobs of its own; see `swarm`."""
+    """The strategy that `swarm()` returns."""
 
     menu: Menu = field(default_factory=usual_faults)
     arguments: tuple[tuple[str, tuple[Any, ...]], ...] = ()
@@ -70,7 +70,7 @@ class Swarm(Simulated):
         return tuple(fault for _, fault in self.menu)
 
     def drawer(self, scenario: Scenario) -> Callable[[int], Knobs]:
-        """How to draw the knobs of each run: a function of the seed and its number."""
+        """Return a function that draws a run's configuration from the seed and its number."""
         first = next(iter(self._typical(scenario).worlds.values()))
         pace = pace_of(first)
         is_free = first.tables.topology.name == UNNAMED
@@ -78,7 +78,7 @@ class Swarm(Simulated):
         return lambda number: self.drawn(number, pace, is_free, forgets)
 
     def _typical(self, scenario: Scenario) -> Scenario:
-        """The scenario as it is by itself; an argument that has no default has its first option."""
+        """Return `scenario` with the first option for each argument that has no default."""
         parameters = signature(scenario.function).parameters
         needed = {
             name: options[0]
@@ -90,16 +90,16 @@ class Swarm(Simulated):
         return replace(scenario, arguments=tuple({**needed, **dict(scenario.arguments)}.items()))
 
     def seed_of(self, number: int) -> int:
-        """The seed of one run, of which all that it draws depends.
+        """Return the seed of run `number`, which determines all of its draws.
 
-        The first run has that of the swarm: so each of them is the first run of another swarm.
+        Run 0 has the swarm's own seed, so any run can be repeated as run 0 of another swarm.
         """
         return Random(self.seed, f"run {number}").below(SEEDS) if number else self.seed
 
     def drawn(self, number: int, pace: float, is_free: bool, forgets: bool) -> Knobs:
-        """The knobs of one run. `pace` is the unit of time; `is_free` lets latencies be drawn.
+        """Draw the configuration of run `number`, with times in units of `pace` seconds.
 
-        Where it `forgets`, disks may lose in a crash what was not synced.
+        If `is_free`, latencies are drawn too. If `forgets`, a crash may lose unsynced writes.
         """
         seed = self.seed_of(number)
         random = Random(seed, "knobs")
@@ -125,7 +125,7 @@ class Swarm(Simulated):
     def _faults(
         self, random: Random, pace: float, weather: str
     ) -> tuple[list[At | Randomly], list[str]]:
-        """Which faults there are, and how often; and the same in words."""
+        """Draw the faults and their rates. Return the plans and their descriptions."""
         tempo = _scale(random, pace, 10 * pace)
         only = random.below(len(self.menu)) if self.menu else 0
         found: list[At | Randomly] = []
@@ -136,7 +136,7 @@ class Swarm(Simulated):
             at_work, is_drawn = bool(random.below(2)), not random.below(3)
             in_turn = weather in (ONE_AT_A_TIME, CUT_OFF)
             if in_turn:
-                # No time between two of them: one thing is always wrong, and then another.
+                # Leave almost no gap, so that one fault is nearly always active.
                 every, lasting = _round(lasting / 20), _round(pace * _scale(random, 1.0, 4.0))
                 at_work = bool(random.below(4)) or weather == CUT_OFF
             if weather in (ONE_FAULT, ONE_AT_A_TIME):
@@ -157,7 +157,7 @@ class Swarm(Simulated):
     def _link(
         self, random: Random, pace: float, weather: str, is_free: bool
     ) -> tuple[Callable[[Link], Link], list[str]]:
-        """How links are changed: their own losses and more; and the same in words."""
+        """Draw the link parameters. Return a function that applies them, and their descriptions."""
         median = _scale(random, 0.002 * pace, 0.2 * pace)
         spread = random.below(13) / 10
         rates = {
@@ -177,8 +177,8 @@ class Swarm(Simulated):
         return _remake(latency, uniform_latency(0, held_back), rates), words
 
 
-# The weather of a run: what else is drawn is drawn within it. Most mistakes need one thing to go
-# wrong at the right time, and a second one only gets in its way.
+# The fault profiles, one of which constrains the other draws of a run. Most bugs need one fault at
+# the right time, and a second fault only masks them.
 ANYTHING, NO_FAULTS, STILL_NETWORK, ONE_FAULT, ONE_AT_A_TIME, CUT_OFF = WEATHERS = (
     "all faults",
     "unreliable network only",
@@ -188,19 +188,19 @@ ANYTHING, NO_FAULTS, STILL_NETWORK, ONE_FAULT, ONE_AT_A_TIME, CUT_OFF = WEATHERS
     "one node cut off at a time",
 )
 
-# The name of the network of a world that was given none: its links are free to be drawn.
+# The name of the default network, whose latencies a swarm may replace.
 UNNAMED = "cluster"
 _WARM_UP_SECONDS = 5.0
 
 
 def pace_of(world: World) -> float:
-    """How fast a protocol lives: the longest delay of its timers in a calm start, in seconds.
+    """Return a protocol's time scale: its longest timer delay in a fault-free start, in seconds.
 
-    A second where no node has set one. Faults that come much more often than that let nothing get
-    done, and those that come much less often seldom meet anything half done.
+    The default is 1 second if no timer is set. Much more frequent faults prevent all progress, and
+    much rarer ones seldom interrupt an operation.
     """
     simulation = Simulation(world)
-    with suppress(HandlerRaised, *noted_errors(simulation)):  # a run will say so
+    with suppress(HandlerRaised, *noted_errors(simulation)):  # a real run will report it
         simulation.run(_WARM_UP_SECONDS)
     longest = max((live.host.longest_delay for live in simulation.nodes), default=0)
     return longest / NS if longest else 1.0
@@ -211,20 +211,20 @@ def _round(number: float) -> float:
 
 
 def _scale(random: Random, low: float, high: float) -> float:
-    """A draw between two numbers in steps of a factor: as often small as large."""
+    """Draw a number between `low` and `high`, log-uniformly in 12 steps."""
     steps = 12
     return _round(low * (high / low) ** (random.below(steps + 1) / steps))
 
 
 def _rate(random: Random, most: float) -> float:
-    """No rate at all half the time, else one up to the most there may be, in eighths."""
+    """Draw a rate: 0 half of the time, and otherwise one to eight eighths of `most`."""
     return 0.0 if random.below(2) else _round(most * (1 + random.below(8)) / 8)
 
 
 def _remake(
     latency: Latency | None, held_back: Latency, rates: dict[str, float]
 ) -> Callable[[Link], Link]:
-    """How to change a link: the rates of its own or more, and another latency if one is given."""
+    """Return a function that raises a link's rates to at least `rates`, and sets its delays."""
 
     def remake(link: Link) -> Link:
         changes: dict[str, Any] = {

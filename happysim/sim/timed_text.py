@@ -1,4 +1,4 @@
-"""What the texts of choices say in a schedule with times: what befell clocks and links."""
+"""Parses and formats the texts of clock faults and link faults in a timed schedule."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from happysim.step.process import NodeProcess
 from happysim.worlds.world import World
 
 Seconds = int | float | Fraction
-# The least and the most nanoseconds of a timer; None: no most.
+# The minimum and maximum delay of a timer in nanoseconds, with None for no maximum.
 Span = tuple[int, int | None]
 
 
@@ -25,9 +25,9 @@ Span = tuple[int, int | None]
 
 
 class ClockText(NamedTuple):
-    """What `clock n1 by 0.5 s drifting 1/100 stopped` says: seconds ahead of true time, and so on.
+    """The parsed form of `clock n1 by 0.5 s drifting 1/100 stopped`.
 
-    A clock that `starts` so has been so from the beginning.
+    `ahead` is the offset from true time in seconds. `starts` means that it applies from time 0.
     """
 
     starts: bool
@@ -40,7 +40,7 @@ _CLOCK = re.compile(r"(starts )?by (\S+) s(?: drifting (\S+))?( stopped)?")
 
 
 def read_clock(what: str) -> ClockText | None:
-    """What a choice says of a clock; None where it cannot be read."""
+    """Parse the text `what` of a clock choice. Return None if it is invalid."""
     match = _CLOCK.fullmatch(what)
     if match is None:
         return None
@@ -55,12 +55,12 @@ _WALL = re.compile(r"wall by (\S+) s")
 
 
 def wall_text(ahead_ns: int) -> str:
-    """What a choice says of a wall clock so many nanoseconds ahead of its node's other clock."""
+    """Format the text of a choice that puts the wall clock `ahead_ns` ahead of the node's clock."""
     return f"wall by {seconds_text(ahead_ns)} s"
 
 
 def read_wall(what: str) -> int | None:
-    """How many nanoseconds a wall clock is ahead then; None where a text says nothing of one."""
+    """Parse a `wall_text` to nanoseconds. Return None if `what` is not one."""
     match = _WALL.fullmatch(what)
     try:
         return None if match is None else round(Fraction(match[1]) * NS)
@@ -74,7 +74,7 @@ def clocks_of(
     rates: Mapping[str, Seconds],
     offsets: Mapping[str, Seconds],
 ) -> dict[str, Clock]:
-    """The clocks that are not right from the beginning, as given or as the schedule says."""
+    """Return the clocks with an initial offset or drift, from the arguments or the `schedule`."""
     nodes = [each.name for each in world.tables.processes if isinstance(each, NodeProcess)]
     right = ClockText(True, Fraction(0), Fraction(0), False)
     clocks = {name: right._replace(ahead=exactly(each)) for name, each in offsets.items()}
@@ -96,7 +96,7 @@ def clocks_of(
 
 
 def span_of(name: str, given: tuple[Seconds, Seconds | None]) -> Span:
-    """The range of a timer in nanoseconds."""
+    """Validate the `given` range of seconds for timer `name`, and convert it to nanoseconds."""
     least, most = given
     low, high = exactly(least), None if most is None else exactly(most)
     if low < 0 or (high is not None and high < low):
@@ -109,9 +109,9 @@ def span_of(name: str, given: tuple[Seconds, Seconds | None]) -> Span:
 
 
 def pairs_of(what: str, nodes: Collection[str], clients: Collection[str]) -> list[tuple[str, str]]:
-    """The senders and receivers that a cut keeps apart, by its text: what faults call themselves.
+    """Parse the text `what` of a cut into its (sender, receiver) pairs.
 
-    Nothing where the text is another: a cut made by hand may be called anything.
+    Return [] if it is not the text of a built-in fault, because a manual cut may have any name.
     """
     cut, but, core = what.partition(", but for ")
     try:

@@ -28,7 +28,7 @@ from happysim.sim.runtime.node import CutShort, Interrupt, LiveNode
 
 End = Callable[[], None]
 Amount = float | Fraction | tuple[float, float]
-# Draws of an amount are multiples of a millionth of its range, so that they are exact.
+# A drawn amount is a multiple of a millionth of its range, so that it is exact.
 _GRAINS = 1_000_000
 _FAR = 1e12
 
@@ -106,9 +106,9 @@ class Fault(Protocol):
 
 
 def aimed(fault: Fault, simulation: FaultTarget, random: Random, name: str) -> Fault | None:
-    """The fault with every name left out filled in so that it befalls this node.
+    """Return `fault` with its omitted names chosen so that it hits node `name`, or None.
 
-    None where it cannot. A fault that has no say in this is drawn as ever.
+    A fault that has neither an `aimed` method nor an empty `node` is drawn as usual.
     """
     how = getattr(fault, "aimed", None)
     if how is not None:
@@ -119,11 +119,11 @@ def aimed(fault: Fault, simulation: FaultTarget, random: Random, name: str) -> F
     return fault.drawn(simulation, random)
 
 
-# -- what faults of nodes share ------------------------------------------------------------------
+# -- helpers for node faults ---------------------------------------------------------------------
 
 
 def check_amount(amount: object, what: str, least: float | None = None) -> None:
-    """Raise `ScenarioError` where an amount is no number and no range of numbers."""
+    """Raise `ScenarioError` unless `amount` is a number or a range, and not below `least`."""
     ends = amount if isinstance(amount, tuple) else (amount, amount)
     numbers = all(
         isinstance(each, int | float | Fraction) and not isinstance(each, bool) for each in ends
@@ -137,13 +137,13 @@ def check_amount(amount: object, what: str, least: float | None = None) -> None:
 
 
 def exactly(amount: Amount) -> Fraction:
-    """An amount as it is written, exactly: 0.1 is a tenth."""
+    """Convert `amount` to a `Fraction` as written, so that 0.1 is exactly a tenth."""
     assert not isinstance(amount, tuple)
     return amount if isinstance(amount, Fraction) else Fraction(repr(amount))
 
 
 def drawn_amount(amount: Amount, random: Random) -> float | Fraction:
-    """The amount, or one drawn from its range."""
+    """Return `amount` or, if it is a range, a value drawn from it."""
     if not isinstance(amount, tuple):
         return amount
     low, high = exactly(amount[0]), exactly(amount[1])
@@ -154,9 +154,9 @@ class OfNode:
     """The base class of faults that have a node name, and possibly an amount to draw."""
 
     node: str
-    amount: ClassVar[str] = ""  # the field that holds it
+    amount: ClassVar[str] = ""  # the name of the field that holds the amount
     least: ClassVar[float | None] = None
-    draws_once: ClassVar[bool] = True  # else its effects draw from the range one by one
+    draws_once: ClassVar[bool] = True  # if false, each effect draws its own amount
     declared: ClassVar[tuple[str, ...]] = ()  # the fields of Faults that a replay needs
 
     def check(self, simulation: FaultTarget) -> None:
@@ -191,16 +191,17 @@ class OfNode:
 
 @dataclass(eq=False)
 class _Grip:
-    """What one fault keeps a node down or still with, and how it lets go."""
+    """One fault's hold on a crashed or paused node, and the function that releases the node."""
 
     let_go: Callable[[], None]
 
 
 def grip(live: LiveNode, let_go: Callable[[], None], *, is_plain: bool = False) -> End:
-    """Keep a node as it is, down or still; the last of several to end lets it go.
+    """Keep the node `live` down or paused, and return a function that ends this hold.
 
-    What is to befall it then, other than by one that `is_plain`, is left to those that still keep
-    it. Where something else has let it go meanwhile, the end does nothing.
+    The last hold to end calls its `let_go`. A hold that ends earlier hands its `let_go` to the
+    remaining ones, so that its disk fault or upgrade still happens, unless it `is_plain`. If
+    something else has released the node meanwhile, ending the hold does nothing.
     """
     grips, own = live.grips, _Grip(let_go)
     grips.append(own)

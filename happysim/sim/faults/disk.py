@@ -18,11 +18,11 @@ from happysim.sim.runtime.node import LiveNode
 
 
 class _OfDisk(OfNode):
-    """What changes how a disk behaves share: a count of those at work, and notes of it."""
+    """The base class of faults that change a disk's behaviour. Overlapping faults are counted."""
 
     needs_disk: ClassVar[bool] = True
     counter: ClassVar[str]
-    notes: ClassVar[tuple[str, str]]  # while any is at work, and once none is
+    notes: ClassVar[tuple[str, str]]  # the texts for "some are active" and "none is active"
 
     @property
     def told(self) -> tuple[str, str]:
@@ -150,11 +150,11 @@ class SlowDisk(OfNode):
         return end
 
 
-# -- disks that show at a restart ----------------------------------------------------------------
+# -- faults that take effect at a restart --------------------------------------------------------
 
 
 class _AtRestart(OfNode):
-    """Crashes a node; the end restarts it, with what may befall its disk: if nothing, as it is."""
+    """Crashes a node, and restarts it at the end with a disk fault, if one is possible."""
 
     address: str = ""
     atlas: Atlas | None
@@ -185,7 +185,7 @@ class _AtRestart(OfNode):
 
 
 def _durable_fields(live: LiveNode) -> Iterator[str]:
-    """The durable fields of a node, of any class that it may have."""
+    """Yield the durable fields of the node's class, and of the classes it can upgrade to."""
     for kind in live.kind, *(each.kind for each in live.upgrades_left):
         yield from compress(kind.happysim_fields, kind.happysim_durable)
 

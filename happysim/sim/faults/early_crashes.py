@@ -110,6 +110,6 @@ class EarlyCrashes:
         return drawn
 
     def _one_omission(self, links: Sequence[Sequence[int]]) -> list[tuple[int, ...]]:
-        """Draw one of `all_omissions`, of which there are exponentially many."""
+        """Draw one element of `all_omissions`, which is too large to enumerate."""
         suffixes = [link[self._random.below(len(link) + 1) :] for link in links]
         return [tuple(sorted(chain(*suffixes)))]

@@ -95,9 +95,9 @@ class Echo(OfRoute):
 
 
 class Cut:
-    """What faults that keep processes apart share: who is kept from whom says all of it.
+    """The base class of partitions, which are defined by the pairs of processes they separate.
 
-    A replay in time reads the pairs off the text, so a text of another form needs a line in
+    A timed replay parses the pairs from the fault's text, so a new form of text needs support in
     `timed_text`.
     """
 
@@ -266,13 +266,13 @@ class Ring(Cut):
 
     def drawn(self, simulation: FaultTarget, random: Random) -> Fault | None:
         order = self.order or tuple(_shuffled(simulation, random))
-        # Of fewer than four, every two are neighbours.
+        # With fewer than four nodes, every pair are neighbours.
         return Ring(order) if len(order) > 3 else None
 
     def pairs(self) -> Pairs:
         """Return the (sender, receiver) pairs whose messages are dropped."""
         count = len(self.order)
-        # A majority of n holds n // 2 others; half of them on either side, at the least.
+        # A majority of n includes n // 2 other nodes, so reach at least half of those each way.
         reach = max(1, (count // 2 + 1) // 2)
         place = {name: at for at, name in enumerate(self.order)}
         return [
@@ -324,17 +324,17 @@ class Swizzle:
 
 
 class _Swizzled:
-    """One swizzle on its way: which nodes are clogged now."""
+    """The state of an active `Swizzle`."""
 
     def __init__(self, simulation: FaultTarget, nodes: Sequence[str]) -> None:
         self.simulation = simulation
         self.to_clog = list(nodes)
-        # In another order than they were clogged: every second one first.
+        # Unclog in a different order: every second node first.
         self.to_open = [*nodes[1::2], *nodes[::2]]
         self.clogged: set[str] = set()
 
     def go_on(self, every: int, *_: Any) -> None:
-        """Clog the next node, or open one again."""
+        """Clog or unclog the next node, and schedule the following step."""
         if self.to_clog:
             name = self.to_clog.pop(0)
             self.clogged.add(name)
@@ -357,7 +357,7 @@ class _Swizzled:
                 self.simulation.release(source, target)
 
     def end(self) -> None:
-        """Open whatever is clogged."""
+        """Unclog all nodes."""
         self.to_clog, self.to_open = [], []
         for name in sorted(self.clogged):
             self._open(name)

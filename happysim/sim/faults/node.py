@@ -18,7 +18,7 @@ from happysim.sim.faults import Amount, End, Fault, FaultTarget, OfNode, exactly
 from happysim.sim.runtime.event_queue import NS
 from happysim.sim.runtime.node import LiveNode
 
-# -- being down, and standing still ---------------------------------------------------------------
+# -- crashes and pauses --------------------------------------------------------------------------
 
 
 @dataclass(frozen=True)
@@ -80,7 +80,7 @@ class Pause(OfNode):
     def begin(self, simulation: FaultTarget) -> End:
         simulation.pause(self.node)
         live = simulation.node(self.node, str(self))
-        # One that is down does not stand still once it is up again: that is another process.
+        # Pausing a crashed node has no effect: it restarts as a new process.
         nothing: End = lambda: None  # noqa: E731
         return grip(live, lambda: simulation.resume(self.node)) if live.is_held else nothing
 
@@ -89,7 +89,7 @@ class Pause(OfNode):
 
 
 def _turn(simulation: FaultTarget, node: str, jump_ns: int, wall: bool) -> None:
-    """Let the clock of a node jump, or its wall clock alone."""
+    """Move the clock of `node` by `jump_ns`; with `wall`, only its wall clock."""
     if wall:
         simulation.set_wall_clock(node, jump_ns)
     else:

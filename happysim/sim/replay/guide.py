@@ -16,7 +16,8 @@ from happysim.model.choice import Choice, Kind
 from happysim.sim.replay.floating_crash import FloatingCrash
 from happysim.sim.runtime.event_queue import NS
 
-# What ends a fault, and whether its text says which: the others end with the next of their node.
+# Maps the kind that starts a fault to the kind that ends it. Those in `_BY_TEXT` are matched by
+# their text, and the others by their node.
 ENDS = {
     Kind.PAUSE: Kind.RESUME,
     Kind.CRASH: Kind.RESTART,
@@ -25,7 +26,7 @@ ENDS = {
     Kind.CLOG: Kind.RELEASE,
     Kind.PARTITION: Kind.HEAL,
 }
-# What is of a node or a link as a whole, and said anew with each change.
+# Kinds that set the state of a node or link, each replacing the previous value.
 STATES = frozenset({Kind.CLOCK, Kind.SLOW, Kind.DISK, Kind.LINK})
 BEFALLS = frozenset({*ENDS, *ENDS.values(), *STATES})
 _BY_TEXT = frozenset({Kind.CUT, Kind.CLOG})
@@ -33,7 +34,7 @@ _BY_TEXT = frozenset({Kind.CUT, Kind.CLOG})
 
 @dataclass(frozen=True)
 class Trip:
-    """A message of a recorded run: when it was sent, and when it came; None where it was lost."""
+    """A recorded message with its send and arrival times. `came` is None if it was lost."""
 
     source: str
     target: str
@@ -49,11 +50,11 @@ class Trip:
 
 @dataclass
 class Guide:
-    """What a schedule says. `later` is what befell the run after its last choice.
+    """The answers taken from a `schedule`. `later` holds the events after its last choice.
 
-    `trips` are the messages that are known to have come, or to have been lost. `floating` is a
-    crash that is in neither `schedule` nor `later`. `slow_syncs` gives, by node, the range of
-    seconds that a sync takes while its disk is slow; a schedule does not record that.
+    `trips` holds the messages that are known to have arrived or been lost. `floating` is a crash
+    that is in neither `schedule` nor `later`. `slow_syncs` gives, by node, the range of seconds
+    that a sync takes while its disk is slow, which a schedule does not record.
     """
 
     schedule: Sequence[Choice]
@@ -66,7 +67,7 @@ class Guide:
     _late: dict[tuple[str, str, str], list[Trip]] = field(default_factory=dict)
     _copies: dict[tuple[str, str, str, int], int] = field(default_factory=dict)
     _exact: dict[tuple[str, str, str, int], list[int | None]] = field(default_factory=dict)
-    # How long messages took: of a text, of a class, on a link, anywhere.
+    # (send time, latency) pairs, indexed by message text, by class, by link, and overall.
     _like: dict[tuple[str, ...], list[tuple[int, int]]] = field(default_factory=dict)
 
     # By node and time: each step with a crash inside it that is still to come, and that crash.
@@ -99,7 +100,7 @@ class Guide:
 
     @property
     def faults(self) -> Iterator[tuple[Choice, int]]:
-        """What befalls the run, in order, with how many steps of its nanosecond come before it."""
+        """Yield each fault in order, with the number of earlier steps in the same nanosecond."""
         before, last = 0, -1
         for choice in (*self.schedule, *self.later):
             before = before if choice.at == last else 0
@@ -114,20 +115,21 @@ class Guide:
         return self._inside.get((node, now), [])
 
     def next_ring(self, node: str, what: str, now: int) -> int | None:
-        """When that timer rings next, or that action is taken; None where that is not known."""
+        """Return the next recorded time of timer or action `what`, or None if there is none."""
         rings = self._rings.get((node, what), [])
         at = bisect_left(rings, now)
         return rings[at] if at < len(rings) else None
 
     def picks(self, node: str, now: int) -> str:
-        """What the next handler of a node draws in this nanosecond, as text; else empty."""
+        """Return the recorded choices of the next handler of `node` at time `now`, or ""."""
         waiting = self._picks.get((node, now))
         return waiting.pop(0) if waiting else ""
 
     def trip(self, source: str, target: str, text: str, now: int) -> tuple[bool, int | None]:
-        """Whether a message that is sent now was so then, and how long it takes.
+        """Return whether the same message was recorded at time `now`, and the latency to use.
 
-        None is for ever where it was: it is lost. Else it is for want of anything like it.
+        A latency of None means that the recorded message was lost or, if there is no exact match,
+        that no similar message was recorded.
         """
         known = self._exact.get((source, target, text, now))
         if known:
@@ -137,7 +139,7 @@ class Guide:
         late = self._late.get((source, target, sort))
         others = self._like.get((source, target, "", sort)) or self._like.get((), [(0, 0)])
         if late and others[-1][0] < now and (late[0].came or 0) > now:
-            # It left after all that came: it is one of those that were on their way at the end.
+            # It is sent after every message that arrived, so match one that was still in flight.
             return False, (late.pop(0).came or 0) - now
         for like in _likes(source, target, text, sort):
             trips = self._like.get(like)
@@ -148,7 +150,7 @@ class Guide:
         return False, None
 
     def copies(self, source: str, target: str, text: str, now: int) -> int:
-        """How many copies the network made of a message that was sent at this moment."""
+        """Return the recorded number of duplicates of a message sent at time `now`."""
         return self._copies.get((source, target, text, now), 0)
 
 
@@ -172,10 +174,11 @@ def _likes(source: str, target: str, text: str, sort: str) -> tuple[tuple[str, .
 
 
 def without_waits(trips: Iterable[Trip], schedule: Sequence[Choice]) -> Iterator[Trip]:
-    """Messages as long as they travelled, without the time for which a fault held them up.
+    """Yield `trips` without the time for which a fault delayed them.
 
-    What a clog held back left with its end, and what a slow node sent when its handler was done.
-    When a message came that waited for its receiver to go on, nobody knows: it is left out.
+    A clogged message counts as sent when the clog ended, and one from a slow node when its handler
+    finished. A message that waited for its receiver is omitted, because its arrival time is
+    unknown.
     """
     held, lags = list(_held_up(schedule)), _lags(schedule)
     for trip in trips:
@@ -194,7 +197,7 @@ def without_waits(trips: Iterable[Trip], schedule: Sequence[Choice]) -> Iterator
 
 
 def _lags(schedule: Iterable[Choice]) -> dict[str, list[tuple[int, int]]]:
-    """How long handlers took, by node: from when on, and how many nanoseconds."""
+    """Return each node's handler delays, as `(start time, nanoseconds)` pairs."""
     found: dict[str, list[tuple[int, int]]] = {}
     for choice in schedule:
         if choice.kind is Kind.SLOW:
@@ -208,9 +211,9 @@ def _lag_at(lags: Mapping[str, Sequence[tuple[int, int]]], node: str, now: int) 
 
 
 def _held_up(schedule: Iterable[Choice]) -> Iterator[tuple[str, str, int, int]]:
-    """From whom to whom messages, or copies of them, were held up, from when to when.
+    """Yield `(source, target, begin, end)` for each period that delayed messages or copies.
 
-    Without a sender, it is the receiver that stood still.
+    An empty source means that the target was paused.
     """
     since: dict[tuple[bool, str, str], list[int]] = {}
     for choice in schedule:
@@ -230,7 +233,7 @@ def _held_up(schedule: Iterable[Choice]) -> Iterator[tuple[str, str, int, int]]:
 
 
 def in_force(choices: Iterable[Choice]) -> list[Choice]:
-    """Of what has befallen a run, what has not ended yet, in order."""
+    """Return the faults in `choices` that have not ended, in order."""
     found: list[Choice] = []
     for choice in crashes_apart(choices):
         if choice.kind in STATES:
@@ -245,7 +248,7 @@ def in_force(choices: Iterable[Choice]) -> list[Choice]:
 
 
 def is_end(begun: Choice, choice: Choice) -> bool:
-    """True where a choice ends what another began, or changes it anew."""
+    """Return whether `choice` ends or replaces the fault `begun`."""
     if begun.kind in STATES:
         return _is_same_state(begun, choice)
     if ENDS.get(begun.kind) is not choice.kind or begun.node != choice.node:
@@ -264,7 +267,7 @@ def _is_same_state(one: Choice, other: Choice) -> bool:
 
 
 def ends_of(begun: Iterable[Choice], later: Sequence[Choice]) -> tuple[Choice, ...]:
-    """What ends each of the faults in force, of what befell the run later, in its order."""
+    """Return the choices in `later` that end the faults in `begun`, in order."""
     ends = set()
     for each in begun:
         ends.add(next((at for at, choice in enumerate(later) if is_end(each, choice)), -1))

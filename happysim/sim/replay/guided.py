@@ -1,8 +1,8 @@
 """Guided replay: a simulation that stays as close to a recorded run as it can.
 
-Only the random draws come from the schedule: a message takes as long as it took then, a timer fires
-when it fired if that is allowed, and the same faults come at the same times. The result is always a
-run that the simulation could make, and the same run if nothing has changed.
+Only the random draws come from the schedule: messages get their recorded latency, timers fire at
+their recorded times if their delays allow it, and the same faults come at the same times. The
+result is always a run that the simulation could make, and the same run if nothing has changed.
 """
 
 from __future__ import annotations
@@ -42,12 +42,12 @@ from happysim.worlds.texts import message_text
 from happysim.worlds.world import World
 
 _T = TypeVar("_T")
-# So many steps of one nanosecond are let past before a fault that came after them.
+# The most steps of the same nanosecond that a fault waits for, to keep its recorded order.
 _BEHIND_MAX = 8
 
 
 class GuidedTimers(Timers):
-    """Timers that ring when they rang then, where their delay may be so."""
+    """Timers that fire at their recorded times, if those are within their range of delays."""
 
     __slots__ = ("_aims", "guide")
 
@@ -55,21 +55,21 @@ class GuidedTimers(Timers):
 
     def __init__(self, *surroundings: Any) -> None:
         super().__init__(*surroundings)
-        # By name of a timer that may ring at several moments: when it did, and by its node's clock
-        # the first and the last of these moments.
+        # For each timer with a range of delays: its recorded firing time, and the earliest and
+        # latest allowed deadline on the node's clock.
         self._aims: dict[str, tuple[int, int, int]] = {}
 
     def set(self, name: str, low: int, span: int, now: int) -> None:
-        """Let a timer be due as then. One that did not ring was set anew before it could."""
+        """Set timer `name` to fire as recorded, or near its latest time if it was reset first."""
         self._aims.pop(name, None)
         if span:
-            # The one that rings now, where its own handler sets it, is over.
+            # If a timer's own handler sets it, skip the firing that is happening now.
             rang = self.guide.next_ring(self.name, name, now + min(low, 1))
             first = self._shows(now) + low
             if rang is not None:
                 self._aims[name] = rang, first, first + span - 1
             delay = span if rang is None else self._shows(rang) - first
-            # An eighth of the range keeps those apart that nothing is known of.
+            # Spread unrecorded timers over the last eighth of the range, so they do not tie.
             last = span - 1 - int(self.draw() * span / 8)
             low, span = low + (delay if 0 <= delay < span else last), 0
         super().set(name, low, span, now)
@@ -78,7 +78,7 @@ class GuidedTimers(Timers):
         return true if self.clock is None else self.clock.read(true)
 
     def wind(self) -> None:
-        """The clock has changed, as it had by the time when they rang."""
+        """Adjust the deadlines after a clock change, so timers still fire as recorded."""
         for name, (rang, first, last) in self._aims.items():
             if name in self.deadlines and first <= self._shows(rang) <= last:
                 self.deadlines[name] = self._shows(rang)
@@ -86,14 +86,14 @@ class GuidedTimers(Timers):
 
 
 class GuidedHost(LiveHost):
-    """A host whose draws are those of then, where they are among the options."""
+    """A host that repeats the recorded choices, if they are still among the options."""
 
     timers: GuidedTimers
 
     __slots__ = ("_picks_left",)
 
     def choose(self, options: Iterable[_T]) -> _T:
-        """The option that was drawn then; else one that is drawn now."""
+        """Return the recorded option, or else draw one at random."""
         kept, frozen = self._distinct(options, self._use("choose"))
         if not self.picks:
             self._picks_left = self.timers.guide.picks(self._site.name, self._agenda.now)
@@ -107,7 +107,7 @@ class GuidedHost(LiveHost):
 
 
 class GuidedNode(LiveNode):
-    """A node whose actions are taken when they were then."""
+    """A node that takes its actions at their recorded times."""
 
     __slots__ = ()
 
@@ -119,7 +119,7 @@ class GuidedNode(LiveNode):
 
 
 class GuidedClient(LiveClient):
-    """A client script that sleeps as long as it did then."""
+    """A client script whose sleeps have their recorded durations."""
 
     guide: Guide
 
@@ -134,14 +134,14 @@ class GuidedClient(LiveClient):
 
 
 class GuidedRoute(Route):
-    """A route on which a message takes as long as then, and is lost if it was."""
+    """A route on which messages have their recorded latency, or are lost as recorded."""
 
     __slots__ = ("guide",)
 
     guide: Guide
 
     def use(self, link: Link | None) -> None:
-        """Behave as a link, but for its chances: what is lost or copied is known."""
+        """Use `link` without its random faults, because the guide decides those."""
         if link is not None:
             link = link.with_(loss=0.0, duplicate=0.0, corrupt=0.0, reorder=0.0)
         super().use(link)
@@ -151,7 +151,7 @@ class GuidedRoute(Route):
         self.fast_path = None
 
     def send(self, message: Any, operation: Operation | None, now: int) -> None:
-        """Put a message on its way, as then."""
+        """Send `message` with its recorded latency, loss and duplication."""
         self.sent += 1
         if self.link is None or self.cuts:
             self.traffic.severed += 1
@@ -170,7 +170,7 @@ class GuidedRoute(Route):
             self._travel(message, operation, now)
 
     def _travel(self, message: Any, operation: Operation | None, now: int) -> int:
-        """A message leaves, to arrive or to be lost; returns how many copies were made of it."""
+        """Schedule the arrival or loss of `message`, and return its number of duplicates."""
         text = message_text(freeze(message), None if isinstance(message, Response) else operation)
         about = self.source, self.target.name, text, now
         was_sent, delay = self.guide.trip(*about)
@@ -182,7 +182,7 @@ class GuidedRoute(Route):
         return 0 if self.ordered else self.guide.copies(*about)
 
     def replay(self) -> None:
-        """Copies that were kept take as long as then."""
+        """End one echo. After the last, send the kept copies with their recorded latency."""
         self.echoes -= not self.ordered
         self._choose_path()
         if not self.echoes:
@@ -192,7 +192,7 @@ class GuidedRoute(Route):
 
 
 class GuidedCluster(Cluster):
-    """A cluster whose draws a guide knows."""
+    """A cluster that takes its random draws from a `Guide`."""
 
     node_class = GuidedNode
     host_class = GuidedHost
@@ -221,14 +221,14 @@ class GuidedCluster(Cluster):
 
 
 class TooLong(HappysimError):
-    """A guided run that has taken far more steps than the one that it follows."""
+    """A guided run has taken far more steps than the recorded one."""
 
 
 class GuidedSimulation(FullyRecorded):
-    """A run that follows a guide. `seed` is for what that is silent on.
+    """A run that follows `guide`, and uses `seed` for the draws that the guide lacks.
 
-    Raises `TooLong` once it has taken more than `steps_max` steps: without a fault, or with other
-    code, messages may breed messages.
+    Raises `TooLong` after `steps_max` steps, because messages may multiply without bound once a
+    fault is removed or the code has changed.
     """
 
     def __init__(
@@ -240,7 +240,7 @@ class GuidedSimulation(FullyRecorded):
         steps_max: float = inf,
     ) -> None:
         self._guide, self._steps_max = guide, steps_max
-        # The routes across a partition of the world.
+        # The routes that the current `Kind.PARTITION` choice blocks.
         self._split: list[Route] = []
         # The `id` of each crash that has happened inside its handler.
         self._interrupted: set[int] = set()
@@ -252,7 +252,7 @@ class GuidedSimulation(FullyRecorded):
         return GuidedCluster(self._guide, world, agenda, seed, recorder)
 
     def _prepare(self, disks: Any, faults: Any) -> None:
-        """Plan what befalls the run, and give each node a disk for it."""
+        """Give each node a disk, and schedule the guide's faults."""
         for live in self.nodes:
             live.fail = self.crash
             live.mount(Disk(), Random(self.seed, f"disk of {live.name}"))
@@ -264,7 +264,7 @@ class GuidedSimulation(FullyRecorded):
             self.watch(self.node(self._guide.floating.step.node, "crash"), self._interrupt)
 
     def _interrupt(self, live: LiveNode, step: CutShort) -> bool:
-        """Crash a node inside the handler that it has just run, if it crashed there then."""
+        """Crash `live` inside the handler that it has just run, if the guide has a crash there."""
         kind, source, what, operation = step
         text = message_text(freeze(what), operation) if kind is Kind.DELIVER else what
         taken = Choice(kind, live.name, source, text)
@@ -288,7 +288,7 @@ class GuidedSimulation(FullyRecorded):
             raise TooLong(f"{len(self.recorder):,} steps by {self.seconds} s")
 
     def _befall(self, choice: Choice, before: int, _: None) -> None:
-        """Let a fault begin or end, unless it cannot any more."""
+        """Apply the fault `choice` after `before` other events, unless it is now impossible."""
         if before:
             self.agenda.at(self.now, self._befall, choice, before - 1)
             return
@@ -310,7 +310,7 @@ class GuidedSimulation(FullyRecorded):
                 disk.delays.clear()
             elif choice.what == "is slow" and not disk.delays:
                 disk.slow(self._guide.slow_syncs[choice.node])
-        # Where its disk cannot be so any more, it crashes or restarts all the same.
+        # If the recorded disk fault is now impossible, crash or restart without it.
         for what in dict.fromkeys([choice.what, ""]):
             with suppress(Impossible):
                 NODE_FAULTS[choice.kind](self, live, what)
@@ -334,7 +334,7 @@ class GuidedSimulation(FullyRecorded):
             self._befall_link(choice, source, target, how)
 
     def _split_by(self, sides: str) -> None:
-        """Split the cluster as a search does, where that holds back what it lies across."""
+        """Partition the cluster as a search does: messages across it are delayed, not lost."""
         for route in self._split:
             route.release()
         named = [side.split(" ") for side in sides.split(" | ")] if sides else []
@@ -353,5 +353,5 @@ class GuidedSimulation(FullyRecorded):
         elif how == "comes again":
             self.replay(source, target)
         else:
-            # How a link behaves shows in how long messages take, and the guide says that.
+            # A degraded link only affects latency and loss, which the guide supplies.
             self.note(choice.kind, choice.what)

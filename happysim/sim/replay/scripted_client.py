@@ -13,13 +13,13 @@ from happysim.worlds.texts import message_text
 
 
 class ScriptedClient(LiveClient):
-    """A client script that asks, gives up and wakes when a schedule says so."""
+    """A client script that sends, times out and wakes when the schedule says so."""
 
-    # When what it waits for began; None where that was before the run.
+    # When its current wait began, or None if that was before the run.
     since: int | None = None
 
     def resume_as(self, state: ScriptState) -> None:
-        """Take on the state of a world in the middle of a run."""
+        """Restore `state`, from an initial world that is in mid-run."""
         super().resume_as(state)
         self.since = None
 
@@ -31,7 +31,7 @@ class ScriptedClient(LiveClient):
 
     @property
     def waits(self) -> tuple[str, Span] | None:
-        """What it waits for besides an answer: the end of its patience, or of a sleep."""
+        """The pending "sleep" or "timeout" with its range of nanoseconds, or None."""
         request = self.script.request
         if isinstance(request, Sleep):
             return "sleep", (request.low_ns, request.high_ns)
@@ -41,13 +41,13 @@ class ScriptedClient(LiveClient):
 
     @property
     def asks(self) -> Request | Post | None:
-        """The request that it makes next; None where it waits, or is done."""
+        """The next request, or None if the script is waiting or has finished."""
         request = self.script.request
         return None if self.waiting or isinstance(request, Sleep) else request
 
     @property
     def request_text(self) -> str:
-        """The request that it makes next, as a choice shows it; empty where there is none."""
+        """The next request as the text of a choice, or "" if there is none."""
         request = self.asks
         if request is None:
             return ""
@@ -56,7 +56,7 @@ class ScriptedClient(LiveClient):
         return f"{request.to} {message_text(freeze(request.message), operation)}"
 
     def fire(self, what: str) -> None:
-        """It gives up, or wakes. Raises `Impossible` where it does not wait so, or so long."""
+        """End the "sleep" or "timeout" `what`. Raises `Impossible` if it is not due."""
         if self.waits is None or self.waits[0] != what:
             raise Impossible(f"{self.name} has no {what} pending")
         (least, _), now = self.waits[1], self.agenda.now
@@ -69,7 +69,7 @@ class ScriptedClient(LiveClient):
             self.expire(self.script.number)
 
     def overdue(self, now: int) -> str:
-        """What must have ended before now; empty where nothing must."""
+        """Describe a wait that should have ended before `now`, or return ""."""
         if self.waits is None:
             return ""
         what, (_, most) = self.waits

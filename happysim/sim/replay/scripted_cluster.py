@@ -18,7 +18,7 @@ from happysim.step.local_step import NEW, UP, Event, NodeState
 
 
 class ScriptedCluster(Cluster):
-    """Processes that wait for a schedule to say what each does next."""
+    """A cluster whose processes only take the steps that a schedule gives them."""
 
     node_class = ScriptedNode
     host_class = ScriptedHost
@@ -26,30 +26,30 @@ class ScriptedCluster(Cluster):
     client_class = ScriptedClient
     route_class = ScriptedRoute
 
-    # The sides of a partition of the world, which holds messages back.
+    # The sides of the current `Kind.PARTITION` choice, which delays messages.
     sides: tuple[frozenset[str], ...] = ()
 
     def _route(self, source: str, to: str) -> Route:
         route = super()._route(source, to)
         assert isinstance(route, ScriptedRoute)
-        # What is lost, or copied, is in the schedule.
+        # Losses and duplicates are already in the schedule, so the route does not log them.
         route.log, route.copies = None, self.delivery == "duplicating"
         return route
 
     def _plan_start(self, live: Process) -> None:
-        """A start that takes a choice is in the schedule."""
+        """Do nothing: a start that is a choice is in the schedule."""
 
     def are_apart(self, source: str, target: str) -> bool:
-        """True where a partition of the world lies between; clients reach both sides."""
+        """Return whether a partition separates `source` and `target`. Clients reach all sides."""
         here, there = (
             {at for at, side in enumerate(self.sides) if name in side} for name in (source, target)
         )
         return bool(here and there) and here != there
 
     def choices(self, held_up: bool = False) -> Iterator[Choice]:
-        """What could happen now, faults and time left aside; in order of processes.
+        """Yield the possible steps in process order, without faults and ignoring time.
 
-        Also what a pause or a clog holds up, where wanted.
+        With `held_up`, include the steps that a pause or a clog delays.
         """
         for live in self.processes.values():
             name, is_free = live.name, live.gate is None or (held_up and live.is_up)
@@ -74,7 +74,7 @@ class ScriptedCluster(Cluster):
                     yield from (Choice(Kind.ACT, name, what=each) for each in live.enabled())
 
     def on_their_way(self) -> Iterator[tuple[Route, Any]]:
-        """Every message that may still arrive, with its route, in order of sending."""
+        """Yield each message that can still arrive with its route, in order of sending."""
         found = [
             (letter.ticket, route, letter)
             for route in self.routes()
@@ -86,7 +86,7 @@ class ScriptedCluster(Cluster):
 
     @property
     def is_quiescent(self) -> bool:
-        """As of a world: nothing can happen but what changes nothing, and no client is waiting."""
+        """Whether no client is waiting and no possible step has an effect, as for a `World`."""
         clients = [each for each in self.processes.values() if isinstance(each, ScriptedClient)]
         waits = any(each.waiting for each in clients)
         return not waits and all(map(self._is_idle, self.choices(held_up=True)))

@@ -23,11 +23,11 @@ _T = TypeVar("_T")
 
 
 class Impossible(HappysimError):
-    """Why what a schedule says cannot happen now."""
+    """A step of the schedule cannot happen now. The message says why."""
 
 
 def named_option(text: str, options: Sequence[str]) -> tuple[int | None, str]:
-    """Which option a text of what was drawn names first, and the rest of it; None: none of them."""
+    """Return the index of the option that `text` starts with, or None, and the remaining text."""
     fits = [at for at, each in enumerate(options) if f"{text}, ".startswith(f"{each}, ")]
     if not text or not fits:
         return None, text
@@ -36,33 +36,33 @@ def named_option(text: str, options: Sequence[str]) -> tuple[int | None, str]:
 
 
 class ScriptedTimers(Timers):
-    """Timers that never ring by themselves, but know when each must have rung."""
+    """Timers that fire only when the schedule says so, and track when they become overdue."""
 
     __slots__ = ("_dues", "_latest", "_now", "may_be_late", "spans")
 
     def __init__(self, name: str, agenda: Agenda, draw: Callable[[], float]) -> None:
         super().__init__(name, agenda, draw)
-        # By name of timer: how long it runs, whatever its handlers say.
+        # By timer name: a range of delays that overrides the handler's.
         self.spans: Mapping[str, Span] = {}
-        # Where a disk takes time to sync, which no schedule says, or not all deliveries are there.
+        # Set if syncs take unrecorded time, or if the schedule omits some deliveries.
         self.may_be_late = False
-        # Per timer: what the clock shows when it must have rung, and the true time of that.
+        # Per timer: its latest firing time on the node's clock, and in true time.
         self._dues: dict[str, int | None] = {}
         self._latest: dict[str, int | None] = {}
 
     def set(self, name: str, low: int, span: int, now: int) -> None:
-        """Let a timer ring when the schedule says so, from `low` nanoseconds on."""
+        """Set timer `name`, which the schedule may fire after at least `low` nanoseconds."""
         self._set(name, low, span)
         self.deadlines[name] += self.spans.get(name_of(name), (low, None))[0]
 
     def resume(self, name: str, low: int, span: int) -> None:
-        """Set a timer that is set in a world in mid-run. It may have been due at once."""
+        """Set a timer that is pending in an initial world in mid-run. It may be due at once."""
         self._set(name, low, span)
 
     def _set(self, name: str, low: int, span: int) -> None:
         _, most = self.spans.get(name_of(name), (low, low + span))
         self.deadlines[name] = local = self._local()
-        # A clock's time is rounded down to a nanosecond, here and there.
+        # Allow one more nanosecond, because clock readings are rounded down.
         self._dues[name] = None if most is None else local + most + 1
         self._note_latest(name)
 
@@ -77,14 +77,14 @@ class ScriptedTimers(Timers):
         self._latest[name] = None if due is None else max(due, now)
 
     def wind(self) -> None:
-        """The clock has changed."""
+        """Recompute the latest firing times after a clock change."""
         for name in self.deadlines:
             self._note_latest(name)
 
     def end(self, name: str) -> str:
-        """A timer rings: returns it as it was set, with its data.
+        """Remove timer `name` because it fires, and return it with its data.
 
-        Raises `Impossible` where it is not set, or it is too early.
+        Raises `Impossible` if it is not set or not yet due.
         """
         timer = next((each for each in self.deadlines if each == name), None)
         if timer is None:
@@ -96,7 +96,7 @@ class ScriptedTimers(Timers):
         return timer
 
     def overdue(self, now: int) -> str:
-        """A timer that must have rung before now; empty where there is none."""
+        """Describe a timer that should have fired before `now`, or return ""."""
         for name in () if self.may_be_late else self.deadlines:
             latest = self._latest[name]
             if latest is not None and latest < now:
@@ -104,14 +104,14 @@ class ScriptedTimers(Timers):
         return ""
 
     def allow_now(self) -> None:
-        """The node goes on: what must have rung while it stood still, or was busy, rings now."""
+        """Let timers that became due while the node was paused or busy fire now."""
         for name, latest in self._latest.items():
             if latest is not None:
                 self._latest[name] = max(latest, self._agenda.now)
 
 
 class ScriptedHost(LiveHost):
-    """A host of which a schedule says what the handler draws, and what its clock shows."""
+    """A host that takes the handler's choices and clock readings from the schedule."""
 
     timers: ScriptedTimers
 
@@ -119,17 +119,17 @@ class ScriptedHost(LiveHost):
 
     def __init__(self, *surroundings: Any) -> None:
         super().__init__(*surroundings)
-        # The first world has started its nodes already, and no choice says how.
+        # Nodes that the initial world has already started have no recorded choice.
         self.expect("", "")
 
     def expect(self, choosing: str, reading: str) -> None:
-        """Take what the next handler draws, and finds on its clock, from the text of a choice."""
+        """Set the choices and clock readings of the next handler, from the texts of a choice."""
         self._picks_left = choosing
-        # That the disk is full, it sees for itself.
+        # A full disk needs no recorded reading, because the host detects it.
         self._readings_left = [each for each in reading.split(", ") if each not in ("", FULL)]
 
     def choose(self, options: Iterable[_T]) -> _T:
-        """The option that the text names next. Raises `Impossible`."""
+        """Return the next recorded option. Raises `Impossible` if it is not in `options`."""
         kept, frozen = self._distinct(options, self._use("choose"))
         if len(kept) == 1:
             return kept[0]
@@ -147,7 +147,7 @@ class ScriptedHost(LiveHost):
         return at
 
     def _reading(self, clock: str) -> int:
-        """What the text says that a clock shows; as it shows, where that is silent."""
+        """Return the next recorded reading of `clock`, or its actual one if there is none."""
         shown = super()._reading(clock)
         if self._readings_left:
             self.readings[-1] = shown = self._as_told(shown)
@@ -162,17 +162,17 @@ class ScriptedHost(LiveHost):
 
 
 class ScriptedNode(LiveNode):
-    """A node whose timers ring and whose actions happen when a schedule says so."""
+    """A node whose timers fire and whose actions happen when the schedule says so."""
 
     host: ScriptedHost
     timers: ScriptedTimers
 
     def fire(self, name: str) -> None:
-        """A timer rings. Raises `Impossible` where it is not set, or it is too early."""
+        """Fire timer `name`. Raises `Impossible` if it is not set or not yet due."""
         self.run_timer(self.timers.end(name))
 
     def overdue(self, now: int) -> str:
-        """A timer that must have rung before now; empty where there is none."""
+        """Describe a timer that should have fired before `now`, or return ""."""
         return "" if self.gate is not None else self.timers.overdue(now)
 
     def _serve(self) -> None:
@@ -181,4 +181,4 @@ class ScriptedNode(LiveNode):
             self.timers.allow_now()
 
     def _plan_actions(self) -> None:
-        """An action happens when the schedule says so."""
+        """Do nothing: the schedule says when actions happen."""

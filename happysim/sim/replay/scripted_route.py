@@ -15,7 +15,7 @@ from happysim.worlds.texts import message_text
 
 @dataclass(slots=True)
 class Letter:
-    """A message on its way. `held` is one that a clog holds back, `lost` one that never arrives."""
+    """A message in flight. It is `held` by a clog, or `lost` if it can never arrive."""
 
     message: Any
     operation: Operation | None
@@ -26,29 +26,29 @@ class Letter:
 
 
 class ScriptedRoute(Route):
-    """What one process has sent another, in order of sending.
+    """The messages from one process to another, in order of sending.
 
-    A lost message stays until the schedule drops it. Where links keep their order, those behind
-    it must get past it.
+    A lost message stays until the schedule drops it, because on an ordered link it blocks the
+    messages behind it.
     """
 
     __slots__ = ("arrived", "copies", "letters")
 
     def __init__(self, *surroundings: Any, **kind: Any) -> None:
         self.letters: list[Letter] = []
-        # The last message of each text that has arrived.
+        # The last delivered message with each text.
         self.arrived: dict[str, Letter] = {}
-        # Whether the network copies by itself, so that what was sent once may always come again.
+        # Whether the network is duplicating, so that any sent message can arrive again.
         self.copies = False
         super().__init__(*surroundings, **kind)
 
     def _choose_path(self) -> None:
         super()._choose_path()
-        # Every message waits here.
+        # Every message must go through `send`.
         self.fast_path = None
 
     def send(self, message: Any, operation: Operation | None, now: int) -> None:
-        """Put a message on its way."""
+        """Keep `message` until the schedule delivers or drops it."""
         self.sent += 1
         if self.cuts:
             self.traffic.severed += 1
@@ -60,18 +60,18 @@ class ScriptedRoute(Route):
             self.letters.append(Letter(message, operation, text, number, held, lost))
 
     def coming(self, held_up: bool = False) -> Iterator[Letter]:
-        """Each message that may arrive next: the first one, where links keep their order.
+        """Yield the messages that can arrive next; on an ordered link, only the first.
 
-        Also what a clog holds back, where wanted.
+        With `held_up`, include those that a clog holds back.
         """
         for letter in self.letters[:1] if self.ordered else self.letters:
             if not letter.lost and (held_up or not letter.held):
                 yield letter
 
     def find(self, text: str) -> Letter | None:
-        """The oldest message of that text on its way, whether it can arrive now or not.
+        """Return the oldest message with `text`, even if it cannot arrive now, or None.
 
-        One that is lost, where there is no other; or where it is in the way of the others.
+        On an unordered link, messages that are not lost are preferred.
         """
         found = [each for each in self.letters if each.text == text]
         if not self.ordered:
@@ -79,35 +79,35 @@ class ScriptedRoute(Route):
         return found[0] if found else None
 
     def hand_over(self, letter: Letter) -> None:
-        """A message arrives."""
+        """Deliver `letter`."""
         if not self.copies:
             self.drop(letter)
             self.arrived[letter.text] = letter
         self.arrive(letter.message, letter.operation, self.epoch)
 
     def drop(self, letter: Letter) -> None:
-        """A message is lost, or has arrived: it is on its way no more."""
+        """Remove `letter`, which was lost or delivered."""
         self.letters = [each for each in self.letters if each is not letter]
 
     def copy(self, letter: Letter) -> None:
-        """One more copy of a message may arrive next."""
+        """Add a duplicate of `letter`, which can arrive next."""
         self.traffic.duplicated += 1
         twin = replace(letter, ticket=self._ticket())
         self.letters.insert(0 if self.ordered else len(self.letters), twin)
 
     def sever(self) -> None:
-        """Lose what is on its way."""
+        """Mark all messages in flight as lost."""
         for letter in self.letters:
             self.traffic.severed += not letter.lost
             letter.lost = True
 
     def reset(self) -> None:
-        """Lose what is on its way because one end has crashed."""
+        """Discard all messages in flight, because one end has crashed."""
         self.traffic.severed += len(self.letters)
         self.letters = []
 
     def release(self) -> None:
-        """One reason to hold back is gone; with the last, what was held may arrive."""
+        """End one clog. After the last, the held messages can arrive."""
         super().release()
         for letter in self.letters:
             letter.held = self.clogs > 0 and letter.held

@@ -94,7 +94,7 @@ def _fails_disk(simulation: Simulation, live: LiveNode, what: str) -> None:
         disk.full = int(what == "full")
     elif what == "is slow" and isinstance(live.timers, ScriptedTimers):
         live.timers.may_be_late = True
-    # The rest shows in crashes, and the schedule says what these take.
+    # Other disk faults only affect crashes, whose losses the schedule records.
     simulation.note(Kind.DISK, what, live.name)
 
 
@@ -113,7 +113,7 @@ def _frees(simulation: Simulation, live: LiveNode, what: str) -> None:
 
 
 def check_free(live: LiveNode) -> None:
-    """Raise `Impossible` where a node can run no handler now."""
+    """Raise `Impossible` if the node `live` cannot run a handler now."""
     if live.gate is None:
         return
     if live.status == NEW:
@@ -127,7 +127,7 @@ def _check_disk(what: str, possible: Sequence[str]) -> None:
         raise Impossible(f"the possible disk faults are: {', '.join(possible) or 'nothing'}")
 
 
-# What befalls a node, in any live run.
+# How to apply each node fault. Guided replay uses these too.
 NODE_FAULTS: dict[Kind, Callable[[Simulation, LiveNode, str], None]] = {
     Kind.CRASH: _crashes,
     Kind.RESTART: _restarts,

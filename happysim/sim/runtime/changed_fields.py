@@ -1,9 +1,9 @@
 """Change detection: finds the fields that a step changed, by comparing them with copies.
 
-How a field is copied follows from its annotation, and from what it holds. Data that nobody can
-change is kept as it is, a flat list, dict or set of such data as a copy, a mutable dataclass field
-by field, and anything deeper as its frozen content. Comparing takes about as long as walking a list
-of pointers.
+How a field is copied depends on its annotation and its value. Immutable data is kept by reference.
+A flat list, dict or set of such data gets a shallow copy, a mutable dataclass is copied field by
+field, and anything deeper is frozen. A comparison costs about as much as walking a list of
+pointers.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class Copier(NamedTuple):
 
 
 class ChangedFields:
-    """Keeps copies of some fields of one node, to tell which of them a step has changed."""
+    """Keeps copies of some fields of one node, to find which of them a step has changed."""
 
     def __init__(self, live: LiveNode) -> None:
         self.live = live
@@ -52,7 +52,7 @@ class ChangedFields:
         self._copiers: dict[str, Copier] = {}
 
     def watch(self, names: set[str]) -> None:
-        """Keep these fields from now on, as they are now."""
+        """Start watching the fields in `names`, from their current values."""
         for name in names:
             if name not in self._copies and name not in (STATUS, TIMERS):
                 self._copies[name] = self._copier(name).copy(self.live.values.get(name))
@@ -66,7 +66,7 @@ class ChangedFields:
         return known
 
     def find(self) -> set[str]:
-        """The names of watched fields that differ from their copies, which are made anew then."""
+        """Return the watched fields that differ from their copies, and update those copies."""
         found = set()
         live = self.live
         if live.status != self._status:
@@ -80,7 +80,7 @@ class ChangedFields:
             copiers = {}
         for name, old in self._copies.items():
             new = values.get(name)
-            # What can change is copied, so the same object is something that cannot.
+            # Mutable values are copied, so an identical object must be immutable.
             if new is not old:
                 copier = copiers.get(name) or self._copier(name)
                 if not copier.is_same(old, new):
@@ -89,13 +89,13 @@ class ChangedFields:
         return found
 
     def restored(self) -> dict[str, Any]:
-        """The fields as they were copied, the status and the timers, in values of their own."""
+        """Return new values for the fields, status and timers as they were last copied."""
         fields = {name: self._copier(name).restore(copy) for name, copy in self._copies.items()}
         return {**fields, STATUS: self._status, TIMERS: tuple(sorted(self._timers))}
 
 
 def copier_of(hint: Any) -> Copier:
-    """How to copy values with this annotation."""
+    """Return the `Copier` for values with the annotation `hint`."""
     promised = promise_of(hint)
     if promised == SHARED:
         return _AS_IT_IS
@@ -127,7 +127,7 @@ def _copy_any(value: Any) -> Any:
 
 
 class Content:
-    """Stands for a value that may change in its depths."""
+    """The frozen copy of a value that has nested mutable parts."""
 
     __slots__ = ("frozen",)
 
@@ -149,13 +149,13 @@ _AS_FITS = Copier(_copy_any, _is_same, _restore)
 
 
 class Parts(NamedTuple):
-    """Stands for a mutable dataclass: a copy of each of its fields."""
+    """The copy of a mutable dataclass, with one copy per field."""
 
     copies: tuple[Any, ...]
 
 
 def _of_record(kind: type) -> Copier:
-    """How to copy a mutable dataclass."""
+    """Return the `Copier` for the mutable dataclass `kind`."""
     hints = hints_of(kind)
     names = field_names(kind)
     copiers = [copier_of(hints.get(name, Any)) for name in names]
@@ -170,7 +170,7 @@ def _of_record(kind: type) -> Copier:
     def is_same(before: Any, value: Any) -> bool:
         if type(before) is not Parts or type(value) is not kind:
             return type(before) is not Parts and _is_same(before, value)
-        # A loop, for it is run at every step, and a generator would cost more than all the rest.
+        # This runs at every step, and a generator would cost more than the comparisons.
         for name, is_same_field, old in zip(names, comparisons, before.copies, strict=True):
             new = getattr(value, name)
             if new is not old and not is_same_field(old, new):

@@ -19,7 +19,7 @@ from happysim.step.script_process import ScriptProcess
 
 
 class LiveClient:
-    """One client script in virtual time. Its next request follows an answer at once."""
+    """A client script in a simulation. It sends its next request as soon as it has a response."""
 
     gate: None = None
     is_up = True
@@ -37,7 +37,7 @@ class LiveClient:
         self.agenda, self.routes, self.record, self.draw = agenda, routes, record, draw
         self.observe: Observer | None = None
         self.raised: Any = None
-        # The step that is being taken: it stays here where an error ends it.
+        # The current step. It stays set if an error interrupts the step.
         self.cut_short: CutShort | None = None
         self.waiting = False
         self._steps, self._look_at, self._standstill = 0, 1, Standstill()
@@ -49,7 +49,7 @@ class LiveClient:
         self._follow()
 
     def resume_as(self, state: ScriptState) -> None:
-        """Take on the state of a world in the middle of a run."""
+        """Restore `state`, from an initial world that is in mid-run."""
         self.script.start()
         for answer in state.answers:
             self.script.answer(thaw(answer))
@@ -60,7 +60,7 @@ class LiveClient:
             self._follow()
 
     def _follow(self) -> None:
-        """Do what the script asks for next: at once, or after its sleep."""
+        """Schedule the script's next request, or the end of its sleep."""
         request, now = self.script.request, self.agenda.now
         if isinstance(request, Sleep):
             span = request.high_ns - request.low_ns
@@ -70,7 +70,7 @@ class LiveClient:
             self.agenda.at(now, self.ask)
 
     def _go_on(self, value: Any) -> bool:
-        """Give the script what it waited for; False where it raised."""
+        """Resume the script with `value`. Return False if it raises."""
         self._steps += 1
         if self._steps == self._look_at:
             self._look_at *= 2
@@ -124,11 +124,11 @@ class LiveClient:
             self.agenda.at(self.agenda.now + request.timeout_ns, self.expire, self.script.number)
 
     def awaits(self, number: int) -> bool:
-        """True while the call of that number is open."""
+        """Return whether the script is waiting for the response to call `number`."""
         return self.waiting and self.script.number == number
 
     def expire(self, number: int, *_: Any) -> None:
-        """The time for an answer is over; nothing, where it has come."""
+        """Time out call `number`, unless its response has arrived."""
         if not self.awaits(number):
             return
         self.waiting = False
@@ -140,7 +140,7 @@ class LiveClient:
             self.observe(Kind.FIRE, self, "", "timeout", None)
 
     def wake(self, *_: Any) -> None:
-        """A sleep is over."""
+        """Resume the script after a sleep."""
         self.cut_short = Kind.FIRE, "", "sleep", None
         self._go_on(None)
         self.cut_short = None
@@ -149,7 +149,7 @@ class LiveClient:
 
     @staticmethod
     def receive(route: Route, message: Response, operation: Operation | None, epoch: int) -> None:
-        """An answer arrives, unless it was cut off on its way; one to an earlier request is old."""
+        """Deliver a response, unless it was lost in flight. One to an earlier call is ignored."""
         if epoch != route.epoch:
             route.traffic.severed += 1
             return

@@ -9,7 +9,7 @@ from happysim.worlds.history import History
 
 
 class ClientHistory:
-    """Collects (what, client, value) as it happens. `version` grows with each."""
+    """Collects `(what, client, value)` events. `version` counts them."""
 
     def __init__(self, history: History) -> None:
         self._history = self._before = history
@@ -17,22 +17,22 @@ class ClientHistory:
         self.version = self._version_before = 0
 
     def add(self, what: str, client: str, value: Any) -> None:
-        """A client invokes, completes or abandons a call."""
+        """Record that `client` invokes, completes or abandons a call."""
         self._news.append((what, client, value))
         self.version += 1
 
     def end_step(self) -> None:
-        """A step is over: the next one begins with the history as it is now."""
+        """Mark the end of a step, for `before_step`."""
         self._version_before = self.version
 
     def before_step(self) -> History:
-        """The history before the latest step."""
+        """Return the history before the latest step."""
         if self.version - len(self._news) <= self._version_before:
             self._before = self._up_to(self._version_before)
         return self._before
 
     def so_far(self) -> History:
-        """The history with all that has happened."""
+        """Return the current history."""
         self.before_step()
         return self._up_to(self.version)
 

@@ -15,20 +15,20 @@ class Clock:
     __slots__ = ("_local_base", "_rate", "_true_base", "frozen")
 
     def __init__(self, offset_ns: int | Fraction = 0, drift: Fraction | float = 0) -> None:
-        """A clock that starts `offset_ns` ahead and gains `drift` seconds a second."""
+        """Make a clock that starts `offset_ns` ahead and gains `drift` seconds per second."""
         self._true_base = 0
-        # A whole number once the clock has been changed.
+        # An integer after the first call of `set`.
         self._local_base: int | Fraction = offset_ns
         self._rate = rate_of(drift)
         self.frozen = False
 
     @property
     def drift(self) -> Fraction:
-        """Seconds gained a second."""
+        """The seconds gained per second."""
         return self._rate - 1
 
     def read(self, true: int) -> int:
-        """What the clock shows at a true time."""
+        """Return the clock's reading at the true time `true`."""
         if self.frozen:
             return int(self._local_base)
         passed = true - self._true_base
@@ -37,9 +37,9 @@ class Clock:
         return int((self._local_base * below + passed * rate.numerator) // below)
 
     def when(self, local: int, true: int) -> int | None:
-        """The first true time, not before `true`, at which the clock shows `local` or later.
+        """Return the first true time from `true` on at which the clock reads at least `local`.
 
-        None while the clock stands still and does not show it yet.
+        Return None if the clock is frozen before that reading.
         """
         if self.read(true) >= local:
             return true
@@ -57,7 +57,7 @@ class Clock:
         drift: Fraction | float | None = None,
         frozen: bool | None = None,
     ) -> None:
-        """Change the clock at a true time: jump, run at another rate, stop or go on."""
+        """Make the clock jump, change its drift, or freeze or unfreeze it, at the time `true`."""
         self._local_base = self.read(true) + jump_ns
         self._true_base = true
         if drift is not None:
@@ -67,5 +67,5 @@ class Clock:
 
 
 def rate_of(drift: Fraction | float) -> Fraction:
-    """Local seconds a true second, exactly, for a drift; a float counts as it is written."""
+    """Return the exact local seconds per true second for `drift`, reading a float as written."""
     return 1 + (drift if isinstance(drift, Fraction) else Fraction(repr(drift)))

@@ -30,10 +30,10 @@ Process = LiveNode | LiveClient
 
 
 class Cluster:
-    """The processes of a world, alive, by name; `start` lets them begin.
+    """The running processes of `world`, by name. Call `start` to start them.
 
-    Every draw comes from a stream of its own, named by `seed` and its use. `link` remakes each link
-    of the world's network, and `log` records what ordered routes lose.
+    Each use of randomness has its own stream, derived from `seed`. `link` transforms each link of
+    the world's network, and `log` records the messages that routes lose or duplicate.
     """
 
     node_class: ClassVar[type[LiveNode]] = LiveNode
@@ -55,7 +55,7 @@ class Cluster:
         self._seed, self._remade, self._log = seed, link, log
         self.network, self.delivery = tables.topology, tables.network.kind
         self._is_fresh = tables.first == world.numbers
-        # A fresh world is started again here, and records what that does again.
+        # A fresh world's nodes are started again here, which records their history again.
         self.history = ClientHistory(History() if self._is_fresh else world.history)
         # The cuts in force, as text.
         self.cuts: list[str] = []
@@ -66,7 +66,7 @@ class Cluster:
             process.name: self._live(process, slot) for slot, process in enumerate(tables.processes)
         }
 
-    # -- making it -------------------------------------------------------------------------------
+    # -- construction ----------------------------------------------------------------------------
 
     def _live(self, process: NodeProcess | ScriptProcess, slot: int) -> Process:
         name, agenda, record = process.name, self.agenda, self.history.add
@@ -97,10 +97,10 @@ class Cluster:
         route.log = self._log
         return route
 
-    # -- starting it -----------------------------------------------------------------------------
+    # -- starting --------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Start what the first world has started, or take on its state in mid-run."""
+        """Start the processes or, if the initial world is in mid-run, restore their state."""
         for live in self.processes.values():
             if not self._is_fresh:
                 self._resume(live)
@@ -115,12 +115,12 @@ class Cluster:
             self._routes[source][target].send(thaw(frozen), operation, 0)
 
     def first_state(self, live: Process) -> Any:
-        """The local state of a process in the first world."""
+        """Return the local state of `live` in the initial world."""
         world = self.first_world
         return world.tables.states[live.slot].values[world.state_number(live.slot)]
 
     def _is_new(self, live: Process) -> bool:
-        """True where the first world has not started it: that takes a choice, and is a step."""
+        """Return whether `live` is unstarted in the initial world, so that its start is a step."""
         return getattr(self.first_state(live), "status", "") == NEW
 
     def _plan_start(self, live: Process) -> None:
@@ -137,7 +137,7 @@ class Cluster:
                 live.timers.resume(name, low, high - low)
             live.resume_actions()
 
-    # -- who is there ----------------------------------------------------------------------------
+    # -- lookup ----------------------------------------------------------------------------------
 
     @cached_property
     def nodes(self) -> tuple[LiveNode, ...]:
@@ -145,7 +145,7 @@ class Cluster:
         return tuple(each for each in self.processes.values() if isinstance(each, LiveNode))
 
     def node(self, name: str, what: str) -> LiveNode:
-        """The node of a name, for `what`. Raises `ScenarioError` where there is none."""
+        """Return the node `name`, or raise `ScenarioError` about `what`."""
         _check_is_name(name, what)
         found = self.processes.get(name)
         if not isinstance(found, LiveNode):
@@ -154,7 +154,7 @@ class Cluster:
         return found
 
     def check_names(self, names: Iterable[str], what: str) -> None:
-        """Raise `ScenarioError` where a name is that of no process."""
+        """Raise `ScenarioError` about `what` if one of `names` is not a process."""
         for name in names:
             _check_is_name(name, what)
             if name not in self.processes:
@@ -162,15 +162,12 @@ class Cluster:
                 raise ScenarioError(f"{what}: there is no {name!r} in this world; it has {known}")
 
     def routes(self) -> Iterator[Route]:
-        """Every route that was used so far, by sender."""
+        """Yield every route that has been used, by sender."""
         for routes in self._routes.values():
             yield from routes.values()
 
     def route(self, source: str, target: str) -> Route:
-        """The route from one process to another.
-
-        Raises `ScenarioError` where there is no process of such a name.
-        """
+        """Return the route from `source` to `target`. Raises `ScenarioError` if one is unknown."""
         try:
             return self._routes[source][target]
         except (KeyError, TypeError):
@@ -179,10 +176,10 @@ class Cluster:
                 f"{source!r} -> {target!r}: this world has no such processes; it has {known}"
             ) from None
 
-    # -- what is left to happen ------------------------------------------------------------------
+    # -- quiescence ------------------------------------------------------------------------------
 
     def on_their_way(self) -> Iterator[tuple[Route, Any]]:
-        """Every message that will arrive, with its route, in order of arrival."""
+        """Yield each message that will arrive with its route, in order of arrival."""
         for entry in self.agenda.queue.entries():
             route = getattr(entry[2], "__self__", None)
             if isinstance(route, Route) and entry[5] == route.epoch:
@@ -190,15 +187,15 @@ class Cluster:
 
     @property
     def is_quiescent(self) -> bool:
-        """True where nothing is left to happen, and no client script awaits an answer.
+        """Whether no event is pending and no client script is waiting for a response.
 
-        What a fault holds up is left to happen: at a node that stands still, or on a clogged link.
+        Events that wait at a paused node or on a clogged link count as pending.
         """
         return not any(each.waiting for each in self.processes.values()) and self._has_nothing_left
 
     @property
     def rests(self) -> bool:
-        """True where all nodes are up and nothing is left to happen, whoever waits."""
+        """Whether all nodes are up and no event is pending, even if a client is waiting."""
         return all(each.is_up for each in self.nodes) and self._has_nothing_left
 
     @property
@@ -212,7 +209,7 @@ class Cluster:
 
 
 def _check_is_name(name: object, what: str) -> None:
-    """Raise `ScenarioError` for what is no name, such as a list of them."""
+    """Raise `ScenarioError` if `name` is not a string, as when a list of names is given."""
     if not isinstance(name, str):
         raise ScenarioError(
             f"{what}: give the name of one process, not {name!r}; for several, write one for each"
@@ -224,12 +221,12 @@ def _start(live: Process, *_: Any) -> None:
 
 
 def optional(call: Callable[[], None], *_: Any) -> None:
-    """Call `call` from the agenda. Such an entry is a random fault, which does not have to come."""
+    """Call `call`. Marks an event as a random fault, which does not prevent quiescence."""
     call()
 
 
 def _leads_on(entry: Any) -> bool:
-    """Return whether an entry of the agenda keeps a run from being quiescent."""
+    """Return whether `entry` of the event queue keeps a run from being quiescent."""
     if entry[2] is optional:
         return False
     owner = getattr(entry[2], "__self__", None)

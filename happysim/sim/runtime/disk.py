@@ -66,14 +66,14 @@ class Disk:
 
 
 def check_disk(given: object) -> Disk:
-    """The policy given. Raises `ScenarioError` where it is none."""
+    """Return `given`, or raise `ScenarioError` if it is not a `Disk`."""
     if not isinstance(given, Disk):
         raise ScenarioError(f"disks={given!r}: write disks=Disk(...), or disks={{name: Disk(...)}}")
     return given
 
 
 class LiveDisk:
-    """The disk of one live node. Faults that overlap are counted: each ends by itself."""
+    """The disk of a simulated node. Overlapping faults are counted, so they end independently."""
 
     def __init__(
         self, process: NodeProcess, values: dict[str, Any], policy: Disk, random: Random
@@ -82,30 +82,30 @@ class LiveDisk:
         self.random = random
         self.losing, self.tearing = int(policy.loses_unsynced), int(policy.tears)
         self.lying = self.full = 0
-        # Ranges of nanoseconds; a sync takes a draw from each.
+        # Ranges of nanoseconds. A sync takes the sum of one draw from each.
         self.delays: list[tuple[int, int]] = []
         if policy.sync_seconds:
             self.slow(policy.sync_seconds)
         self._keeps = process.faults.images_kept or LIES_KEPT
-        # How many of the images that were synced last were never written.
+        # How many of the latest synced images were never really written.
         self._lied = 0
         self._unsynced: tuple[Image, ...] = ()
         self._synced: tuple[Image, ...] = ()
-        # Images that the handler which is running has synced, and whether the disk lied.
+        # The images that the running handler has synced.
         self._pending: list[Image] = []
         self.serve(process, values, process.initial())
 
-    # -- whose disk it is ------------------------------------------------------------------------
+    # -- attaching to a node ---------------------------------------------------------------------
 
     def serve(self, process: NodeProcess, values: dict[str, Any], state: NodeState) -> None:
-        """Be the disk of a node of this class from now on."""
+        """Attach the disk to a node of `process`, whose fields are `values`, in `state`."""
         self._process, self._values, self._names = process, values, process.disk.names
         hints = hints_of(process.kind)
         self._readers = [(name, _reader(hints.get(name, Any))) for name in self._names]
         self.adopt(state)
 
     def adopt(self, state: NodeState) -> None:
-        """Hold what a node of a search holds; what that does not remember counts as synced."""
+        """Load the disk from a search's `state`. Writes that it does not track count as synced."""
         durable = self._process.kind.happysim_durable
         values = tuple(f for f, keep in zip(state.fields, durable, strict=True) if keep)
         self._now = Image(values, state.bad_records)
@@ -117,34 +117,34 @@ class LiveDisk:
         """The damaged records."""
         return self._now.bad_records
 
-    # -- what a handler does ---------------------------------------------------------------------
+    # -- handler operations ----------------------------------------------------------------------
 
     def slow(self, seconds: float | tuple[float, float]) -> tuple[int, int]:
-        """Let syncs take so much longer; returns what `quicken` takes back."""
+        """Add `seconds` to each sync. Return the delay, which `quicken` removes again."""
         low, high = seconds if isinstance(seconds, tuple) else (seconds, seconds)
         delay = ns_of(low), ns_of(high)
         self.delays.append(delay)
         return delay
 
     def quicken(self, delay: tuple[int, int]) -> None:
-        """Let syncs take that much less again."""
+        """Remove a `delay` that `slow` has added."""
         self.delays.remove(delay)
 
     def sync(self) -> int:
-        """A handler syncs; returns how many nanoseconds that takes."""
+        """Record a handler's sync, and return its duration in nanoseconds."""
         self._pending.append(self._read())
         return sum(low + self.random.below(high - low + 1) for low, high in self.delays)
 
     def undo(self) -> None:
-        """A handler let out that the disk is full: its node holds what is on the disk."""
+        """Reset the durable fields to the disk's contents, after an uncaught `DiskFull`."""
         self._put(self._pending[-1] if self._pending else self._now)
 
     def written(self) -> None:
-        """A handler is done: note what it has written."""
+        """Record the writes of the handler that has just returned."""
         self._write(self._pending, self._read())
 
     def stop_at(self, sync: int) -> None:
-        """The handler gets no further than its sync of that number, which confirms nothing."""
+        """Cut the handler short at sync number `sync`, which does not complete."""
         self._write_until(sync)
         self._put(self._now)
 
@@ -189,17 +189,17 @@ class LiveDisk:
 
     @property
     def is_syncing(self) -> bool:
-        """True from a sync to the end of its handler."""
+        """Whether the running handler has synced."""
         return bool(self._pending)
 
     @property
     def wrote_since_sync(self) -> bool:
-        """True if the handler, which has synced, has changed a durable field since."""
+        """Whether the running handler has changed a durable field since its last sync."""
         return self._read() != self._pending[-1]
 
     @property
     def has_lied(self) -> bool:
-        """True if the next crash may have to lose what was synced."""
+        """Whether a sync may have been lost, so that the next crash can lose synced writes."""
         return bool(self.lying or self._lied)
 
     def after_crashes(self, any_fault: bool) -> dict[str, Image]:
@@ -213,14 +213,14 @@ class LiveDisk:
         return {"": self._now, **{each.text: crashed(*state, each) for each in faults}}
 
     def crashes(self) -> list[DiskFault]:
-        """What a crash may take, by what was written and synced."""
+        """Return the disk faults that a crash can cause, given the writes and syncs so far."""
         lost = [DiskFault("crashes", number + 1) for number in range(len(self._unsynced))]
         return [*lost, *tears(self._names, self._unsynced, self._now), *lies(self._synced)]
 
     def crash(self, text: str | None = None) -> DiskFault | None:
-        """The node crashes: draw what that takes, and let its fields hold the rest.
+        """Apply a crash to the disk and the durable fields, and return its disk fault, if any.
 
-        With a `text`, it takes what has that text in `crashes()`; nothing where that is empty.
+        The fault is drawn at random, unless `text` names one of `crashes()` or is "" for none.
         """
         if text is None:
             fault = self._drawn_crash()
@@ -245,22 +245,22 @@ class LiveDisk:
         if self.tearing:
             torn = list(tears(self._names, self._unsynced, self._now))
             torn = [each for each in torn if each.losing == losing or not self.losing]
-            # As likely as not, where there is a write to be cut short.
+            # If a write can be torn, tear it half of the time.
             if torn and self.random.below(2):
                 return self.random.choice(torn)
         return DiskFault("crashes", losing) if losing else None
 
     def restarts(self, budget: str = "", address: str = "") -> list[DiskFault]:
-        """What may befall the disk at a restart, of one kind and at one address where given."""
+        """Return the disk faults possible at a restart, filtered by `budget` and `address`."""
         made = self._process.disk.made
         budgets = (budget,) if budget else AT_RESTART
         found = restarts(self._names, self._synced, self._now, made, budgets)
-        if self._process.kind.happysim_is_program:  # Its other fields are the engine's.
+        if self._process.kind.happysim_is_program:  # Its other fields belong to the engine.
             found = (each for each in found if each.address.partition("[")[0] in ("", "file"))
         return [each for each in found if address in ("", each.address)]
 
     def may(self, budget: str, address: str, atlas: Any) -> list[DiskFault]:
-        """As `restarts`, and allowed by an atlas, and by the one of the world."""
+        """Return the faults of `restarts` that both `atlas` and the world's atlas allow."""
         process = self._process
         return [
             each
@@ -270,18 +270,18 @@ class LiveDisk:
         ]
 
     def restart(self, fault: DiskFault) -> None:
-        """The disk is found otherwise than the crash has left it."""
+        """Apply `fault` to the disk and the durable fields, before the node restarts."""
         made, synced = self._process.disk.made, self._synced
         self._now = restarted(self._names, synced, self._now, made, fault)
         self._synced = synced_after_restart(synced, self._now, fault)
         self._put(self._now)
 
 
-# -- content of fields ---------------------------------------------------------------------------
+# -- freezing fields -----------------------------------------------------------------------------
 
 
 def _reader(hint: Any) -> Callable[[Any], Frozen]:
-    """How to take the content of a durable field again and again."""
+    """Return a function that repeatedly freezes a durable field with the annotation `hint`."""
     inner = get_args(hint)
     if get_origin(hint) is list and len(inner) == 1 and promise_of(inner[0]) == SHARED:
         return _Log().read
@@ -289,7 +289,7 @@ def _reader(hint: Any) -> Callable[[Any], Frozen]:
 
 
 class _Log:
-    """The content of a list whose entries never change: only those that are new are looked at."""
+    """Freezes a list of immutable entries incrementally: only appended entries are frozen."""
 
     __slots__ = ("_frozen", "_seen")
 

@@ -22,14 +22,14 @@ NS = 1_000_000_000
 Entry = tuple[int, int, Callable[[Any, Any, Any], None], Any, Any, Any]
 
 
-# So many steps of one process without a nanosecond between them are no burst any more.
+# More steps than this by one process, half of them in one nanosecond, are a livelock.
 _STEPS_AT_ONCE = 1 << 18
 
 
 class Standstill:
-    """Notices a process that goes on for ever while no time passes.
+    """Detects a process that takes steps forever while no virtual time passes.
 
-    It is asked after the 1st, 2nd, 4th, 8th ... step of the process, and so costs nothing.
+    It is only called after the process's 1st, 2nd, 4th, 8th... step, so its cost is negligible.
     """
 
     __slots__ = ("_at",)
@@ -38,14 +38,14 @@ class Standstill:
         self._at = -1
 
     def check(self, name: str, steps: int, now: int) -> None:
-        """Raise `ScenarioError` where half of so many steps were taken in this nanosecond."""
+        """Raise `ScenarioError` if `steps` is huge and no time has passed since the last check."""
         said = self.text(name, steps, now, _STEPS_AT_ONCE)
         if said:
             raise ScenarioError(said)
         self._at = now
 
     def text(self, name: str, steps: int, now: int, most: int = 1000) -> str:
-        """What to say of a process that took more than half of so many steps in this nanosecond."""
+        """Describe the livelock if `steps` exceeds `most` and no time has passed, or return ""."""
         if now != self._at or steps <= most:
             return ""
         return (
@@ -55,28 +55,28 @@ class Standstill:
 
 
 class Queue:
-    """Entries in order of time. Those of one time leave in order of their tickets.
+    """A priority queue of entries, ordered by time and then by ticket.
 
-    The native library has another, which compares faster; the order is the same.
+    The native kernel has a faster implementation with the same order.
     """
 
     def __init__(self) -> None:
         self._heap: list[Entry] = []
-        # As methods they would take a call more.
+        # A method would cost one more call.
         self.push: Callable[[Entry], None] = partial(heappush, self._heap)
 
     def until(self, limit: int) -> Iterator[Entry]:
-        """Take out the entries up to and including `limit`, also those that come meanwhile."""
+        """Pop and yield the entries up to and including time `limit`, even ones added meanwhile."""
         heap = self._heap
         while heap and heap[0][0] <= limit:
             yield heappop(heap)
 
     def first(self) -> Entry | None:
-        """The first entry, which stays; None where there is none."""
+        """Return the first entry without removing it, or None."""
         return self._heap[0] if self._heap else None
 
     def entries(self) -> list[Entry]:
-        """Every entry, in order."""
+        """Return all entries in order."""
         return sorted(self._heap, key=itemgetter(0, 1))
 
     def __len__(self) -> int:
@@ -84,7 +84,7 @@ class Queue:
 
 
 class Agenda:
-    """A queue of calls to make, each at its time. `now` is the time of the last one made."""
+    """The event queue: calls to make at virtual times. `now` is the current time."""
 
     __slots__ = ("now", "push", "queue", "stopped", "ticket")
 
@@ -92,7 +92,7 @@ class Agenda:
         self.now = 0
         self.queue: Queue = (native_part("Queue") or Queue)()
         self.push = self.queue.push
-        # Entries of one time leave in order of their tickets, and never compare what they call.
+        # Tickets break ties in time, so the callables are never compared.
         self.ticket = count().__next__
         self.stopped = False
 
@@ -104,7 +104,7 @@ class Agenda:
         second: Any = None,
         third: Any = None,
     ) -> None:
-        """Call `run(first, second, third)` at a time."""
+        """Schedule the call `run(first, second, third)` at `time`."""
         self.push((time, self.ticket(), run, first, second, third))
 
     def run_until(self, limit: int) -> None:
@@ -117,7 +117,7 @@ class Agenda:
         self.now = max(self.now, limit)
 
     def step(self) -> bool:
-        """Make the next call; False where there is none."""
+        """Make the next call. Return False if there is none."""
         due = self.next_at
         if due is None:
             return False
@@ -127,18 +127,18 @@ class Agenda:
 
     @property
     def next_at(self) -> int | None:
-        """When the next call is made; None where there is none."""
+        """The time of the next call, or None."""
         entry = self.queue.first()
         return None if entry is None else entry[0]
 
 
 def ns_of(seconds: float) -> int:
-    """Seconds as whole nanoseconds, to the nearest."""
+    """Convert `seconds` to the nearest whole number of nanoseconds."""
     return round(seconds * NS)
 
 
 def seconds_text(ns: int) -> str:
-    """A time as seconds, to the nanosecond and without trailing zeros: `1.5`."""
+    """Format `ns` nanoseconds as exact seconds without trailing zeros, such as `1.5`."""
     sign, ns = ("-", -ns) if ns < 0 else ("", ns)
     whole, part = divmod(ns, NS)
     return f"{sign}{whole}.{part:09d}".rstrip("0").rstrip(".")

@@ -21,13 +21,13 @@ from happysim.sim.runtime.values import NOTHING, Check, parcel, stable
 from happysim.step.process import NodeProcess
 
 _T = TypeVar("_T")
-# Takes what a client does, its name, and the value.
+# Takes the kind of event, the client's name and the value.
 AddToHistory = Callable[[str, str, Any], None]
 _NEVER = object()
 
 
 class LiveHost(Host):
-    """One host for one live node; it is open while a handler runs and refuses all use between."""
+    """The host of one simulated node. It rejects any use outside a handler."""
 
     __slots__ = (
         "_agenda",
@@ -67,7 +67,7 @@ class LiveHost(Host):
         random: Random,
         record: AddToHistory,
     ) -> None:
-        """`routes` are those from this node; `route_of` finds the one between any two processes."""
+        """`routes` are this node's outgoing routes; `route_of` finds the route of any pair."""
         self._agenda, self._routes, self._route_of = agenda, routes, route_of
         self._push, self._ticket = agenda.push, agenda.ticket
         self._random, self._record = random, record
@@ -75,39 +75,39 @@ class LiveHost(Host):
         self._sender: str | None = None
         self._operation: Operation | None = None
         self.is_open = False
-        # Nanoseconds that this handler has waited, for its disk: what it sends leaves that later.
+        # Nanoseconds that this handler has waited for its disk, which delay its later sends.
         self.spent = 0
-        # Nanoseconds that every handler takes, and whether anything but such handling takes none.
+        # The nanoseconds that every handler takes, and whether handlers can take time at all.
         self.lag = 0
         self.is_slow = False
-        # Its simulated disk; None where no disk of the run can fail, and a sync costs nothing.
+        # The simulated disk, or None if the run simulates no disks and syncs are free.
         self.disk: LiveDisk | None = None
         # Set while the node may crash inside a handler. It then has a disk, and `is_slow` is true.
         self.held: HeldEffects | None = None
-        # What the handler drew and read from its clock, as a trace keeps it.
+        # The handler's random choices and clock readings, for the trace.
         self.picks: list[str] = []
         self.readings: list[int | str] = []
         # Whether a handler has left something in `picks`, `readings` or `spent`.
         self.was_used = False
         # Counts the effects that neither a route nor a deadline shows.
         self._effects = 0
-        # What to do with a message of a class; None where it may be shared as it is. What is known
-        # is not looked up while a node is audited: then every message is looked at in full.
+        # The check for each message class, or None if its messages can be shared as they are.
+        # During an audit `_checks` is empty, so that every message is inspected in full.
         self._known: dict[type, Check | None] = {}
         self._checks = self._known
-        # The routes that were used, and those of them on which a message is sent without further
-        # thought: none while a node is audited, or takes time.
+        # The routes used so far, and those that `send` may use on its fast path. The latter is
+        # empty while the node is audited or its handlers take time.
         self._met: dict[str, Route] = {}
         self._ready = self._met
         self._plans: dict[tuple[str, Any], tuple[int, int]] = {}
-        # The last plan of each timer, and what it was made from: most are set the same way again.
+        # Each timer's last `seconds` argument and its result, because most timers repeat it.
         self._last_plans: dict[str, tuple[Any, int, int]] = {}
         self.serve(process)
 
     # -- for the engine --------------------------------------------------------------------------
 
     def serve(self, process: NodeProcess) -> None:
-        """Serve a node of this class from now on."""
+        """Attach the host to a node of `process`, at the start or after an upgrade."""
         self._site = process.site
         self._where = f"{process.kind.__name__} {process.name}"
         # Another class may have other timers.
@@ -115,7 +115,7 @@ class LiveHost(Host):
         self._last_plans.clear()
 
     def forget(self) -> None:
-        """Forget what the last handler drew, read and waited for."""
+        """Clear the last handler's choices, clock readings and waiting time."""
         self.picks, self.readings, self.spent, self.was_used = [], [], 0, False
 
     def effects_so_far(self) -> object:
@@ -124,12 +124,12 @@ class LiveHost(Host):
         return self._effects, sent, dict(self.timers.deadlines)
 
     def audit(self, wanted: bool) -> None:
-        """Look at every message of the next handler as a search does, or stop doing so."""
+        """Turn on or off the full inspection of sent messages, as a search does it."""
         self._checks = {} if wanted else self._known
         self._hurry()
 
     def take_time(self, is_slow: bool) -> None:
-        """Let handlers take time from now on, or none."""
+        """Set whether handlers can take virtual time."""
         self.is_slow = is_slow
         self._hurry()
 
@@ -143,7 +143,7 @@ class LiveHost(Host):
     # -- messages --------------------------------------------------------------------------------
 
     def send(self, to: str, message: Any) -> None:
-        """Put a message on its way to the node `to`."""
+        """Send `message` to the node `to`."""
         if not self.is_open:
             self._use("send")
         try:
@@ -153,14 +153,14 @@ class LiveHost(Host):
             self._send_with_care(to, message)
             return
         if check is not None:
-            # As in `Check`, in one call less.
+            # `Check.__call__`, inlined for speed.
             get, look = check
             held = get(message)
             if held is not NOTHING and held is not None:
                 message = look(message)
         fast_path = route.fast_path
         if fast_path is not None:
-            # As in `Route.send`, in one call less.
+            # `Route.send`, inlined for speed.
             route.sent += 1
             least, slope, draw, arrive, epoch = fast_path
             at = self._agenda.now + least
@@ -172,7 +172,7 @@ class LiveHost(Host):
             route.send(message, None, self._agenda.now)
 
     def _send_with_care(self, to: str, message: Any) -> None:
-        """A message of a class that was not sent there before, or from a node that takes time."""
+        """The slow path of `send`: for a new receiver or message class, an audit or a slow node."""
         message = self._site.wrapped(to, message, self._where)
         kind = type(message)
         if kind not in self._checks:
@@ -222,7 +222,7 @@ class LiveHost(Host):
         self._routes[to].send(message, operation, self._agenda.now + self.spent + self.lag)
 
     def _forge(self, source: str, to: str, message: Any) -> None:
-        """For Byzantine nodes: it travels as if the other node had sent it."""
+        """Send `message` as if `source` had sent it, for a Byzantine node."""
         message = self._inspect(message)
         self._site.check_receiver(to, message, self._use("send"))
         at = self._agenda.now + self.spent + self.lag
@@ -234,7 +234,7 @@ class LiveHost(Host):
             self.send(name, message)
 
     def reply(self, message: Any) -> None:
-        """Send a message to the sender of the one being handled; a client script is answered."""
+        """Send `message` to the current sender, or respond if that is a client script."""
         sender = self._sender
         if sender is None or not self.is_open:
             super().reply(message)
@@ -294,7 +294,7 @@ class LiveHost(Host):
         if timers.clock is not None or self.is_slow:
             self._effect(TIMER, timers.set, timer, low, span, self._agenda.now + self.spent)
             return
-        # The usual case, which is that of every heartbeat, in one call less.
+        # `Timers.set`, inlined for the common case, which includes every heartbeat.
         due = self._agenda.now + low
         if span:
             draw = self._draw
@@ -307,7 +307,7 @@ class LiveHost(Host):
             push((due, ticket(), timers.ring, timer, due, None))
 
     def _plan(self, name: str, seconds: Any) -> tuple[int, int]:
-        """A delay as its least nanoseconds and the width of its range."""
+        """Convert `seconds` to a minimum delay and the width of its range, in nanoseconds."""
         try:
             low, span = self._plans[name, seconds]
         except (KeyError, TypeError):
@@ -320,11 +320,11 @@ class LiveHost(Host):
 
     @property
     def longest_delay(self) -> int:
-        """For the engine: the longest that a timer was set for so far, in nanoseconds; 0: none."""
+        """For the engine: the longest timer delay so far in nanoseconds, or 0 if none was set."""
         return max((low + span for low, span in self._plans.values()), default=0)
 
     def cancel_timer(self, name: str, data: Any = ...) -> None:
-        """Forget the timer `name`, whatever data it has, or that with this data alone."""
+        """Cancel the timer `name` with `data`, or with any data if that is omitted."""
         if not self.is_open:
             self._use("cancel_timer")
         if data is not ...:
@@ -349,10 +349,10 @@ class LiveHost(Host):
         self.was_used = True
         return shown
 
-    # -- chance ----------------------------------------------------------------------------------
+    # -- randomness ------------------------------------------------------------------------------
 
     def choose(self, options: Iterable[_T]) -> _T:
-        """One of the options, drawn from this node's own stream; each is equally likely."""
+        """Return one of `options`, drawn uniformly from this node's own random stream."""
         where = self._use("choose")
         if type(options) is range and len(options) > 1:
             picked: Any = options[self._random.below(len(options))]
@@ -370,7 +370,7 @@ class LiveHost(Host):
     # -- disk ------------------------------------------------------------------------------------
 
     def sync(self) -> None:
-        """Wait until every durable field is on disk as it is now."""
+        """Wait until the current values of all durable fields are on disk."""
         if not self.is_open:
             self._use("sync")
         disk = self.disk

@@ -28,12 +28,12 @@ class LivePasts:
         self._reads: dict[tuple[int, int], set[str]] = {}
 
     def start(self) -> None:
-        """Take in the initial state."""
+        """Update the pasts with the initial state."""
         for slot in self._fields:
             self.update(slot, {STATUS})
 
     def update(self, slot: int, changed: set[str]) -> bool:
-        """Take in a step of `slot` that `changed` these fields. Return whether a past changed."""
+        """Update the pasts of `slot`, whose step `changed` these fields. Return True if any did."""
         world = self._world
         self.before_step = world.past_values
         if not changed:

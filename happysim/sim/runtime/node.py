@@ -35,15 +35,15 @@ from happysim.step.local_step import DOWN, FAILING, NEW, UP, Event, NodeState, r
 from happysim.step.node_fields import check_fields, freeze_fields
 from happysim.step.process import NodeProcess, unknown_message
 
-# Receives each step once it is done: what kind, of whom, from whom, about what.
+# Called after each step with its kind, process, sender, message or name, and operation.
 Observer = Callable[[Kind, Any, str, Any, Operation | None], None]
-# The same of a step that an error of ours has ended, but for whose it is.
+# The same details, without the process, for a step that was interrupted.
 CutShort = tuple[Kind, str, Any, Operation | None]
 # Asked after a handler, before its effects happen. Returns True if it has crashed the node in it.
 Interrupt = Callable[["LiveNode", CutShort], bool]
-# Asked before a message is taken: False where it is not taken now.
+# Called before a delivery. Returns False if the node does not handle the message now.
 Gate = Callable[[Route, Any, Operation | None, int], bool]
-# A member of an enum takes longer to look up than most handlers take to send.
+# Cached, because looking up an enum member takes longer than a typical send.
 _DELIVER, _FIRE = Kind.DELIVER, Kind.FIRE
 
 
@@ -101,14 +101,14 @@ class LiveNode:
         self.agenda, self.host, self.timers = agenda, host, host.timers
         self.timers.ring = self.ring
         self._fields_with_sets = fields_with_sets
-        # The process of its first class, which knows what upgrades there may be.
+        # The process of its original class, which lists the possible upgrades.
         self.first_process = process
         self.status, self.version = NEW, 0
         self.gate: Gate | None = self._is_down
         self.observe: Observer | None = None
         self.raised: Any = None
         self.cut_short: CutShort | None = None
-        # What crashes this node, where it lets out that its disk is full.
+        # Called to crash this node after an uncaught `DiskFull`.
         self.fail: Callable[[str], None] | None = None
         self.interrupt: Interrupt | None = None
         self.borrows_disk = False
@@ -117,23 +117,23 @@ class LiveNode:
         self.calls = 0
         self._audit_at = 1
         self._standstill = Standstill()
-        # Actions on the agenda.
+        # The actions in the event queue.
         self.actions: set[str] = set()
         # The actions that it has taken, each with the class that it had then.
         self.taken: set[tuple[type, str]] = set()
         # A value of `calls`, and the actions that had nothing to choose from in that state.
         self._disabled: tuple[int, set[str]] = -1, set()
-        # What waits at the gate of a node that stands still or is busy: calls, in order.
+        # The calls that wait while the node is paused or busy, in order.
         self.waiting: deque[tuple[Callable[[Any, Any, Any], None], Any, Any, Any]] = deque()
         self.is_held = self.is_busy = False
-        # Raised by each crash, so that what was begun before it does not end after it.
+        # Incremented by each crash, which invalidates the events scheduled before it.
         self.life = 0
-        # Faults that keep it down or still, each for itself. Whatever brings it up again clears it.
+        # The holds of the faults that keep it down or paused. A restart or resume clears them.
         self.grips: list[Any] = []
         self._become(process, process.made_with)
 
     def _become(self, process: NodeProcess, fields: tuple[Frozen, ...]) -> None:
-        """Be a node of a class with these fields."""
+        """Replace the node object by an instance of the class of `process`, with `fields`."""
         self.process = process
         self.kind = kind = process.kind
         node = object.__new__(kind)
@@ -151,11 +151,11 @@ class LiveNode:
         self._stable_fields = self._fields_with_sets.of(kind, self.values)
 
     def set_fields(self, fields: tuple[Frozen, ...]) -> None:
-        """Give every field a fresh value."""
+        """Set every field to a thawed copy of its value in `fields`."""
         thaw_attributes(self.values, self.kind.happysim_fields, fields)
 
     def fields(self) -> tuple[Frozen, ...]:
-        """The content of the fields, as a search keeps it."""
+        """Return the frozen fields, as a search stores them."""
         return freeze_fields(self.node, self.name, self.name)
 
     @property
@@ -165,7 +165,7 @@ class LiveNode:
     # -- steps -----------------------------------------------------------------------------------
 
     def _is_down(self, route: Route, message: Any, operation: Operation | None, epoch: int) -> bool:
-        """The gate of a node that is down: what arrives is lost."""
+        """Drop a message. This is the `gate` while the node is down."""
         route.traffic.missed += 1
         if route.ordered and route.log is not None:
             route.log.missed(route)
@@ -173,9 +173,9 @@ class LiveNode:
 
     @staticmethod
     def receive(route: Route, message: Any, operation: Operation | None, epoch: int) -> None:
-        """What a route has brought arrives, unless it was cut off on its way: it is handled.
+        """Run the handler for `message`, unless it was lost in flight.
 
-        Most of a run is spent between here and a handler, so there is no call in between.
+        This is the hot path of a simulation, so it calls the handler directly.
         """
         live: LiveNode = route.target
         if epoch != route.epoch:
@@ -214,16 +214,19 @@ class LiveNode:
             live._follow(_DELIVER, source, message, operation)
 
     def _handler_of_unknown(self, message: type) -> Callable[[Any, str, Any], Any]:
-        """One that only a later class knows is unknown to this one. A program takes any."""
+        """Find the handler for a `message` class that is not in `handlers`.
+
+        A program accepts any class. A class that only an upgraded node handles is unknown.
+        """
         if name := self.kind.happysim_handlers.receives.get(message):
             return self.handlers.setdefault(message, getattr(self.node, name))
         if self.process.faults.ignores_unknown:
             return lambda host, sender, message: None
-        self.host.forget()  # what the last handler drew is no part of this step
+        self.host.forget()  # the last handler's choices are not part of this step
         raise unknown_message(self.kind, self.name, message)
 
     def run(self, kind: Kind, what: str, call: Callable[[Any], Any]) -> None:
-        """Run a handler that no message brings: of a timer or an action, or `on_start`."""
+        """Run the handler `call` of a timer, an action or `on_start`."""
         host = self.host
         host._sender, host._operation, host.is_open = None, None, True
         if host.was_used:
@@ -250,18 +253,18 @@ class LiveNode:
             self._follow(kind, "", what, None)
 
     def ring(self, name: str, entry: int, _: None) -> None:
-        """An entry of a timer comes up on the agenda."""
+        """Process the event queue's `entry` for timer `name`, and fire it if it is due."""
         timers = self.timers
         if timers.entries.get(name) != entry:
             return
         if self.gate is not None:
-            # Paused or busy: it rings late, behind what came before it. Or about to crash.
+            # Paused, busy or about to crash: fire late, after the events that already wait.
             self.waiting.append((self.ring, name, entry, None))
         elif timers.take(name):
             self.run_timer(name)
 
     def run_timer(self, timer: str) -> None:
-        """Run the handler of a timer, with the data that it carries."""
+        """Run the handler of `timer`, passing its data if it has any."""
         try:
             handler = self.timer_handlers[timer]
         except KeyError:
@@ -279,7 +282,7 @@ class LiveNode:
         return ring
 
     def _follow(self, kind: Kind, source: str, what: Any, operation: Operation | None) -> None:
-        """What follows from a handler: actions whose guards hold now, time, and judgement."""
+        """Finish a step: release its effects, plan actions, charge its time and report it."""
         held = self.host.held
         if held is not None:
             interrupt, is_whole = self.interrupt, self.raised is None and self.status == UP
@@ -290,7 +293,7 @@ class LiveNode:
             try:
                 self._plan_actions()
             except GuardError:
-                if self.observe is not None:  # The step before the guard was whole.
+                if self.observe is not None:  # The step itself completed before the guard failed.
                     self.observe(kind, self, source, what, operation)
                 self.host.forget()
                 raise
@@ -316,7 +319,7 @@ class LiveNode:
             raise GuardError.of(where, action, error) from error
 
     def _plan_actions(self) -> None:
-        """Put each enabled action on the agenda, at some moment of the next second."""
+        """Schedule each enabled action at a random time within the next second."""
         for step in self.enabled():
             if step not in self.actions:
                 self.actions.add(step)
@@ -326,12 +329,12 @@ class LiveNode:
         return self.agenda.now + 1 + int(self.timers.draw() * NS)
 
     def act(self, step: str, life: int, _: None) -> None:
-        """An action comes up; it is taken if it is still enabled."""
+        """Take the scheduled action `step`, if it is still enabled."""
         if life != self.life or step not in self.actions:
             return
         self.actions.discard(step)
         if self.gate is not None:
-            return  # Paused or busy: it is planned again when the node goes on.
+            return  # Paused or busy: it is planned again when the node resumes.
         if not (step in self._steps(self.guards[action_name(step)]) and self.run_action(step)):
             self._plan_actions()
 
@@ -383,11 +386,11 @@ class LiveNode:
 
     @property
     def standstill(self) -> str:
-        """What to say of it where it goes on while no time passes; else empty."""
+        """A description of the node's livelock, or "" if time is advancing."""
         return self._standstill.text(self.name, self.calls, self.agenda.now)
 
     def _audit(self, said: Any) -> None:
-        """Check what a search checks at every step; here now and then, for it takes time."""
+        """Run the checks that a search runs at every step. They are slow, so this is periodic."""
         where = f"{self.kind.__name__} {self.name}, after {self.calls} handler calls"
         if said is not None:
             raise ProtocolError(
@@ -395,7 +398,7 @@ class LiveNode:
                 "(it must not be a generator or a coroutine either)"
             )
         self._audit_at *= 2
-        if not self.waiting:  # else it catches up with what came while it stood still
+        if not self.waiting:  # otherwise it is catching up after a pause
             self._standstill.check(self.name, self.calls, self.agenda.now)
         if self.raised is None:
             check_fields(self.node, self.name, where)
@@ -403,17 +406,17 @@ class LiveNode:
             self._stable_fields.stabilise_all()
         self.host.audit(self.calls + 1 == self._audit_at)
 
-    # -- life ------------------------------------------------------------------------------------
+    # -- starting and crashing -------------------------------------------------------------------
 
     def start(self, kind: Kind = Kind.START, what: str = "") -> None:
-        """Come up, and run `on_start`; `what` has befallen its disk."""
+        """Bring the node up and run `on_start`. `what` describes a disk fault or an upgrade."""
         self.status = UP
         self.gate = None
         self.grips.clear()
         self.run(kind, what, self.node.on_start)
 
     def resume_as(self, state: NodeState) -> None:
-        """Take on the state of a world in the middle of a run."""
+        """Restore `state`, from an initial world that is in mid-run."""
         if state.version:
             self.upgrade(state.version)
         self.set_fields(state.fields)
@@ -423,12 +426,12 @@ class LiveNode:
             self._await_crash()
 
     def resume_actions(self) -> None:
-        """Plan what this node may do by itself, in a world in mid-run."""
+        """Schedule the enabled actions, after `resume_as`."""
         if self.guards and self.gate is None:
             self._plan_actions()
 
     def crash(self) -> None:
-        """Go down: lose the timers and every field that is neither durable nor a ghost."""
+        """Crash the node, which loses its timers and all fields except durable and ghost ones."""
         self.status = DOWN
         self.gate = self._is_down
         self.timers.clear()
@@ -444,15 +447,15 @@ class LiveNode:
             if not keep and name not in kind.happysim_ghosts:
                 self.values[name] = thaw(made)
 
-    # -- standing still, and being busy ----------------------------------------------------------
+    # -- upgrades, disks and pauses --------------------------------------------------------------
 
     @property
     def upgrades_left(self) -> tuple[NodeProcess, ...]:
-        """The classes, as processes, that it may still become."""
+        """The processes of the classes that the node can still be upgraded to."""
         return self.first_process.upgrades[self.version :]
 
     def upgrade(self, number: int) -> None:
-        """Be a node of another class, while it is down."""
+        """Change the class of the crashed node to its upgrade `number`."""
         state = NodeState(DOWN, self.fields(), version=self.version)
         after = self.first_process.upgraded(state, number)
         self.version = number
@@ -462,7 +465,7 @@ class LiveNode:
             self.host.disk.serve(self.process, self.values, after)
 
     def mount(self, policy: Disk, random: Random) -> LiveDisk:
-        """Have a disk that can fail, and return it."""
+        """Give the node a simulated disk, and return it."""
         self.host.disk = LiveDisk(self.process, self.values, policy, random)
         self.host.take_time(True)
         return self.host.disk
@@ -482,18 +485,18 @@ class LiveNode:
             host.take_time(host.lag > 0)
 
     def hold(self) -> None:
-        """Stand still: what arrives waits at the gate, and no timer rings."""
+        """Pause the node: messages and timers wait."""
         self.is_held = True
         self.gate = self._wait
 
     def go_on(self) -> None:
-        """Take what has arrived meanwhile and ring what was due, all in its order."""
+        """Resume the node, and handle the waiting messages and timers in order."""
         self.is_held = False
         self.grips.clear()
         self._serve()
 
     def _await_crash(self) -> None:
-        """Its fields that are not durable are those of half a handler: nobody is to judge them."""
+        """Schedule a crash now. Volatile fields are half updated, and must not be checked."""
         self.status = FAILING
         self.gate = self._wait
         self.agenda.at(self.agenda.now, self._fail, self.life)
@@ -503,7 +506,7 @@ class LiveNode:
             self.fail(self.name)
 
     def _take_time(self) -> None:
-        """The handler that has just run has taken time: nothing else runs until that is over."""
+        """Keep the node busy for as long as the handler that has just run takes."""
         if self.host.disk is not None and self.raised is None:
             self.host.disk.written()
         busy = self.host.spent + self.host.lag
@@ -518,12 +521,12 @@ class LiveNode:
             self._serve()
 
     def _wait(self, route: Route, message: Any, operation: Operation | None, epoch: int) -> bool:
-        """The gate of a node that stands still or is busy."""
+        """Queue a message. This is the `gate` while the node is paused or busy."""
         self.waiting.append((route.arrive, message, operation, epoch))
         return False
 
     def _serve(self) -> None:
-        """Let in what waits, one after another, for as long as nothing else keeps the gate shut."""
+        """Handle the waiting events in order, until the node is paused, busy or down again."""
         if self.is_held or self.is_busy or self.status != UP:
             return
         self.gate = None

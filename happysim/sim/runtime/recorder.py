@@ -22,10 +22,10 @@ from happysim.worlds.world import World
 
 
 class Recorder:
-    """Collects the steps of a run. `delivery` is the kind of network of its world.
+    """Collects the steps of a run that starts in `first`. `delivery` is its kind of network.
 
-    What links lose is left out, unless it `keeps_losses`: without time, it may still arrive.
-    `first` is the world of which the run begins.
+    Lost messages are omitted unless `keeps_losses` is set: an untimed replay just never delivers
+    them.
     """
 
     def __init__(
@@ -39,22 +39,22 @@ class Recorder:
             tables.states[slot].values[first.state_number(slot)]
             for slot in range(len(tables.names))
         ]
-        # Where that has started a node, its start is no choice.
+        # Only the starts of nodes that `first` has not started are choices.
         self._to_start = {
             name
             for name, state in zip(tables.names, states, strict=True)
             if getattr(state, "status", "") == NEW
         }
         self._steps: list[tuple[Any, ...]] = []
-        # Copies made during a step, which come after it.
+        # Duplicates and losses during a step, which are recorded after it.
         self._copies: list[tuple[Any, ...]] = []
-        # Of each ordered route: what is on its way and what was lost, in order of sending.
+        # For each ordered route: the messages in flight or lost, in order of sending.
         self._queues: dict[tuple[str, str], deque[tuple[bool, tuple[Any, ...]]]] = {}
 
     def step(
         self, kind: Kind, process: Any, source: str, what: Any, operation: Operation | None
     ) -> None:
-        """A step was taken."""
+        """Record a step of `process`."""
         node = process.name
         picks: tuple[str, ...] = ()
         readings: tuple[int | str, ...] = ()
@@ -73,46 +73,46 @@ class Recorder:
         self.end_step()
 
     def end_step(self) -> None:
-        """What sent messages is over: the copies that were made of them come next."""
+        """Record the duplicates and losses of the messages that the last step sent."""
         if self._copies:
             self._steps += self._copies
             self._copies = []
 
     def note(self, kind: Kind, node: str = "", what: str = "") -> None:
-        """Something of the environment: a fault, or its end."""
+        """Record the start or the end of a fault."""
         self._steps.append((self.agenda.now, kind, node, "", what, None, (), (), ""))
 
     def lost_or_copied(
         self, kind: Kind, route: Route, message: Any, operation: Operation | None
     ) -> None:
-        """A message on its way is lost, or copied, by choice."""
+        """Record a drop or a duplicate that a schedule has requested."""
         self._steps.append((self.agenda.now, *_about(kind, route, message, operation)))
 
     def last(self) -> Choice | None:
-        """The latest step, as a choice."""
+        """Return the latest step as a choice, or None."""
         return _choice(self._steps[-1]) if self._steps else None
 
-    # -- by routes --------------------------------------------------------------------------
+    # -- called by routes ------------------------------------------------------------------------
 
     def copied(self, route: Route, message: Any, operation: Operation | None) -> None:
-        """A route has made a copy. A duplicating network has it already."""
+        """Record a duplicate. A duplicating network needs no choice for that."""
         if self.delivery != "duplicating":
             self._copies.append(
                 (self.agenda.now, *_about(Kind.DUPLICATE, route, message, operation))
             )
 
     def lost(self, route: Route, message: Any, operation: Operation | None) -> None:
-        """A message is lost as it is sent. A duplicating network has it still."""
+        """Record a random loss. A duplicating network keeps every message, so it has none."""
         if self.keeps_losses and self.delivery == "unordered":
             self._copies.append((self.agenda.now, *_about(Kind.DROP, route, message, operation)))
 
     def queued(self, route: Route, message: Any, operation: Operation | None, lost: bool) -> None:
-        """An ordered route has taken a message on, or lost it: those behind must get past it."""
+        """Track a message on an ordered route. A `lost` one is dropped before later ones."""
         step = _about(Kind.DROP, route, message, operation)
         self._queues.setdefault((route.source, route.target.name), deque()).append((lost, step))
 
     def missed(self, route: Route) -> None:
-        """What an ordered route has brought found its receiver down: it is lost, as the first."""
+        """Mark the first live message of an ordered route as lost, because its receiver is down."""
         queue = self._queues.get((route.source, route.target.name), deque())
         for at, (lost, step) in enumerate(queue):
             if not lost:
@@ -120,12 +120,12 @@ class Recorder:
                 return
 
     def severed(self, route: Route) -> None:
-        """An ordered route has lost all that was on its way."""
+        """Record a drop for each message in flight on an ordered route."""
         for _, step in self._queues.pop((route.source, route.target.name), ()):
             self._steps.append((self.agenda.now, *step))
 
     def broken(self, route: Route) -> None:
-        """A crash has emptied an ordered route, as it does in a search."""
+        """Forget the messages of an ordered route after a crash, as a search does."""
         self._queues.pop((route.source, route.target.name), None)
 
     def drop_before(self, source: str, node: str) -> None:
@@ -151,7 +151,7 @@ def _about(kind: Kind, route: Route, message: Any, operation: Operation | None) 
 
 
 def _choice(step: tuple[Any, ...]) -> Choice:
-    """A step as it was kept, as a choice with its text."""
+    """Convert a recorded `step` to a `Choice`."""
     at, kind, node, source, what, operation, picks, readings, crashing = step
     choosing, reading = ", ".join(picks), ", ".join(map(str, readings))
     if kind is Kind.INVOKE:

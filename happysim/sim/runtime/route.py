@@ -19,7 +19,7 @@ from happysim.sim.runtime.values import Check
 
 @dataclass
 class Traffic:
-    """What became of the messages of one route. `queued_ns` is time spent waiting for bandwidth."""
+    """The message counts of one route. `queued_ns` is the time spent waiting for bandwidth."""
 
     sent: int = 0
     delivered: int = 0
@@ -32,22 +32,22 @@ class Traffic:
     queued_ns: int = 0
 
 
-# A least delay and a slope, what draws, what takes the message when it arrives, and the epoch.
+# The minimum delay, the width of its range, the random stream, the arrival callback, the epoch.
 FastPath = tuple[int, float, Callable[[], float], Callable[[Any, Any, Any], None], int]
 
 
 class Receiver(Protocol):
-    """Whom a route leads to."""
+    """The process at the end of a route."""
 
     @property
     def name(self) -> str: ...
     @staticmethod
     def receive(route: Any, message: Any, operation: Operation | None, epoch: int) -> None:
-        """Take what a route has brought, unless it was cut off on its way: in an older epoch."""
+        """Handle `message`, unless it was lost in flight, which an outdated `epoch` shows."""
 
 
 class Log(Protocol):
-    """Records what routes do with messages, where a trace is kept."""
+    """Records what routes do with messages, for a trace."""
 
     def copied(self, route: Route, message: Any, operation: Operation | None) -> None: ...
     def lost(self, route: Route, message: Any, operation: Operation | None) -> None: ...
@@ -60,7 +60,7 @@ class Log(Protocol):
 
 
 class Route:
-    """From one process to another. `kinds` are the classes of message that the receiver takes."""
+    """The channel from `source` to `target`. `kinds` are the message classes `target` handles."""
 
     __slots__ = (
         "_agenda",
@@ -112,22 +112,22 @@ class Route:
         self.source, self.kinds = source, kinds
         self.target: Any = target
         self.ordered = ordered
-        # What the sender does with a message of each class that was sent here already.
+        # The sender's check for each message class that it has sent on this route.
         self.checks: dict[type, Check | None] = {}
         self.draw = draw
-        # Hands a message to its receiver, unless it was cut off on its way.
+        # Delivers a message to the receiver, unless it was lost in flight.
         self.arrive: Callable[[Any, Any, Any], None] = MethodType(target.receive, self)
-        # Of a delay that is evenly spread.
+        # The minimum and the width of a uniformly distributed latency.
         self._least, self._slope = 0, 0.0
-        # Where nothing but such a delay befalls a message: all that is needed to send it.
+        # Everything that the host needs to send inline, if a uniform latency is the only effect.
         self.fast_path: FastPath | None = None
         self._free_at = self._last_at = self._occupied_ns = 0
         self._loss = 0.0
         self._sample_jitter: Callable[[], int] | None = None
         self._held: list[tuple[Any, Operation | None]] = []
-        # Copies of what was sent since the oldest echo began; each echo begins somewhere in it.
+        # Copies of the messages sent since the oldest active echo began.
         self._echoed: list[tuple[Any, Operation | None]] = []
-        # Raised whenever what is on its way is lost: an arrival of an older epoch does not happen.
+        # Incremented to lose all messages in flight: arrivals from an older epoch are ignored.
         self.epoch = 0
         self.cuts = 0
         self.clogs = 0
@@ -138,7 +138,7 @@ class Route:
         self.use(link)
 
     def use(self, link: Link | None) -> None:
-        """Behave as `link` says from now on; None is no way through."""
+        """Use the parameters of `link` from now on. None means that there is no connection."""
         self.link = link
         if link is not None:
             self._sample = link.latency.sampler(self.draw)
@@ -147,7 +147,7 @@ class Route:
             held_back = link.reorder_by or link.latency
             self._sample_reorder = held_back.sampler(self.draw) if link.reorder else None
             if self._occupied_ns:
-                # What waits for bandwidth goes on waiting, for as long as that takes now.
+                # Rescale the backlog to the new bandwidth.
                 now = self._agenda.now
                 waits = max(0, self._free_at - now)
                 self._free_at = now + waits * link.occupied_ns // self._occupied_ns
@@ -155,7 +155,7 @@ class Route:
         self._choose_path()
 
     def _choose_path(self) -> None:
-        """Note whether anything but a delay and plain loss can befall a message."""
+        """Select the fastest way to send that the link and the active faults allow."""
         link = self.link
         self._is_plain = not (
             link is None
@@ -171,15 +171,15 @@ class Route:
         line = link.latency.line if link is not None and is_even else None
         self.fast_path = None if line is None else (*line, self.draw, self.arrive, self.epoch)
 
-    # -- the way of a message --------------------------------------------------------------------
+    # -- sending ---------------------------------------------------------------------------------
 
     def send(self, message: Any, operation: Operation | None, now: int) -> None:
-        """Put a message on its way at a time that is now or later."""
+        """Send `message` at the time `now`, which may be in the future."""
         self.sent += 1
         if not self._is_plain:
             self._send_with_care(message, operation, now)
             return
-        # Called by a name of its own, a function in a slot takes less time.
+        # Calling a function in a slot is faster through a local variable.
         draw = self.draw
         if self._loss and draw() < self._loss:
             self.traffic.lost += 1
@@ -236,7 +236,7 @@ class Route:
         return delay
 
     def _queue(self, now: int) -> int:
-        """How long until the last byte of a message has left, behind what was sent before it."""
+        """Queue a message for bandwidth, and return the delay until its last byte has left."""
         waits = self._free_at - now
         if waits > 0:
             self.traffic.queued_ns += waits
@@ -265,7 +265,7 @@ class Route:
     # -- faults ----------------------------------------------------------------------------------
 
     def sever(self) -> None:
-        """Lose what is on its way."""
+        """Lose all messages in flight."""
         for message, operation in self._held:
             self._lose(message, operation)
         self._lose_all()
@@ -273,7 +273,7 @@ class Route:
             self.log.severed(self)
 
     def reset(self) -> None:
-        """Lose what is on its way because one end has crashed."""
+        """Lose all messages in flight, because one end has crashed."""
         self._lose_all()
         if self.log is not None:
             self.log.broken(self)
@@ -286,23 +286,23 @@ class Route:
         self._choose_path()
 
     def cut(self) -> None:
-        """One more partition lies across this route; what is on its way is lost."""
+        """Add a partition across this route, and lose the messages in flight."""
         self.cuts += 1
         self.sever()
         self._choose_path()
 
     def mend(self) -> None:
-        """One of the partitions across this route has healed; others may still be there."""
+        """Heal one partition across this route. Others may remain."""
         self.cuts -= 1
         self._choose_path()
 
     def clog(self) -> None:
-        """Hold back what is sent from now on."""
+        """Hold back the messages sent from now on."""
         self.clogs += 1
         self._choose_path()
 
     def release(self) -> None:
-        """One reason to hold back is gone; with the last, let go of what was held, in its order."""
+        """End one clog. After the last, send the held messages in order."""
         self.clogs -= 1
         self._choose_path()
         if self.clogs:
@@ -314,16 +314,16 @@ class Route:
 
     @property
     def holds_back(self) -> bool:
-        """True where something waits for a release."""
+        """Whether a clog is holding any messages."""
         return bool(self._held)
 
     def echo(self) -> None:
-        """Keep a copy of what is sent from now on. An ordered route has no copies."""
+        """Keep a copy of each message sent from now on, unless the route is ordered."""
         self.echoes += not self.ordered
         self._choose_path()
 
     def replay(self) -> None:
-        """One echo is over; with the last, let the copies travel, in their order."""
+        """End one echo. After the last, send the kept copies in order."""
         self.echoes -= not self.ordered
         self._choose_path()
         if not self.echoes and self.link is not None:
@@ -335,7 +335,7 @@ class Route:
                 self._depart(message, operation, self._agenda.now + self._delay())
 
     def counts(self) -> Traffic:
-        """What became of the messages so far."""
+        """Return the message counts so far."""
         traffic = self.traffic
         traffic.sent, traffic.delivered = self.sent, self.delivered
         if self.link is not None:

@@ -1,21 +1,20 @@
 """Deterministic set order: replaces built-in sets in a node's fields after each handler.
 
-It runs after every handler, so what has not changed has to cost next to nothing. How that is seen
-depends on what a field holds:
+This runs after every handler, so unchanged fields must cost almost nothing. How a change is
+detected depends on the field's value:
 
-- what cannot change, or a stable set: by identity, for a built-in set is equal too;
-- a flat list or dict of what cannot change and holds no set: by `==` with a copy, which looks at
+- an immutable value or a stable set: by identity, because a built-in set would compare equal;
+- a flat list or dict of immutable values without sets: by `==` with a copy, which compares
   identities first;
-- a mutable dataclass with a log: by identity, and by the length and the last entry of its log;
+- a mutable dataclass with a log: by identity, and by the log's length and last entry;
 - anything deeper: part by part.
 
-A loop over the fields takes longer than the comparisons do, so these are written out, as Python,
-for each set of fields: `_source` has an example. A field's name is all of it that a model supplies.
+A loop over the fields costs more than the comparisons, so Python code is generated for each set of
+fields; `_source` has an example. Field names are the only part of it that comes from user code.
 
-What it saves, for Raft on Python 3.11: looking through every field took 1.8 of the 6 microseconds
-of a handler call. Written out, the look takes 0.8, and in `kernel/native/src/stable_fields.rs` 0.3.
-To compare all fields in one call, by `all(map(is_, ...))` or a tuple of their `id`s, is slower than
-a plain loop.
+For Raft on Python 3.11, scanning every field takes 1.8 of the 6 microseconds of a handler call. The
+generated code takes 0.8, and `kernel/native/src/stable_fields.rs` 0.3. Comparing all fields in one
+call, by `all(map(is_, ...))` or a tuple of their `id`s, is slower than a plain loop.
 """
 
 from __future__ import annotations
@@ -45,30 +44,30 @@ Get = Callable[[Any], Any]
 
 _SETS = frozenset({StableSet, StableFrozenSet})
 _NOTHING = object()
-# The sorts of field, as above.
+# The four cases in the module docstring.
 _SAME, _FLAT, _LOG, _DEEP = range(4)
 
 
 @cache
 def _set_finder(make: Any) -> Any:
-    """What looks for sets in the native library; one serves all nodes."""
+    """Return the native kernel's set finder, which all nodes share."""
     return make(looked_at, StableSet, StableFrozenSet)
 
 
 class FieldsWithSets:
-    """Which fields of a class may hold a set, by their annotations: found out once in a run.
+    """Caches which fields of each class may hold a set, according to their annotations.
 
-    A class that is made later may change the answer, so it is not kept for longer.
+    The cache lasts for one run, because a subclass defined later may change the answer.
     """
 
     def __init__(self) -> None:
         self._fields: dict[type, dict[str, Make]] = {}
-        # What does the same in the native library, given the fields of a node.
+        # Makes the native equivalent of `StableFields` for a node's fields.
         finder, fields = native_part("SetFinder"), native_part("StableFields")
         self._native = None if fields is None else partial(fields, _set_finder(finder))
 
     def of(self, kind: type, values: dict[str, Any]) -> StableFields | None:
-        """Those of a node of a class, given its `vars`; None where there are none."""
+        """Return the `StableFields` of a `kind` node with the `vars` `values`, or None if none."""
         found = self._fields.get(kind)
         if found is None:
             hints = hints_of(kind)
@@ -79,11 +78,11 @@ class FieldsWithSets:
 
 
 class StableFields:
-    """Fields of one node that may hold sets, and what they held when they were last looked at.
+    """The fields of one node that may hold sets, and their values at the last check.
 
-    `stabilise()` leaves no built-in set in these fields. It is another function once a field holds
-    another sort of value. Where there is a native library, it is that of its `StableFields`, which
-    leaves to the fields here what it does not know.
+    `stabilise()` replaces every built-in set in them. It is regenerated when a field changes to
+    another of the four cases. With the native kernel it is a method of the native `StableFields`,
+    which calls back into the fields for the cases that it does not handle.
     """
 
     __slots__ = ("_fields", "_native", "_values", "stabilise")
@@ -101,19 +100,19 @@ class StableFields:
         self.stabilise = self.sort if self._native is None else self._native.settle
 
     def sort(self) -> None:
-        """Stabilise, and from now on compare each field as befits what it holds."""
+        """Generate `stabilise` for the current values of the fields, and run it."""
         fields = self._fields
         write = _written(tuple((each.name, each.sort, each.log_name) for each in fields))
         self.stabilise = write(fields, self._values)
         self.stabilise()
 
     def sort_anew(self) -> None:
-        """A field holds another sort of value than before."""
+        """Regenerate `stabilise` at its next call, because a field has changed its case."""
         if self._native is None:
             self.stabilise = self.sort
 
     def stabilise_all(self) -> None:
-        """The same, but look at every part of every field, changed or not."""
+        """Like `stabilise`, but scan every part of every field, changed or not."""
         if self._native is not None:
             self._native.settle_all()
             return
@@ -126,7 +125,7 @@ Write = Callable[[Sequence[Any], dict[str, Any]], Callable[[], None]]
 
 @cache
 def _written(fields: tuple[tuple[str, int, str], ...]) -> Write:
-    """What makes the function that stabilises fields of these names and sorts."""
+    """Compile the factory of `stabilise` for `fields`, given as `(name, case, log name)`."""
     made: dict[str, Any] = {}
     exec(compile(_source(fields), "<stable fields>", "exec"), made)
     write: Write = made["write"]
@@ -134,7 +133,7 @@ def _written(fields: tuple[tuple[str, int, str], ...]) -> Write:
 
 
 def _source(fields: Sequence[tuple[str, int, str]]) -> str:
-    """The text of `_written`. For a field `few` that holds a set, and `journal` with a log `items`:
+    """Return the code for `_written`. For a set `few`, and a `journal` with a log `items`:
 
     def write(fields, values):
         held_0, shown_0, held_1, shown_1, size_1, last_1 = ...
@@ -169,7 +168,7 @@ def _source(fields: Sequence[tuple[str, int, str]]) -> str:
     return "\n".join([*head, *before, *inner, *after, " return stabilise"])
 
 
-# When a field has to be looked at, by the sort of what it holds.
+# For each case: the condition under which a field must be scanned.
 _CHANGED = {
     _SAME: "value is not held_{at}",
     _FLAT: "value is not held_{at} or ((value or shown_{at}) and value != shown_{at})",
@@ -182,7 +181,7 @@ _CHANGED = {
 
 
 class _Field:
-    """One field: what it held, and how the next change will be seen.
+    """One field: its last value, and how to detect its next change.
 
     The native library calls `settle`, `settle_all` and `look`, and reads `sort`, `end` and names.
     """
@@ -200,7 +199,7 @@ class _Field:
 
     def __init__(self, owner: StableFields, name: str, make: Make) -> None:
         self._owner, self.name, self.sort = owner, name, _SAME
-        # What the field holds, and with what that is compared: a copy, or the entries of a log.
+        # The field's value, and what to compare it with: a copy, or the entries of a log.
         self.held: Any = _NOTHING
         self.shown: Any = _NOTHING
         self.settle = make()
@@ -210,17 +209,17 @@ class _Field:
 
     @property
     def end(self) -> tuple[int, Any]:
-        """How many entries its log has had, and which was the last."""
+        """The length and the last entry of the log at the last check."""
         seen = [] if self.log is None else self.log.tail.seen
         return len(seen), seen[-1] if seen else None
 
     def settle_all(self, values: dict[str, Any]) -> None:
-        """Stabilise every part of what the field holds, changed or not."""
+        """Stabilise every part of the field's value, changed or not."""
         values[self.name] = stable(values[self.name])
         self.look(values)
 
     def look(self, values: dict[str, Any]) -> tuple[Any, Any]:
-        """Stabilise what the field holds now; returns it, and with what it is to be compared."""
+        """Stabilise the field's current value, and return the new `held` and `shown`."""
         before, value = self.sort, values[self.name]
         made = self._look(value)
         if made is not value:
@@ -232,7 +231,7 @@ class _Field:
     def _look(self, value: Any) -> Any:
         kind, log = type(value), self.log
         if self.sort == _LOG and value is self.held and log is not None:
-            # Most often it has grown.
+            # Usually the log has only grown.
             log.stabilise(value)
             if log.holds(value):
                 self.shown = log.tail.entries
@@ -254,7 +253,7 @@ class _Field:
 
 
 def _make_of(hint: Any) -> Make:
-    """What makes the function that stabilises a value with this annotation, one for each node."""
+    """Return a factory of functions, one per node, that stabilise values annotated `hint`."""
     if is_log(hint):
         return lambda: _Tail().stabilise
     if is_record(hint):
@@ -265,7 +264,7 @@ def _make_of(hint: Any) -> Make:
 
 
 def _make_of_record(kind: type) -> Make:
-    """Stabilise the fields of a mutable dataclass that may hold a set, one by one."""
+    """Like `_make_of`, for a mutable dataclass: stabilise each field that may hold a set."""
     hints = hints_of(kind)
     found = {name: hints.get(name, Any) for name in field_names(kind)}
     risky = {name: hint for name, hint in found.items() if promise_of(hint) >= STABLE}
@@ -312,14 +311,14 @@ class _LogRecord:
         return value
 
     def holds(self, value: Any) -> bool:
-        """True for such a record, with a list of entries that nobody can change."""
+        """Return whether `value` is such a dataclass, and its log entries are all immutable."""
         if type(value) is not self._kind:
             return False
         return type(self.get(value)) is list and self.tail.is_fixed
 
 
 class _Dict:
-    """Stabilises a dict; as long as it holds the same unchangeable values, it is left alone."""
+    """Stabilises a dict, skipping it while it holds the same immutable values."""
 
     __slots__ = ("_keys", "_seen")
 
@@ -346,9 +345,9 @@ class _Dict:
 
 
 class _Tail:
-    """Stabilises a list of unchangeable entries, such as a log: looks at the new ones at its end.
+    """Stabilises a list of immutable entries, such as a log, by scanning only its new tail.
 
-    An entry replaced in the middle is looked at with the next audit of its node.
+    An entry that is replaced in the middle is found by the node's next audit.
     """
 
     __slots__ = ("entries", "is_fixed", "seen")
@@ -356,7 +355,7 @@ class _Tail:
     def __init__(self) -> None:
         self.entries: list[Any] = []
         self.seen: list[Any] = []
-        # False once an entry is met that can be changed: then all are looked at each time.
+        # False once a mutable entry is seen. From then on the whole list is scanned each time.
         self.is_fixed = True
 
     def stabilise(self, value: Any) -> Any:
@@ -380,7 +379,7 @@ class _Tail:
 
 
 def _same_for(one: list[Any], other: list[Any]) -> int:
-    """How many objects two lists have in common at their beginnings."""
+    """Return the length of the common prefix of two lists, comparing by identity."""
     for at, (each, before) in enumerate(zip(one, other, strict=False)):
         if each is not before:
             return at

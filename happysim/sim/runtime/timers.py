@@ -17,7 +17,7 @@ _NONE = Fraction(0)
 
 
 class Timers:
-    """The timers of one node, and its clock, which may be wrong."""
+    """The timers and the clock of one node."""
 
     __slots__ = (
         "_agenda",
@@ -33,22 +33,22 @@ class Timers:
 
     def __init__(self, name: str, agenda: Agenda, draw: Callable[[], float]) -> None:
         self.name, self._agenda, self.draw = name, agenda, draw
-        # What the agenda calls, with a timer and its entry; set by the node whose timers they are.
+        # The event queue calls this with a timer and its entry. The owning node sets it.
         self.ring: Callable[[str, int, None], None]
-        # None is a clock that is right.
+        # None means a clock that shows the true time.
         self.clock: Clock | None = None
-        # So many nanoseconds is the wall clock ahead of this one. No timer looks at it.
+        # The wall clock's offset from `clock`, in nanoseconds. It does not affect timers.
         self.wall_ahead = 0
-        # How many faults keep the clock still.
+        # The number of active faults that freeze the clock.
         self._clock_stops = 0
-        # By name of a timer: when it is due by the clock, and when its entry comes up.
+        # By timer name: its deadline on the node's clock, and the true time of its queue entry.
         self.deadlines: dict[str, int] = {}
         self.entries: dict[str, int] = {}
 
     def set(self, name: str, low: int, span: int, now: int) -> None:
-        """Let a timer be due once the clock has gained `low` nanoseconds from a true time on.
+        """Set timer `name` to fire `low` nanoseconds of the node's clock after the time `now`.
 
-        Where `span` is not 0, a draw from so many is added.
+        If `span` is not 0, a random delay below `span` is added.
         """
         delay = low + int(self.draw() * span) if span else low
         clock = self.clock
@@ -58,7 +58,7 @@ class Timers:
             deadline = clock.read(now) + delay
             when = clock.when(deadline, now)
             if when is None:
-                # The clock stands still; whoever sets it going winds the timers.
+                # The clock is frozen. Unfreezing it calls `wind`, which schedules the timer.
                 self.deadlines[name] = deadline
                 self.entries.pop(name, None)
                 return
@@ -70,11 +70,11 @@ class Timers:
             self._agenda.at(due, self.ring, name, due)
 
     def resume(self, name: str, low: int, span: int) -> None:
-        """Set a timer that is set in a world in mid-run: when that was, nobody knows."""
+        """Set a timer that is pending in an initial world in mid-run, as if it was just set."""
         self.set(name, low, span, self._agenda.now)
 
     def take(self, name: str) -> bool:
-        """The entry of a timer has come up: if the timer is due, it is set no more, and True."""
+        """Consume the queue entry of timer `name`. If it is due, unset it and return True."""
         del self.entries[name]
         deadline = self.deadlines.get(name)
         if deadline is None:
@@ -92,12 +92,12 @@ class Timers:
         return True
 
     def clear(self) -> None:
-        """Forget every timer, also one whose entry has come up and waits for its node."""
+        """Cancel every timer, including those that are due and wait for the node."""
         self.deadlines.clear()
         self.entries.clear()
 
     def wind(self) -> None:
-        """Put every timer on the agenda anew: the clock has changed."""
+        """Reschedule every timer, after a clock change."""
         now = self._agenda.now
         self.entries.clear()
         for name, deadline in self.deadlines.items():
@@ -108,9 +108,9 @@ class Timers:
                 self._agenda.at(due, self.ring, name, due)
 
     def turn_clock(self, *, jump_ns: int = 0, drift_more: Fraction = _NONE, stops: int = 0) -> None:
-        """Change the clock now: by a jump, by so much drift more, by stops more or fewer.
+        """Add `jump_ns` to the clock, `drift_more` to its drift and `stops` to its freezes.
 
-        Raises `ScenarioError` where it would run backwards.
+        Raises `ScenarioError` if the drift would be -1 or less.
         """
         clock = Clock() if self.clock is None else self.clock
         drift = clock.drift + drift_more

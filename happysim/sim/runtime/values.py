@@ -1,14 +1,14 @@
 """Value semantics for simulated nodes: what a search guarantees, without copying at every step.
 
-A search freezes a node after each handler and thaws it before the next. So its sets iterate in
-order of content, its messages are no one else's, and what has no content is refused. A simulation
-keeps nodes alive, and must show handlers the same. Three things see to it:
+A search freezes a node after each handler and thaws it before the next. So sets iterate in a
+canonical order, messages share no mutable state, and values that cannot be frozen are rejected. A
+simulation keeps nodes alive, and gives handlers the same guarantees in three ways:
 
-- after a handler, fields that may hold built-in sets have those replaced by stable ones. Which
-  fields these are is read off the annotations; a field of plain data is not looked at;
-- a message that may hold something mutable, or a set, is looked at when it is sent;
-- annotations may be wrong, so now and then (after the 1st, 2nd, 4th, 8th ... call) a node or a
-  message is frozen as in a search. What a search refuses is refused here, if later.
+- After a handler, built-in sets in the node's fields are replaced by stable ones. Annotations
+  determine which fields may hold sets, and the other fields are skipped.
+- A message that may hold a set or a mutable value is checked when it is sent.
+- Because annotations may be wrong, the node and its messages are frozen as in a search after its
+  1st, 2nd, 4th, 8th... call. So the same values are rejected, although later.
 """
 
 from __future__ import annotations
@@ -28,19 +28,19 @@ from happysim.content.stable_set import StableFrozenSet, StableSet
 from happysim.errors import ProtocolError
 from happysim.sandbox.cpython import FIELD_ATOMS
 
-# There is one empty tuple.
+# The empty tuple is a singleton, so it can be tested with `is`.
 NOTHING: tuple[Any, ...] = ()
-# Sets that are stable stay so, whatever is added to them.
+# A stable set stays stable, whatever is added to it.
 _CLOSED = frozenset({StableSet, StableFrozenSet})
 _BOXES: tuple[type, ...] = (list, dict, deque, OrderedDict, defaultdict, Counter, bytearray)
 
-# What an annotation promises. PLAIN and SHARED values hold no set; SHARED ones cannot be changed.
-# A STABLE field is a set of shared values. ANYTHING promises nothing.
+# What an annotation guarantees. SHARED: immutable and without sets. PLAIN: without sets. STABLE: a
+# set of SHARED values. ANYTHING: nothing.
 SHARED, PLAIN, STABLE, ANYTHING = range(4)
 
 
 def promise_of(hint: Any, within: tuple[type, ...] = ()) -> int:
-    """What a type annotation promises of a value."""
+    """Return what the annotation `hint` guarantees: SHARED, PLAIN, STABLE or ANYTHING."""
     if hint is None or hint in FIELD_ATOMS:
         return SHARED
     origin, inner = get_origin(hint), get_args(hint)
@@ -69,7 +69,7 @@ def _promise_of_class(kind: Any, within: tuple[type, ...]) -> int:
         return ANYTHING
     fields = hints_of(kind)
     promised = [promise_of(fields.get(name), (*within, kind)) for name in field_names(kind)]
-    # A value may be of a subclass, which promises no more than it holds itself.
+    # The value may be an instance of a subclass, which may add fields.
     promised += [_promise_of_class(each, within) for each in kind.__subclasses__()]
     if any(each >= STABLE for each in promised):
         return ANYTHING
@@ -78,21 +78,21 @@ def _promise_of_class(kind: Any, within: tuple[type, ...]) -> int:
 
 
 def hints_of(kind: type) -> dict[str, Any]:
-    """A class's annotations, resolved; `Any` for all of them where that cannot be done."""
+    """Return the resolved annotations of `kind`, or `Any` for each if resolving fails."""
     known = _HINTS.get(kind)
     if known is None:
         known = _HINTS[kind] = _resolved(kind)
     return known
 
 
-# Resolving compiles the text of every annotation, and each run asks for the same few classes.
+# Cached, because resolving compiles every annotation, and each run needs the same classes.
 _HINTS: dict[type, dict[str, Any]] = {}
 
 
 def _resolved(kind: type) -> dict[str, Any]:
     try:
         return typing.get_type_hints(kind)
-    except Exception:  # names that exist for the type checker alone
+    except Exception:  # such as names imported only under TYPE_CHECKING
         return dict.fromkeys(field_names(kind), Any)
 
 
@@ -100,7 +100,7 @@ def _resolved(kind: type) -> dict[str, Any]:
 
 
 def stable(value: Any) -> Any:
-    """The value with every built-in set in it replaced by a stable one, in place where it can."""
+    """Return `value` with every built-in set replaced by a stable one, in place if possible."""
     kind = type(value)
     if kind in FIELD_ATOMS:
         return value
@@ -154,7 +154,7 @@ def _stable_dict(value: Any) -> Any:
 
 def _stable_dataclass(kind: type) -> Callable[[Any], Any]:
     hints = hints_of(kind)
-    # Fields that promise plain data are not looked at.
+    # Skip the fields whose annotations rule out sets.
     names = [name for name in field_names(kind) if promise_of(hints.get(name)) > PLAIN]
     if not names:
         return _itself
@@ -204,13 +204,13 @@ def _make_stabiliser(kind: type) -> Callable[[Any], Any]:
 
 
 def is_log(hint: Any) -> bool:
-    """True for a list of frozen dataclasses."""
+    """Return whether `hint` is a list of frozen dataclasses."""
     inner = get_args(hint)
     return get_origin(hint) is list and len(inner) == 1 and is_frozen_class(inner[0])
 
 
 def is_record(hint: Any) -> bool:
-    """True for a mutable dataclass without hooks of its own."""
+    """Return whether `hint` is a mutable dataclass without a `__freeze__` hook."""
     return (
         isinstance(hint, type)
         and dataclasses.is_dataclass(hint)
@@ -220,7 +220,7 @@ def is_record(hint: Any) -> bool:
 
 
 def is_frozen_class(kind: Any) -> bool:
-    """True for a frozen dataclass without hooks of its own."""
+    """Return whether `kind` is a frozen dataclass without a `__freeze__` hook."""
     known = _FROZEN.get(kind) if isinstance(kind, type) else False
     if known is None:
         known = _FROZEN[kind] = (
@@ -235,7 +235,7 @@ _FROZEN: dict[type, bool] = {}
 
 
 def is_set_free(value: Any) -> bool:
-    """True for a value that nobody can change and that holds no set: whatever equals it neither."""
+    """Return whether `value` is immutable and has no set, and so is any value equal to it."""
     kind = type(value)
     if kind in FIELD_ATOMS:
         return True
@@ -246,7 +246,7 @@ def is_set_free(value: Any) -> bool:
 
 
 def _are_set_free(values: Iterable[Any]) -> bool:
-    # Most are atoms, and a call or a generator would cost more than all the rest.
+    # Most values are atoms, and a call or a generator would cost more than the test.
     for each in values:  # noqa: SIM110
         if type(each) not in FIELD_ATOMS and not is_set_free(each):
             return False
@@ -254,18 +254,18 @@ def _are_set_free(values: Iterable[Any]) -> bool:
 
 
 def looked_at(kind: type) -> list[str] | None:
-    """The fields in which values of a class may hold a set; None where that is not all to see."""
+    """Return the fields of `kind` to scan for sets, or None if a scan is not conclusive."""
     if kind in FIELD_ATOMS or issubclass(kind, enum.Enum):
         return []
     if not is_frozen_class(kind) or not _compares_all(kind):
         return None
     hints = hints_of(kind)
-    # Fields that promise atoms are not looked at.
+    # Skip the fields that are annotated as atoms.
     return [name for name in field_names(kind) if not _promises_atoms(hints.get(name, Any))]
 
 
 def _make_look(kind: type) -> Callable[[Any], bool]:
-    """What looks for a set in values of a class, and for what can change."""
+    """Return the implementation of `is_set_free` for instances of `kind`."""
     names = looked_at(kind)
     if names is None:
         return lambda value: False
@@ -281,18 +281,18 @@ def _promises_atoms(hint: Any) -> bool:
     return hint is None or hint in FIELD_ATOMS
 
 
-# What looks for a set in values of a class.
+# The implementation of `is_set_free` for each class.
 _SET_FREE: dict[type, Callable[[Any], bool]] = {tuple: _are_set_free}
 
 
 def _compares_all(kind: type) -> bool:
-    """False where equals may differ in a field: it may hold a set in one and none in the other."""
+    """Return whether `==` compares all fields, so an equal instance cannot hide a set."""
     own = kind.__dataclass_params__.eq  # type: ignore[attr-defined]
     return own and all(each.compare for each in dataclasses.fields(kind))
 
 
 def cannot_change(value: Any) -> bool:
-    """True for a value that nobody can change: an atom, or a tuple or frozen dataclass of such."""
+    """Return whether `value` is immutable: an atom, or a tuple or frozen dataclass of such."""
     kind = type(value)
     if kind in FIELD_ATOMS:
         return True
@@ -312,7 +312,7 @@ def _can_hash(value: Any) -> bool:
 
 
 class Check(NamedTuple):
-    """How to make a message of a class safe to share. Where `get(message)` is nothing, it is so."""
+    """Makes a message safe to share with `look`, unless `get(message)` is None or `()`."""
 
     get: Callable[[Any], Any]
     look: Callable[[Any], Any]
@@ -323,7 +323,7 @@ class Check(NamedTuple):
 
 
 def parcel(kind: type) -> Check | None:
-    """How to make a message of a class safe to share; None where the class promises that it is."""
+    """Return the `Check` for messages of class `kind`, or None if they are safe to share."""
     promised = _promise_of_class(kind, ())
     if promised == SHARED:
         return None
@@ -349,12 +349,12 @@ def parcel(kind: type) -> Check | None:
                 return thaw(freeze(message))
         return message
 
-    # Most of what is sent, of many kinds of message, holds nothing: a heartbeat without entries.
+    # The one risky field is often empty, as in a heartbeat without entries.
     return Check(attrgetter(risky[0]) if len(risky) == 1 else _itself, checked)
 
 
 def _holds_hooks(kind: type) -> bool:
-    """True where a field is of a class with `__freeze__`, which may be mutable and hashable."""
+    """Return whether a field's class has `__freeze__`, and so may be hashable but mutable."""
     pending, seen = [*hints_of(kind).values()], set()
     while pending:
         hint = pending.pop()

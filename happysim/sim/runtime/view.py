@@ -26,9 +26,9 @@ from happysim.worlds.past import Past, index_of, not_kept
 from happysim.worlds.view import Message
 from happysim.worlds.view_class import NodeView, view_class
 
-# What is read of a world besides fields of nodes. The status of a node counts as a field of it.
+# Pseudo-fields for reads other than node fields. A node's status is logged as one of its fields.
 HISTORY, WIDE, PAST = "(history)", "(wide)", "(past)"
-# Among the values of a node as it was earlier: its class then.
+# The key for a node's class in a snapshot of its earlier values.
 KIND = "(kind)"
 Reads = set[tuple[int, str]]
 _NO_COPY = (
@@ -38,13 +38,13 @@ _NO_COPY = (
 
 
 class LiveView(NodeView):
-    """A node in virtual time. Its own names are prefixed, so they hide none of the node's."""
+    """A view of a simulated node. Its attributes are prefixed so they do not hide the node's."""
 
     __slots__ = ()
     _happysim_world: LiveWorld
     _happysim_live: LiveNode
     _happysim_slot: int
-    # The fields. Those of an earlier moment come with `STATUS`, `TIMERS` and `KIND`.
+    # The fields. A snapshot of an earlier state also has `STATUS`, `TIMERS` and `KIND`.
     _happysim_values: dict[str, Any]
 
     @property
@@ -61,14 +61,14 @@ class LiveView(NodeView):
         return _timers_of(self)
 
     def __eq__(self, other: object) -> bool:
-        """Whether both show a node of one name in one state, as of views in a search."""
+        """Return whether both views have the same name and state, as in a search."""
         if not isinstance(other, LiveView):
             return NotImplemented
         return self.name == other.name and _state_of(self) == _state_of(other)
 
     def __hash__(self) -> int:
-        # To a monitor a view is the node, which it may remember; to a property it is a state, so
-        # that what a cache knows of one moment is not taken for another.
+        # A monitor may keep a view as a key for the node, so hash the name. In a property, hash the
+        # state too, so that a cache does not return the result for an earlier state.
         is_logged = self._happysim_world.reads is not None
         return hash((self.name, _state_of(self)) if is_logged else self.name)
 
@@ -139,7 +139,7 @@ def _view_class(kind: type[Node]) -> type[LiveView]:
 
 def _field(name: str) -> property:
     def read(view: LiveView) -> Any:
-        # As `_note`, in one call less.
+        # `_note`, inlined for speed.
         reads = view._happysim_world.reads
         if reads is not None:
             reads.add((view._happysim_slot, name))
@@ -149,10 +149,10 @@ def _field(name: str) -> property:
 
 
 class LiveWorld(NodesByName):
-    """The world of a simulation at its present moment."""
+    """A view of the current state of a simulation."""
 
     def __init__(self, cluster: Cluster, values: dict[int, dict[str, Any]] | None = None):
-        """With `values`, the moment before the latest step: they replace the fields of nodes."""
+        """If `values` is given, show the state before the latest step, with those node fields."""
         self._cluster = cluster
         self._is_past = values is not None
         self.reads: Reads | None = None
@@ -164,7 +164,7 @@ class LiveWorld(NodesByName):
         self.past_values: dict[int, tuple[Frozen, ...]] = {}
 
     def __getitem__(self, name: str) -> LiveView:
-        """The node of that name, to read. Raises `ScenarioError` for an unknown name."""
+        """Return a view of node `name`. Raises `ScenarioError` for an unknown name."""
         view = self._views.get(name)
         if view is not None:
             return view
@@ -179,11 +179,11 @@ class LiveWorld(NodesByName):
         if not live.first_process.upgrades:
             view = self._views[name] = _view(self, live, values)
             return view
-        # An upgrade gives the node other values.
+        # An upgrade replaces the node's dict of values.
         view = self._upgradable.get(name)
         if view is None or view._happysim_values is not values:
             view = self._upgradable[name] = _view(self, live, values)
-        # `isinstance` reads the class without a trace. It changes only with the status.
+        # `isinstance` reads the class without being logged. The class only changes with the status.
         _note(view, STATUS)
         return view
 
@@ -212,7 +212,7 @@ class LiveWorld(NodesByName):
         return tuple(self._cluster.processes)
 
     def nodes(self, kind: type[Node] = Node) -> tuple[LiveView, ...]:
-        """The nodes of a class, in the order the world lists them."""
+        """Return the nodes that are instances of `kind`, in the world's order."""
         return tuple(
             [
                 view
@@ -223,14 +223,14 @@ class LiveWorld(NodesByName):
         )
 
     def __hash__(self) -> int:
-        """To a property another one at each moment, as of a view."""
+        """Hash the current state while a property runs, and otherwise the identity."""
         if self.reads is None:
             return id(self)
         parts = self.now, self._cluster.history.version, *map(_state_of, self.nodes())
         return hash(parts)
 
     def __copy__(self) -> LiveWorld:
-        """It is alive, and so is its copy: what is read of that is noted too."""
+        """Return `self`, so that the copy stays live and its reads are logged too."""
         return self
 
     def __deepcopy__(self, memo: object) -> LiveWorld:
@@ -244,7 +244,7 @@ class LiveWorld(NodesByName):
             self.reads.add((-1, what))
 
     def _note_present(self, what: str) -> None:
-        """Note that something is read which is known of the present alone."""
+        """Log a read of `what`, which is only available for the current state."""
         self._note(WIDE)
         if self._is_past:
             raise PropertyError(
@@ -265,14 +265,14 @@ class LiveWorld(NodesByName):
 
     @property
     def history(self) -> History:
-        """What clients invoked and got back so far."""
+        """The client operations so far."""
         self._note(HISTORY)
         history = self._cluster.history
         return history.before_step() if self._is_past else history.so_far()
 
     @property
     def in_flight(self) -> tuple[Message, ...]:
-        """Every message on its way, each copy, by receiver, in order of arrival."""
+        """Each copy of each message in flight, by receiver and then in order of arrival."""
         self._note_present("in_flight")
         found = [
             Message(route.source, route.target.name, freeze(message))
@@ -282,7 +282,7 @@ class LiveWorld(NodesByName):
         return tuple(sorted(found, key=lambda message: order[message.target]))
 
     def in_flight_to(self, name: str) -> tuple[Message, ...]:
-        """Those for one process."""
+        """Return the messages in flight to the process `name`."""
         if name not in self._cluster.processes:
             known = ", ".join(self._cluster.processes)
             raise ScenarioError(f"no messages go to {name!r}; this world has {known}")
@@ -290,7 +290,7 @@ class LiveWorld(NodesByName):
 
     @property
     def is_quiescent(self) -> bool:
-        """True where nothing is left to happen, and no client script awaits an answer."""
+        """Whether no event is pending and no client script is waiting for a response."""
         self._note_present("is_quiescent")
         return self._cluster.is_quiescent
 
@@ -317,7 +317,7 @@ class LiveWorld(NodesByName):
         return ", ".join(self._cluster.cuts) or None
 
     def lines(self) -> list[str]:
-        """The fields of every node as text, a line each, as `World.lines` has them."""
+        """Return one line of text for each field of each node, like `World.lines`."""
         return [
             f"{view.name}.{name} = {describe(freeze(value, name))}"
             for view in self.nodes()
