@@ -1,6 +1,6 @@
-"""What `executor=` may be, and one way to give tasks to any of these.
+"""A uniform interface for submitting tasks to a `concurrent.futures.Executor` or to Dask.
 
-Tasks are functions of their arguments, so one whose worker has died is done again.
+Tasks depend only on their arguments, so a task whose worker has died is simply run again.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from happysim.errors import ScenarioError
 
 _LOG = logging.getLogger("happysim")
 _POLL_SECONDS = 0.4
-# A task that has lost so many workers is taken for the cause.
+# If this many workers die on one task, the task is assumed to be the cause.
 _LOSSES_MAX = 4
 # Dask pauses a worker at 80 % of its limit.
 _SHARE_OF_MEMORY = 0.7
@@ -31,7 +31,7 @@ INSTALL = "install happysim with the `cluster` extra: pip install 'PATH_TO_THE_C
 
 
 def check_executor(executor: Any, workers: int | None = None) -> None:
-    """Raise `ScenarioError` unless it is None, an Executor, a Client of Dask or "dask:ADDRESS"."""
+    """Raise `ScenarioError` unless `executor` is None, an Executor, a Client or "dask:ADDRESS"."""
     if executor is None:
         return
     if workers is not None:
@@ -56,14 +56,14 @@ def _dask() -> Any:
 
 
 def _client_of(executor: Any) -> Any:
-    """The Client of Dask that this is, or whose `get_executor()` it is; else None."""
+    """Return the Dask client that `executor` is or was made from, or None."""
     client = getattr(executor, "_client", executor)
     return client if "distributed" in sys.modules and isinstance(client, _dask().Client) else None
 
 
 @contextmanager
 def workers_of(executor: Any) -> Iterator[Workers]:
-    """Its workers. At the end open tasks are cancelled; the executor is left as it is."""
+    """Yield the `Workers` of `executor`. On exit, cancel pending tasks but keep it running."""
     if isinstance(executor, str):
         try:
             client = _dask().Client(executor.removeprefix("dask:"), set_as_default=False)
@@ -79,7 +79,7 @@ def workers_of(executor: Any) -> Iterator[Workers]:
 
 @dataclass(eq=False)
 class Task:
-    """A function and its arguments. Tasks of one `home` go to one worker, where that can be had."""
+    """A function and its arguments. Tasks with the same `home` share a worker, if possible."""
 
     call: tuple[Any, ...]
     home: int | None
@@ -88,7 +88,7 @@ class Task:
 
 
 class Workers:
-    """Those of any executor. Once that is broken, this process does the tasks."""
+    """The workers of an executor. If the executor breaks, this process runs the tasks."""
 
     def __init__(self, executor: Any) -> None:
         self._executor = executor
@@ -96,11 +96,11 @@ class Workers:
         self._is_broken = False
 
     def count(self) -> int:
-        """How many tasks run at a time, as far as that is known."""
+        """Return how many tasks can run at once, or an estimate."""
         return getattr(self._executor, "_max_workers", None) or os.cpu_count() or 1
 
     def memory_mib(self) -> float | None:
-        """How much memory a worker may use, where it has a limit."""
+        """Return the memory limit of a worker, or None if it has none."""
         return None
 
     def submit(self, *call: Any, home: int | None = None) -> Task:
@@ -110,13 +110,13 @@ class Workers:
         return task
 
     def result(self, task: Task) -> Any:
-        """What the task returns, or raises."""
+        """Wait for `task`, and return its result or raise its exception."""
         found = self._wait(task)
         self._open.discard(task)
         return found
 
     def everywhere(self, function: Callable[..., None], *arguments: Any) -> None:
-        """Call a function here, and in each worker that can be addressed."""
+        """Call `function` wherever tasks keep state: in this process, or on each Dask worker."""
         function(*arguments)
 
     def close(self) -> None:
@@ -131,7 +131,7 @@ class Workers:
     def _wait(self, task: Task) -> Any:
         with suppress(BrokenExecutor):
             while task.future is not None:
-                # In short waits, so that a budget can end it in any thread.
+                # Poll, so that the watchdog can interrupt the wait in any thread.
                 with suppress(TimeoutError):
                     task.future.exception(_POLL_SECONDS)
                 if task.future.done():
@@ -178,7 +178,7 @@ class _DaskWorkers(Workers):
             if self._homes.get(task.home) not in self._threads:
                 load = Counter(self._homes.values())
                 self._homes[task.home] = min(self._threads, key=load.__getitem__)
-            # Strictly there: a task that another worker steals would load its partition too.
+            # Pin the task, because a worker that stole it would have to load its partition too.
             task.worker = self._homes[task.home]
         task.future = self._executor.submit(run_task, *task.call, pure=False, workers=task.worker)
 
@@ -193,7 +193,7 @@ class _DaskWorkers(Workers):
                         if task.future.status == "error":
                             task.future.result()
                         if task.future.status == "finished":
-                            patience *= 2  # a large result is on its way
+                            patience *= 2  # a large result is being transferred
                         self.count()
             if self._executor.status != "running":
                 raise ClusterError("lost the connection to the Dask scheduler")
@@ -205,7 +205,7 @@ class _DaskWorkers(Workers):
 
 
 def run_task(version: str, function: Callable[..., Any], *arguments: Any) -> Any:
-    """What a worker is given to do."""
+    """Call `function` on a worker, after checking that it has the caller's `version`."""
     if version != _version():
         raise ClusterError(
             f"a worker has {_version()}, not {version}; install the same versions on every machine"

@@ -1,4 +1,4 @@
-"""The files by which the tasks of a search speak: sections with checksums, there whole or not."""
+"""Atomically written files of checksummed sections, through which search tasks communicate."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ import zlib
 from collections.abc import Sequence
 from pathlib import Path
 
-# Of each section, at the head of the file: where it begins, its length, its checksum.
+# A header entry for one section: its offset, length and checksum.
 _ENTRY = struct.Struct("<QQI")
 
 
 def write(path: Path, sections: Sequence[bytes]) -> None:
-    """Two workers may write one file at a time: they write the same."""
+    """Write `sections` to `path` atomically. Concurrent writers must write the same data."""
     partial = path.with_name(f"{path.name}.{os.urandom(8).hex()}")  # noqa: TID251
     at = _ENTRY.size * len(sections)
     with partial.open("xb") as file:
@@ -26,14 +26,14 @@ def write(path: Path, sections: Sequence[bytes]) -> None:
 
 
 def read(path: Path, section: int = 0) -> bytes:
-    """One section. Raises `OSError`, also for one that is not as it was written."""
+    """Return one `section` of the file. Raises `OSError` if it is missing or corrupt."""
     with path.open("rb") as file:
         file.seek(_ENTRY.size * section)
         at, length, checksum = _ENTRY.unpack(file.read(_ENTRY.size).ljust(_ENTRY.size))
         if at + length <= os.fstat(file.fileno()).st_size:
             file.seek(at)
             data = file.read(length)
-            # From 1, so that a head of zeros is no empty section.
+            # The checksum starts from 1, so that an all-zero header is not a valid empty section.
             if zlib.crc32(data, 1) == checksum:
                 return data
     raise OSError(errno.EIO, "its checksum does not match", str(path))

@@ -1,4 +1,4 @@
-"""Numbered runs on an executor: made in pieces by whoever is free, and read in their order."""
+"""Distributes numbered runs over an executor in batches, and yields their results in order."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ from happysim.cluster.shipping import Shipment, packed
 from happysim.sandbox.watchdog import forget_watch
 
 _T = TypeVar("_T")
-# A piece is long beside what a task costs, and short beside what anybody would wait for.
+# The target duration of a batch: long compared to a task's overhead, and short to wait for.
 _PIECE_SECONDS = 0.5
 _PIECES_A_WORKER = 3
 _SHIPMENTS_KEPT = 4
-# By name: the jobs of this process, for its threads, and the latest of those that it was sent.
+# Jobs by name: those that this process started, for a thread pool, and the latest it received.
 _OWN: dict[str, Callable[[int], Any]] = {}
 _SHIPPED: dict[str, Shipment] = {}
-# Runs are Python, so threads gain nothing; and they would see each other's modules.
+# Runs hold the GIL, so threads gain nothing, and they would see each other's shipped modules.
 _ONE_AT_A_TIME = threading.Lock()
 
 
@@ -31,9 +31,10 @@ _ONE_AT_A_TIME = threading.Lock()
 def results_on(
     executor: Any, job: Callable[[int], _T], count: int, agree: Callable[[_T, _T], bool]
 ) -> Iterator[Iterator[_T]]:
-    """The results of `job(0)` ... `job(count - 1)`, in this order. What one raises is raised here.
+    """Yield an iterator over `job(0)` to `job(count - 1)`, computed on `executor`.
 
-    The first run is made here as well; raises `ClusterError` unless both results `agree`.
+    A job's exception is raised by the iterator. Run 0 is also made locally, and `ClusterError` is
+    raised unless both results `agree`.
     """
     name = f"{os.getpid()} {os.urandom(16).hex()}"  # noqa: TID251
     data = packed(job, without=executor)
@@ -50,7 +51,7 @@ def _checked(
 ) -> Iterator[_T]:
     for number, made in enumerate(results):
         if not number or isinstance(made, _Raised):
-            # A run is a function of its number: here it raises the same, where it can be seen.
+            # Runs are deterministic, so a local repeat raises the same error, with a traceback.
             with _ONE_AT_A_TIME:
                 here = job(number)
             if isinstance(made, _Raised) or not agree(here, made):
@@ -64,14 +65,15 @@ def _checked(
 
 
 class _Raised(str):
-    """Stands for the result of a run that raised this."""
+    """The text of a run's exception, in place of its result."""
 
 
 def _in_order(workers: Workers, name: str, data: bytes, count: int) -> Iterator[Any]:
     waiting: deque[tuple[range, Task]] = deque()
     given = made = 0
     seconds, width = 0.0, workers.count() * _PIECES_A_WORKER
-    # So many more tasks carry the job. Others go without, until a new worker says that it lacks it.
+    # How many more tasks include the job. Later ones omit it, until a worker reports that it lacks
+    # it.
     laden = width
     while made < count:
         while given < count and len(waiting) < width:
@@ -92,7 +94,7 @@ def _in_order(workers: Workers, name: str, data: bytes, count: int) -> Iterator[
 
 
 def _piece(name: str, data: bytes | None, numbers: range) -> tuple[list[Any], float] | None:
-    """Some results, and the seconds that they took; None where this worker lacks the job."""
+    """Return the results of runs `numbers` and their duration, or None if the job is missing."""
     if not name.startswith(f"{os.getpid()} "):
         forget_watch()  # a pool may have forked this worker during a search
     with _ONE_AT_A_TIME:

@@ -1,15 +1,17 @@
-"""Breadth-first search on an executor: a kernel that visits worlds in the reference's order.
+"""Distributed breadth-first search, which visits states in the same order as the reference kernel.
 
-Worlds of one depth are taken in rounds, and a round in chunks. It has three phases:
+The states of one depth are processed in rounds, and each round is divided into chunks. A round has
+three phases:
 
-1. *Expand.* Each chunk looks its steps up, and asks the partition of each world that they lead to
-   whether it is new. What the tables lack, this process computes, and the chunk is tried again.
-2. *Take.* Each partition reads the requests in the order of the chunks. The first to ask wins.
-3. *Gather.* Each chunk writes its new worlds, and lists what it finds no judgement for. This
-   process puts that to the judge, in order. Where a world turns out to be outside the bounds, or
-   the search to end, the chunks that this changes are gathered once more.
+1. *Expand.* Each chunk looks up its transitions, and asks the partition that owns each successor
+   whether it is new. If a transition is not cached yet, this process computes it and the chunk is
+   retried.
+2. *Take.* Each partition reads the requests in chunk order. The first request for a state wins.
+3. *Gather.* Each chunk writes its new states, and lists those without a cached property result.
+   This process evaluates them in order. If a state is outside the bounds, or the search ends, the
+   affected chunks are gathered again.
 
-So handlers and properties run here alone, and no result depends on the workers.
+So handlers and properties run only in this process, and no result depends on the workers.
 """
 
 from __future__ import annotations
@@ -30,7 +32,7 @@ from happysim.kernel.contract import Exploration, Judge, Model, Numbers, Plan, S
 from happysim.kernel.memory import used_mib
 from happysim.kernel.switch import native
 
-# A file is read in pieces of so many worlds, and a chunk has up to so many pieces.
+# The states in one section of a file, and the most sections in a chunk.
 PIECE_WORLDS = 1 << 14
 _PIECES_MAX = 16
 _CHUNKS_A_WORKER = 2
@@ -41,15 +43,15 @@ _Progress = Callable[[Exploration], None] | None
 
 @dataclass
 class ClusterKernel:
-    """Searches with these workers, each within `worker_mib` of memory.
+    """A kernel that searches on `workers`, each limited to `worker_mib` of memory.
 
-    The ways to worlds are read from `folder`, for as long as that is there.
+    Paths to states are read from `folder`, so they are only available while it exists.
     """
 
     workers: Workers
     folder: Path
     worker_mib: float | None
-    # Of the search that goes on, or was the last.
+    # The result of the current or the last search.
     found: Exploration | None = None
 
     def start(
@@ -61,7 +63,7 @@ class ClusterKernel:
     def explore(
         self, model: Model, starts: Sequence[Numbers], judge: Judge, plan: Plan, progress: _Progress
     ) -> Exploration:
-        """As `happysim.kernel.reference.explore`."""
+        """Run the search; see `happysim.kernel.reference.explore`."""
         search = _Search(self, model, len(starts[0]) - 2, judge, plan, progress)
         found = self.found = search.found
         try:
@@ -118,7 +120,7 @@ class _Search:
         )
         bits = _FINGERPRINT_BITS if plan.fingerprints else None
         self.found = Exploration(path=self.path, fingerprint_bits=bits)
-        # All files of worlds, in order, each with the index of its first.
+        # All files of states in order, each with the index of its first state.
         self.stored: list[tuple[int, Gathered]] = []
         self.rounds = self.published = 0
 
@@ -176,7 +178,7 @@ class _Search:
             self.tick(worker_mib)
 
     def publish(self) -> int:
-        """Write the facts that are new; returns the length of the journal."""
+        """Write the journal's new entries for the workers, and return its length."""
         length, news = self.coordinator.journal(self.published)
         if news:
             files.write(self.job.path("facts", self.published), [news])
@@ -194,12 +196,12 @@ class _Search:
                 if missing := self.workers.result(task):
                     self.coordinator.supply(missing)
                     chunks.append(chunk)
-        # One alone is not worth the way to a worker.
+        # A single chunk is not worth sending to a worker.
         while chunks and (missing := tasks.expand_by(self.coordinator, self.job, chunks[0])):
             self.coordinator.supply(missing)
 
     def gather(self, chunks: list[Chunk]) -> list[Gathered]:
-        """What came of each chunk, up to the one in which the search ends."""
+        """Gather `chunks` and return their results, up to the chunk in which the search ends."""
         met, surprises = self.found.worlds, self.coordinator.surprises
         if len(chunks) == 1:
             return [self.gather_here(chunks[0], met)]
@@ -245,7 +247,7 @@ class _Search:
             self.progress(found)
 
     def path(self, index: int) -> list[Numbers]:
-        """The worlds from a start to the world at `index`, both included."""
+        """Return the states from an initial one to the one at `index`, inclusive."""
         worlds = []
         while index >= 0:
             at = bisect_right(self.stored, index, key=lambda each: each[0]) - 1

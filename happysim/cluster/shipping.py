@@ -1,7 +1,7 @@
-"""A job as bytes, with the source of the user's own modules.
+"""Serializes a job together with the source of the user's modules.
 
-So nothing has to be deployed, and a worker that has lived for a week does not check last week's
-protocol. The modules of a job are in `sys.modules` only while it runs.
+So nothing has to be deployed, and a long-lived worker never checks stale code. A job's modules are
+in `sys.modules` only while it runs.
 """
 
 from __future__ import annotations
@@ -28,11 +28,11 @@ _NOT_SHIPPED = {"happysim", "happysimulator", "__main__", "__mp_main__", *sys.st
 class _Source(NamedTuple):
     text: bytes
     file: str
-    folders: list[str] | None  # of a package
+    folders: list[str] | None  # `__path__`, for a package
 
 
 def packed(job: Any, without: Any) -> bytes:
-    """The job for `Shipment`; where it holds `without`, there is None. Raises `ClusterError`."""
+    """Serialize `job` for `Shipment`, with None in place of `without`. Raises `ClusterError`."""
     try:
         import cloudpickle  # noqa: PLC0415
     except ImportError:
@@ -54,7 +54,7 @@ def packed(job: Any, without: Any) -> bytes:
 
 
 def _own_sources() -> dict[str, _Source]:
-    """Of the modules that are loaded, those that are not installed."""
+    """Return the source of each loaded module that is not part of an installed package."""
     found: dict[str, _Source] = {}
     for name, module in list(sys.modules.items()):
         known = vars(module) if type(module) is ModuleType else {}
@@ -65,7 +65,7 @@ def _own_sources() -> dict[str, _Source]:
             found[name] = _Source(Path(file).read_bytes(), file, _folders(name))
             package = name
             while package := package.rpartition(".")[0]:
-                # One without an `__init__.py`.
+                # A namespace package, which has no `__init__.py`.
                 found.setdefault(package, _Source(b"", "", _folders(package) or []))
     return found
 
@@ -76,7 +76,7 @@ def _folders(name: str) -> list[str] | None:
 
 
 class Shipment(Loader):
-    """A job in a worker, and what imports its modules."""
+    """A job that a worker has received, and the importer of its modules."""
 
     def __init__(self, data: bytes) -> None:
         self._sources, pickled = pickle.loads(zlib.decompress(data))
@@ -92,7 +92,7 @@ class Shipment(Loader):
 
     @contextmanager
     def installed(self) -> Iterator[None]:
-        """Its modules stand in the place of any that the worker has of these names."""
+        """Temporarily replace the worker's modules by the job's modules of the same names."""
         others = self._taken_out()
         sys.modules.update(self._modules)
         sys.meta_path.insert(0, self)

@@ -1,12 +1,12 @@
-"""What the workers of a search do. Each task reads files and writes files, so it can be repeated.
+"""The tasks of a distributed search. Each one reads and writes files, so it can be retried.
 
-    facts.AT             the coordinator's journal, from that place on
-    requests.ROUND.CHUNK by partition: the worlds that its steps lead to     } until the round
-    granted.ROUND.PART   by chunk: which of these steps were the first       } is whole
-    keys.ROUND.PART      what the partition has taken in, for a worker that inherits it
-    worlds.ROUND.CHUNK.* the new worlds in pieces, each with the index of its parent
+    facts.AT             the coordinator's journal, from offset AT
+    requests.ROUND.CHUNK by partition: the successors of the chunk's states   } deleted after
+    granted.ROUND.PART   by chunk: which successors are new                   } the round
+    keys.ROUND.PART      the keys that a partition added, for a worker that takes it over
+    worlds.ROUND.CHUNK.* the new states in sections, each with the index of its parent
 
-What a worker holds in memory is a cache of these. It runs no code of the user's.
+A worker's memory is only a cache of these files. Workers run no user code.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from happysim.kernel.switch import native
 
 @dataclass(frozen=True)
 class Job:
-    """What is the same for all tasks of a search."""
+    """The parameters that all tasks of a search share."""
 
     folder: Path
     slots: int
@@ -41,7 +41,7 @@ class Job:
 
 @dataclass(frozen=True)
 class Chunk:
-    """So many `worlds` from the index `first` on, which lie in `pieces`: a file and a section."""
+    """A range of `worlds` states from index `first`, stored in `pieces`: (file, section) pairs."""
 
     round: int
     number: int
@@ -52,7 +52,7 @@ class Chunk:
     at_limit: bool = False
 
     def loaded(self, job: Job) -> dict[str, Any]:
-        """As the native library takes it."""
+        """Return the chunk with its records, as an argument for the native kernel."""
         records = b"".join(files.read(job.path(name), at) for name, at in self.pieces)
         return {**vars(job), **vars(self), "records": records}
 
@@ -63,7 +63,7 @@ class Chunk:
 
 @dataclass(frozen=True)
 class Gathered:
-    """What came of a chunk: its new `worlds` are in `file`."""
+    """The result of gathering a chunk, whose new states are in `file`."""
 
     file: str
     worlds: int
@@ -74,7 +74,7 @@ class Gathered:
 
     @classmethod
     def written(cls, job: Job, chunk: Chunk, attempt: str, made: dict[str, Any]) -> Gathered:
-        """Attempts know different facts, so each has a file of its own."""
+        """Write the states in `made`. Attempts may differ, so each has its own file."""
         path = job.path("worlds", chunk.round, chunk.number, attempt)
         files.write(path, made.pop("pieces"))
         return cls(path.name, **made)
@@ -83,7 +83,7 @@ class Gathered:
 @dataclass
 class _Cache:
     replica: Any
-    # By number: a partition, and of how many rounds it has the keys.
+    # By number: a partition, and how many rounds of keys it contains.
     partitions: dict[int, tuple[Any, int]] = field(default_factory=dict)
 
 
@@ -92,7 +92,7 @@ _LOCK = threading.Lock()
 
 
 def _cache(job: Job, facts: int = 0) -> _Cache:
-    """What this worker holds of a search, with so much of the journal at least."""
+    """Return this worker's cache for `job`, with at least `facts` of the journal loaded."""
     with _LOCK:
         if job.folder not in _CACHES:
             built, why_not = native()
@@ -118,12 +118,12 @@ def forget(folder: Path) -> None:
 
 
 def expand(job: Job, chunk: Chunk, facts: int) -> list[Any]:
-    """Write the requests of a chunk; or return the names of the facts that are missing for it."""
+    """Write the requests of `chunk`, or return the keys of the transitions that it lacks."""
     return expand_by(_cache(job, facts).replica, job, chunk)
 
 
 def expand_by(knower: Any, job: Job, chunk: Chunk) -> list[Any]:
-    """The same, by the facts of a replica or of the coordinator."""
+    """Like `expand`, using the tables of `knower`: a replica or the coordinator."""
     missing, requests = knower.expand(chunk.loaded(job), job.partitions, job.fingerprints)
     if not missing:
         files.write(job.path("requests", chunk.round, chunk.number), requests)
@@ -131,9 +131,9 @@ def expand_by(knower: Any, job: Job, chunk: Chunk) -> list[Any]:
 
 
 def take(job: Job, round_: int, number: int, chunks: int) -> float:
-    """Let a partition take the requests of a round in. Returns the MiB that this worker uses."""
+    """Add the requests of a round to partition `number`. Return this worker's memory in MiB."""
     cache = _cache(job)
-    # Out of the cache while it changes: half a round must not be taken for a whole one.
+    # Remove it from the cache while it changes, so that a failure leaves no partial round there.
     partition, rounds = cache.partitions.pop(number, (None, 0))
     if partition is None or rounds > round_:
         partition, rounds = native()[0].Partition(), 0
@@ -148,6 +148,6 @@ def take(job: Job, round_: int, number: int, chunks: int) -> float:
 
 
 def gather(job: Job, chunk: Chunk, facts: int, attempt: str) -> tuple[Gathered, bytes]:
-    """Write the new worlds of a chunk as if the judge objected to none; and its questions."""
+    """Write the new states of `chunk`, assuming that all pass, and return the checks to make."""
     made, questions = _cache(job, facts).replica.gather(chunk.loaded(job), chunk.granted(job))
     return Gathered.written(job, chunk, attempt, made), questions

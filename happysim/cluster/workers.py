@@ -1,14 +1,14 @@
-"""Many runs, on one processor or several: the same results in the same order either way.
+"""Runs numbered jobs on local processes, with the same results and order as a single process.
 
-A run is a function of its number. Of `w` workers, the one numbered `i` makes the runs `i`, `i + w`,
-`i + 2w` and so on, and its results are read in that order. So what is found first does not depend
-on who is faster. A worker waits while its pipe is full, and is ended when no more is wanted.
+A run depends only on its number. Of `w` workers, worker `i` makes the runs `i`, `i + w`, `i + 2w`
+and so on, and results are read in order of number. So the first failure does not depend on which
+worker is faster. A worker blocks while its pipe is full, and is killed when no more results are
+needed.
 
-Workers are forked. One that starts anew would import modules as they are written, and not as they
-are: with a global that a test has replaced, it would judge another program. But a fork takes along
-the locks that other threads hold, and nobody who could release them. So where there are other
-threads, this process makes all runs. It does so under a debugger or coverage.py too, which would
-not see what a worker runs.
+Workers are forked, because a new interpreter would import modules from their files and miss changes
+such as a global that a test has patched. But a fork copies the locks of other threads without the
+threads that would release them. So if there are other threads, this process makes all runs. It also
+does so under a debugger or coverage.py, which would not see a worker's code.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ _RAISED = "raised"
 
 
 def processors() -> int:
-    """How many this process may run on: under `taskset`, or in a container, not all there are."""
+    """Return the number of CPUs available to this process, which `taskset` may restrict."""
     return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
 
 
@@ -45,11 +45,11 @@ def processors() -> int:
 def results(
     job: Callable[[int], _T], count: int, workers: int | None = None, worthwhile: int = _WORTHWHILE
 ) -> Iterator[Iterator[_T]]:
-    """The results of `job(0)`, `job(1)` ... `job(count - 1)`, in this order.
+    """Yield an iterator over `job(0)`, `job(1)` ... `job(count - 1)`, in this order.
 
-    `workers` is how many processes work on them (default: one a processor). Leaving the context
-    ends them. With other threads, without fork, or with fewer than `worthwhile` jobs, this process
-    does all. What a job raises is raised where its result would be.
+    `workers` is the number of processes, by default one per CPU. Leaving the context kills them.
+    This process does all the work if it has other threads, cannot fork, or has fewer than
+    `worthwhile` jobs. A job's exception is raised in place of its result.
     """
     workers = min(count, workers or processors())
     can_fork = "fork" in multiprocessing.get_all_start_methods()
@@ -65,7 +65,7 @@ def results(
         yield _in_order(job, count, [pipe for _, pipe in crew])
     finally:
         for process, pipe in crew:
-            process.kill()  # it has nothing to put away, and may be in what never returns
+            process.kill()  # it needs no cleanup, and may be in an infinite loop
             pipe.close()
         for process, _ in crew:
             process.join()
@@ -79,12 +79,12 @@ def _is_traced() -> bool:
 
 
 def _hire(job: Callable[[int], _T], numbers: range) -> tuple[BaseProcess, Connection]:
-    """A worker that makes these runs. It is forked, so that the job needs no pickling."""
+    """Start a worker for the runs `numbers`. It is forked, so `job` needs no pickling."""
     fork = multiprocessing.get_context("fork")
     here, there = fork.Pipe(duplex=False)
     process = fork.Process(target=_work, args=(job, numbers, there), daemon=True)
     with warnings.catch_warnings():
-        # Of threads that a library in C keeps, and that Python knows nothing of.
+        # The warning is about threads of C libraries, which `threading` does not count.
         warnings.filterwarnings("ignore", ".*multi-threaded", DeprecationWarning)
         process.start()
     there.close()
@@ -92,11 +92,11 @@ def _hire(job: Callable[[int], _T], numbers: range) -> tuple[BaseProcess, Connec
 
 
 def _work(job: Callable[[int], _T], numbers: range, pipe: Connection) -> None:
-    # Ctrl-C is for the process that reads the results; it ends this one.
+    # The parent handles Ctrl-C, and kills this process.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     forget_watch()
-    gc.freeze()  # a collection would copy all that the parent has
+    gc.freeze()  # a collection would copy all pages shared with the parent
     threading.Thread(target=_end_with_parent, daemon=True).start()
     for number in numbers:
         try:
@@ -108,7 +108,7 @@ def _work(job: Callable[[int], _T], numbers: range, pipe: Connection) -> None:
 
 
 def _end_with_parent() -> None:
-    """End this process once its parent is gone, however that came about."""
+    """Exit once the parent process has ended, for whatever reason."""
     parent = multiprocessing.parent_process()
     if parent is not None:
         wait([parent.sentinel])
@@ -125,8 +125,8 @@ def _in_order(job: Callable[[int], _T], count: int, pipes: list[Connection]) -> 
                 "make shorter runs, or give workers=1"
             ) from None
         if said == _RAISED:
-            # A run is a function of its number: here it raises the same, where it can be seen, or
-            # stops at the same breakpoint. Its worker has ended.
+            # The worker has ended. Runs are deterministic, so a local repeat raises the same error
+            # with a traceback, or stops at the same breakpoint.
             yield from map(job, range(number, count))
             return
         yield made

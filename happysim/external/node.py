@@ -90,7 +90,7 @@ def _words(name: str, command: Any) -> tuple[str, ...]:
 
 
 class _AnyMessage(dict[type, str]):
-    """Accepts every dataclass as it is, because a client's call must stay an operation."""
+    """Accepts every dataclass unwrapped, so that a client's call stays an operation."""
 
     def __contains__(self, kind: object) -> bool:
         return is_dataclass(kind)

@@ -26,7 +26,7 @@ _REPLAYED_AT = frozenset(8**power for power in range(1, 12))
 
 
 class Steps:
-    """All that the child of one node has answered. Implements `ExternalControl`."""
+    """The cache of everything that one node's child has answered. Implements `ExternalControl`."""
 
     def __init__(self, launch: Launch) -> None:
         self.launch = launch
@@ -34,7 +34,7 @@ class Steps:
         self.has_merged = False
         self.recorded: dict[str, list[Exchange]] | None = None
         self._cached: dict[str, dict[bytes, Exchange]] = {}
-        # A failure is remembered so that a replay gets the same text, and waits for no timeout.
+        # Failures are cached, so that a replay gets the same text and does not wait for a timeout.
         self._failures: dict[tuple[str, bytes], str] = {}
         # The command's files may have changed since an earlier scenario started it.
         self.child.stop()

@@ -1,4 +1,4 @@
-"""`await call(node, message)` beside nodes that really run: each task is a client of its own."""
+"""Supports `await call(node, message)` on spawned nodes. Each asyncio task is a separate client."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from happysim.model.script import Post, Request, Sleep
 from happysim.real.real_client import RealClient
 from happysim.real.real_host import CHANCE
 
-# How long the connections of a task outlast it, so that what it has posted leaves.
+# How long a task's connections stay open after it ends, so that its posted messages are sent.
 _LINGER_SECONDS = 1.0
 
 
@@ -22,16 +22,16 @@ class _Nodes(Protocol):
 
 
 class Awaiting:
-    """Makes the requests of coroutines, as the mail of a program does in a world."""
+    """Executes the requests of coroutines, like the mailbox of a program in a simulation."""
 
     def __init__(self, spawned: _Nodes) -> None:
         self._spawned = spawned
         self._clients: dict[Any, RealClient] = {}
-        # What answers have put into their outboxes: it is posted, unless it is awaited at once.
+        # Requests in the outboxes of responses. They are posted unless they are awaited at once.
         self.posted: list[tuple[Any, RealClient]] = []
 
     async def request(self, asked: Request | Post | Sleep) -> Any:
-        """What a script would be sent for it."""
+        """Execute the request `asked`, and return the value that a script would receive."""
         self.posted = [each for each in self.posted if each[0] is not asked]
         self.flush()
         if isinstance(asked, Sleep):

@@ -1,8 +1,8 @@
 """Change tracking: turns what a handler did to a node's fields into edits of their frozen form.
 
-An immutable value is remembered as it is. A mutable one gets a *shadow*: the objects that it held
-when it was last looked at. Looking again compares by identity, and descends only into items that
-are mutable or were replaced. Annotations are not trusted, because a wrong one would lose a write.
+An immutable value is kept by reference. A mutable one gets a *shadow*: the objects that it held at
+the last check. The next check compares by identity, and descends only into items that are mutable
+or were replaced. Annotations are not trusted, because a wrong one would lose a write.
 """
 
 from __future__ import annotations
@@ -133,7 +133,7 @@ class Changes:
             except Exception:
                 # A handler may catch this, with the shadow updated in part.
                 seen[name] = _Opaque(None)
-                # The message of this one says where in the field the value is.
+                # Prefer the error of `freeze`, which says where in the field the value is.
                 freeze(value, f"{where}: {name}")
                 raise
 

@@ -1,4 +1,4 @@
-"""Names for the clients that users do not name. `model/client_names.py` says what they are for."""
+"""Generates names for unnamed clients. `model/client_names.py` explains their format."""
 
 from __future__ import annotations
 

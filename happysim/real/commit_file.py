@@ -1,8 +1,8 @@
 """`NAME.commit`: says which write of a node was the last to be acknowledged.
 
 SQLite takes a damaged or truncated log for the end of the log, and an empty file for a new
-database. Only a record outside of it can tell that from a crash. The record is overwritten in
-place, and is far smaller than a sector, so a crash leaves the old one or the new one.
+database. Only a record outside of it can distinguish that from a crash. The record is overwritten
+in place, and is far smaller than a sector, so a crash leaves the old one or the new one.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ def write_commit(path: Path, commit: Commit) -> None:
 
 
 def make_folder(folder: Path) -> None:
-    """Make a folder that is still there after a loss of power."""
+    """Create `folder` durably, so that it survives a power loss."""
     if not folder.is_dir():
         make_folder(folder.parent)
         folder.mkdir(exist_ok=True)

@@ -2,8 +2,8 @@
 
 The names of the fields travel beside the values, once for each class (`layouts.py`).
 
-What is read is data. It names only standard value classes, and classes of plain data that are
-already loaded; in snapshots, only classes that whoever spawns has listed.
+Decoding only builds data. It accepts standard value classes, and plain data classes that are
+already imported. In snapshots it accepts only the classes that were passed to `spawn`.
 """
 
 from __future__ import annotations
@@ -40,7 +40,10 @@ _TAGS_OF_DATA = {
 
 
 class Encoding:
-    """`messages` are found even where no module names them; `classes` may be in snapshots."""
+    """Encodes and decodes values. `messages` need not be importable by name.
+
+    `classes` are the classes that snapshots may contain.
+    """
 
     def __init__(
         self,

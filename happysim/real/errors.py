@@ -1,4 +1,4 @@
-"""What goes wrong with nodes that really run."""
+"""The error of spawned nodes."""
 
 from happysim.errors import HappysimError
 

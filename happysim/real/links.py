@@ -1,7 +1,8 @@
-"""Connections: lines of JSON over TCP. Messages of one sender keep their order, and come once.
+"""Connections between spawned nodes: JSON lines over TCP, in order and at most once per sender.
 
-Whoever dials says who it is and whom it wants, and gets an empty line back. A node sends over the
-connections that it has dialled; a client is answered over those that the client has dialled.
+The connecting side sends its own name and the name of the node that it expects, and gets an empty
+line back. A node sends over the connections that it has opened. A client gets its responses over
+the connections that the client has opened.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ if TYPE_CHECKING:
 log = logging.getLogger("happysim")
 LINE_BYTES_MAX = 1 << 26
 _PROTOCOL = "happysim/1"
-# Of more messages that wait for a receiver, the oldest are lost.
+# If more messages are queued for one receiver, the oldest are dropped.
 _WAITING_MAX = 10_000
 _GREETING_SECONDS = 10.0
 _REDIAL_SECONDS = (0.01, 0.5)
@@ -36,14 +37,14 @@ _REDIAL_SECONDS = (0.01, 0.5)
 
 @dataclass
 class Wiring:
-    """Where each node listens, and how all speak. `tls` is to listen with, and to dial with."""
+    """The nodes' addresses and the encoding. `tls` has the server and the client context."""
 
     addresses: dict[str, tuple[str, int]]
     encoding: Encoding
     tls: tuple[SSLContext | None, SSLContext | None]
 
     def line(self, message: Frozen, call: int | None = None) -> bytes:
-        """A message as it travels, with the number of the client's call that it is."""
+        """Encode `message` as a line, with the number of its client `call`, if any."""
         layouts: Layouts = {}
         written = self.encoding.written(message, layouts)
         line = json.dumps([written, call, layouts]).encode() + b"\n"
@@ -52,7 +53,7 @@ class Wiring:
         return line
 
     def parsed(self, line: bytes) -> tuple[Any, int | None]:
-        """The message of a line, and its number. Raises `ValueError` for any other line."""
+        """Decode `line` to a message and its call number. Raises `ValueError` if it is invalid."""
         try:
             written, call, *layouts = json.loads(line)
             message = thaw(self.encoding.read(written, *layouts))
@@ -64,9 +65,9 @@ class Wiring:
 
 
 class Link:
-    """The connection from one process to a node, which is dialled again whenever it breaks.
+    """The connection from one process to a node, which reconnects whenever it breaks.
 
-    What was written to one that broke may be lost. `take` gets what comes back.
+    Messages written to a broken connection may be lost. `take` is called with each response.
     """
 
     def __init__(
@@ -76,7 +77,7 @@ class Link:
         self._waiting: deque[bytes] = deque(maxlen=_WAITING_MAX)
         self._has_news, self.was_tried = asyncio.Event(), asyncio.Event()
         self._pause = _REDIAL_SECONDS[0]
-        # Why there is no connection; empty where there is one.
+        # The last connection error, or "" while connected.
         self._trouble = ""
         self.task = asyncio.create_task(self._keep())
 
@@ -134,7 +135,7 @@ class Link:
 
 
 class Listener:
-    """Takes the connections to one node. `take(sender, message, call)` may raise `ValueError`."""
+    """Accepts the connections to one node. `take(sender, message, call)` may raise `ValueError`."""
 
     def __init__(
         self, wiring: Wiring, name: str, take: Callable[[str, Any, int | None], None]
@@ -147,7 +148,7 @@ class Listener:
         self.is_open = asyncio.Event()
 
     async def bind(self) -> None:
-        """Listen at the node's address; where its port is 0, note which one it got."""
+        """Listen at the node's address. If its port is 0, record the port that was assigned."""
         host, port = self._wiring.addresses[self._name]
         try:
             self._server = await asyncio.start_server(
@@ -161,7 +162,7 @@ class Listener:
         self._wiring.addresses[self._name] = host, self._server.sockets[0].getsockname()[1]
 
     def answer(self, client: str, line: bytes) -> None:
-        """Send a line to a client; it is lost where that is gone, or does not read."""
+        """Send `line` to `client`. It is dropped if the client is gone or is not reading."""
         writer = self._writers.get(client)
         if writer is not None and writer.transport.get_write_buffer_size() < LINE_BYTES_MAX:
             writer.write(line)
@@ -186,10 +187,10 @@ class Listener:
                     self._writers[sender].transport.abort()
                 self._writers[sender] = writer
                 writer.write(b"\n")
-                # What is left of an older connection would come out of order.
+                # Stop if the sender has reconnected, because older lines would be out of order.
                 while (line := await reader.readuntil()) and self._writers.get(sender) is writer:
                     self._take(sender, *self._wiring.parsed(line))
-                    await asyncio.sleep(0)  # timers ring, however many lines wait
+                    await asyncio.sleep(0)  # let timers fire, however many lines are waiting
         except (ValueError, RecursionError, asyncio.LimitOverrunError) as error:
             whom = sender or writer.get_extra_info("peername")
             log.warning("%s closed the connection from %r: %s", self._name, whom, error)
@@ -204,7 +205,7 @@ class Listener:
         raise ValueError(f"it began with {line[:80]!r}; do all processes have the same addresses?")
 
     def close(self) -> list[asyncio.Task[None]]:
-        """Stop listening; returns the tasks that are to be cancelled."""
+        """Stop listening, and return the tasks that the caller must cancel."""
         if self._server is not None:
             # asyncio leaves a connection open that was accepted just before its server closed.
             loop = self._server.get_loop()

@@ -1,4 +1,4 @@
-"""A client of nodes that really run. It dials all of them, for any may be the one that answers."""
+"""A client of spawned nodes. It connects to all of them, because any of them may respond."""
 
 from __future__ import annotations
 
@@ -15,18 +15,18 @@ from happysim.model.site import Site
 from happysim.real.links import Link, Wiring
 from happysim.real.real_host import CHANCE
 
-# How long its first call waits for nodes that neither take its connection nor refuse it.
+# How long the first call waits for connections that are neither accepted nor refused.
 _DIALLING_SECONDS = 1.0
 
 
 class RealClient:
-    """Has one call open at a time."""
+    """A client with at most one call in progress."""
 
     def __init__(self, site: Site, wiring: Wiring, record: Callable[[str, str, Any], None]) -> None:
         self._site, self._wiring, self._record = site, wiring, record
         self.name = site.name
         self.links = {to: Link(wiring, site.name, to, self._take) for to in wiring.addresses}
-        # Above those of an earlier client of this name, whose answers may still come.
+        # Start above the numbers of any earlier client of this name, whose responses may be late.
         self._number = time.time_ns() // 1000  # noqa: TID251
         self._answer: asyncio.Future[Any] | None = None
 
@@ -48,7 +48,7 @@ class RealClient:
                     await link.was_tried.wait()
 
     async def call(self, request: Request) -> Any:
-        """The answer, or `TimedOut()`."""
+        """Send `request`, and return its response or `TimedOut()`."""
         if self._answer is None:
             await self._dialled()
         self._number += 1
@@ -64,14 +64,14 @@ class RealClient:
         return result
 
     async def run(self, script: Script) -> Any:
-        """Run a script to its end; returns what it returns."""
+        """Run `script` to its end, and return its return value."""
         await self._dialled()
         live = LiveScript(script)
         request = live.start()
         while True:
             for each in live.posted:
                 self._send(each)
-            await asyncio.sleep(0)  # what it has posted leaves
+            await asyncio.sleep(0)  # let the posted messages be sent
             if request is None:
                 return live.result
             answer = None

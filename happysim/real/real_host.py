@@ -1,4 +1,4 @@
-"""The host of a node that really runs: it collects effects as in a search, by a real clock."""
+"""The `Host` of a spawned node. It collects effects as in a search, but reads the real clock."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ CHANCE = random.SystemRandom()
 
 
 class RealHost(Host):
-    """Serves one run of one handler."""
+    """The host for one call of one handler."""
 
     __slots__ = ()
     _is_real = True
@@ -32,7 +32,7 @@ class RealHost(Host):
 
 
 class Receivers(dict[str, Any]):
-    """The handlers of each node, as a `Site` has them, where any other name is a client's."""
+    """A `Site`'s handlers by node name, in which every unknown name is treated as a client."""
 
     def __missing__(self, name: str) -> None:
         return None

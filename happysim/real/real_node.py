@@ -1,7 +1,7 @@
-"""One life of a node, from its start to its crash.
+"""A spawned node, from one start to the next crash.
 
-A step is as in a search: one handler runs to its end, its durable fields reach the disk, and only
-then does anything that it sent leave. A search also lets messages leave before a sync, so it covers
+A step works as in a search: one handler runs to its end, its durable fields are written to disk,
+and only then are its messages sent. A search also lets messages leave before a sync, so it covers
 every crash that can happen here.
 """
 
@@ -33,7 +33,7 @@ from happysim.step.process import NodeProcess, refuse_result
 
 
 class Setting(NamedTuple):
-    """What all nodes of one `spawn` have in common, and whom they tell of calls and errors."""
+    """What all nodes of one `spawn` share, including callbacks for client calls and errors."""
 
     wiring: Wiring
     action_seconds: float
@@ -42,7 +42,7 @@ class Setting(NamedTuple):
 
 
 class RealNode:
-    """A node with the fields that it was made with, and those that are in its `file`."""
+    """A node whose fields have their initial values, except for those stored in `file`."""
 
     def __init__(self, process: NodeProcess, setting: Setting, file: Path | None) -> None:
         self.name, self._kind, self._setting = str(process.name), process.kind, setting
@@ -83,13 +83,13 @@ class RealNode:
         return changes
 
     def start(self) -> None:
-        """Run `on_start`, and take messages from then on."""
+        """Run `on_start`, and begin to accept messages."""
         self.is_up = True
         self.listener.is_open.set()
         self._step("on_start")
 
     def stop(self) -> list[asyncio.Task[None]]:
-        """Take no further step; returns the tasks that are ending."""
+        """Stop the node, and return its cancelled tasks."""
         was_up, self.is_up = self.is_up, False
         tasks = [*self.listener.close(), *(link.task for link in self._links.values())]
         for timer in (*self._timers.values(), *self._actions.values()):
@@ -187,7 +187,7 @@ class RealNode:
             self._links[to].send(wiring.line(message))
 
     def _plan(self, host: RealHost) -> None:
-        """Set and cancel timers as the handler said, and actions as their guards say."""
+        """Apply the handler's timer changes, and schedule or cancel actions by their guards."""
         for timer in list(self._timers):
             if timer not in host._timers or timer in host._delays:
                 self._timers.pop(timer).cancel()

@@ -17,11 +17,11 @@ from happysim.real.layouts import Layouts
 
 
 class DamageError(Exception):
-    """A file is not as it was written. The argument says how that shows."""
+    """A file is corrupt. The argument describes the symptom."""
 
 
 class Stored(NamedTuple):
-    """The durable fields as JSON, the layouts of their classes, and the writes that they are of."""
+    """The durable fields as JSON, the layouts of their classes, and the commits that wrote them."""
 
     fields: dict[str, Any]
     layouts: Layouts

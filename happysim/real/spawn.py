@@ -1,4 +1,4 @@
-"""`spawn`: which nodes run where."""
+"""`spawn`: validates its arguments, and decides which nodes run at which addresses."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Spawned: the nodes that run in this process, and the way to all others."""
+"""`Spawned`: the nodes that run in this process, and the clients that reach all nodes."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from happysim.worlds.history import History
 
 _T = TypeVar("_T")
 _POLL_SECONDS = 0.005
-# Turns of the loop from accepting a connection to closing its socket.
+# The event loop iterations from accepting a connection to closing its socket.
 _TURNS_TO_CLOSE = 5
 
 
@@ -157,7 +157,7 @@ class Spawned:
         await self._start([name])
 
     async def _start(self, names: list[str]) -> None:
-        # All have their ports before any sends.
+        # Bind all ports before any node sends.
         for name in names:
             try:
                 node = RealNode(self._processes[name], self._setting, self._files[name])
@@ -225,7 +225,7 @@ class Spawned:
         task = asyncio.create_task(work)
         tasks: list[asyncio.Task[Any]] = [task]
         try:
-            # Where several wait, one is given the error, and the others go on.
+            # If several callers are waiting, one gets the error and the others continue.
             while not task.done():
                 tasks[1:] = [asyncio.create_task(self._has_errors.wait())]
                 await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
@@ -243,7 +243,7 @@ async def _ended(tasks: list[asyncio.Task[Any]]) -> None:
 
 
 async def _closed(tasks: list[asyncio.Task[Any]]) -> None:
-    """End these tasks, and wait until the sockets of what was stopped are free."""
+    """Cancel `tasks`, and wait until the sockets of stopped nodes are closed."""
     await _ended(tasks)
     for _ in range(_TURNS_TO_CLOSE):
         await asyncio.sleep(0)

@@ -70,7 +70,7 @@ def _next_match(old: Items, new: Items, i: int, j: int) -> tuple[int, int]:
 
 
 def flattened(table: dict[Any, Any]) -> list[Any]:
-    """Return the keys and values of `table` by turns."""
+    """Return the keys and values of `table`, alternating."""
     return list(chain.from_iterable(table.items()))
 
 

@@ -1,4 +1,4 @@
-"""The durable fields of one node, in a SQLite database: a write is there entirely or not at all.
+"""Stores the durable fields of one node in a SQLite database, with atomic writes.
 
 A write adds one row of edits (`rows.py`), and then notes its number in a second file
 (`commit_file.py`). A crash can leave the database ahead of that file, but never behind it. So a
